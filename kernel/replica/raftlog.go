@@ -45,8 +45,8 @@ func (l raftLog) Error(text string, args ...any) {
 		}
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
-	if err, ok := cause.(error); ok && errors.Is(err, errLacksCommitted) {
-		return // checkCampaign has logged it
+	if err, ok := cause.(error); ok && (errors.Is(err, errLacksCommitted) || errors.Is(err, raft.ErrNotLeader)) {
+		return // this member did not send the request: checkCampaign has logged why, or it was deposed
 	}
 	if addr, asked := askedMember(text, args); asked {
 		l.log.Trouble(silent(addr), cause)

@@ -83,12 +83,13 @@ func (r *Replica) Local() (View, error) {
 
 // localView returns what this member has applied, whether or not it serves clients.
 func (r *Replica) localView() View {
-	v := View{Term: r.currentRaft().CurrentTerm()}
+	var v View
 	if r.hasTTLs.Load() {
 		v.View = r.state.viewWithClock(r.cfg.Tick)
 	} else {
 		v.View = r.state.view()
 	}
+	v.Term = r.currentRaft().CurrentTerm() // after the state, so that it is not older than its last entry
 	return v
 }
 

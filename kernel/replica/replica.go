@@ -214,6 +214,7 @@ func (r *Replica) startTransport() (err error) {
 		Admit:            r.admit,
 		CheckCampaign:    r.checkCampaign,
 		CheckAppend:      func() error { return r.pendingStore.check(r.cfg.ElectionTimeout) },
+		CurrentTerm:      r.currentTerm,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnDisconnect:     r.connectionEnded,
@@ -310,6 +311,14 @@ func (r *Replica) warnf(format string, args ...any) { r.cfg.Log.Warnf(format, ar
 
 // currentRaft returns the running raft instance, or nil while the first is being started.
 func (r *Replica) currentRaft() *raftInstance { return r.raft.Load() }
+
+// currentTerm returns raft's term; 0 while its first instance starts.
+func (r *Replica) currentTerm() uint64 {
+	if rf := r.currentRaft(); rf != nil {
+		return rf.CurrentTerm()
+	}
+	return 0
+}
 
 // StoreStats returns the kernel's counters.
 func (r *Replica) StoreStats() kernel.Stats {

@@ -78,13 +78,12 @@ func (r *Replica) WatchUnchecked(path string, recursive, stream bool, since kern
 }
 
 func (r *Replica) watch(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool, check bool) (*Watcher, error) {
-	term := r.currentRaft().CurrentTerm()
 	s := r.state
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &Watcher{
 		path: path, recursive: recursive, stream: stream, hub: r.hub, allowed: allowed,
-		Index: s.kernel.Index(), LogIndex: s.kernel.AppliedIndex(), Term: term, next: s.kernel.Index() + 1,
+		Index: s.kernel.Index(), LogIndex: s.kernel.AppliedIndex(), Term: r.currentRaft().CurrentTerm(), next: s.kernel.Index() + 1,
 	}
 	if check && !w.isAllowed(s.kernel.Access()) {
 		return nil, ErrForbidden

@@ -63,6 +63,9 @@ type Config struct {
 	// CheckAppend is called before each AppendEntries, heartbeats included. An error stops it, and the
 	// peer hears nothing. By default all are sent. It is called from any goroutine and must not block.
 	CheckAppend func() error
+	// CurrentTerm returns raft's current term. Entries and snapshots are not sent in an earlier one. By default all
+	// are sent. It is called from any goroutine and must not block.
+	CurrentTerm func() uint64
 	// OnDisconnect is called when an inbound connection has ended, whichever side closed it, with
 	// the peer that sent the last AppendEntries on it. It is called from the connection's goroutine
 	// and must return at once. By default nothing is called.
@@ -120,6 +123,9 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.CheckAppend == nil {
 		c.CheckAppend = func() error { return nil }
+	}
+	if c.CurrentTerm == nil {
+		c.CurrentTerm = func() uint64 { return 0 }
 	}
 	if c.OnDisconnect == nil {
 		c.OnDisconnect = func(raft.ServerID) {}

@@ -11,6 +11,7 @@
 //   - A snapshot that the state machine has applied already never reaches raft, which would set the
 //     state machine back to it (receiveInstall).
 //   - A request never commits entries beyond those that it checks or appends.
+//   - A deposed leader sends nothing in its old term that it has from a later one (checkTerm).
 //   - Every request names its target server, and any other server rejects it.
 //   - Every request is sent once. Only raft repeats a failed request. But an AppendEntries to an
 //     unresponsive peer is delayed until the peer is back, and is then sent without entries

@@ -187,3 +187,27 @@ func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 		require.Error(t, err)
 	})
 }
+
+// A deposed leader sends nothing in its old term: its log and its snapshot may be those of the next leader by now.
+func TestDeposedLeaderSendsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, term := transport.NewMemory(), uint64(2)
+		follower := newMember(t, network, "s2", nil)
+		follower.start(t)
+		p := &pair{network: network, called: follower.t, caller: newTransport(t, network, "s1", func(c *Config) {
+			c.CurrentTerm = func() uint64 { return term }
+		})}
+		p.h = attachFake(t, p.caller, agree)
+		_, err := p.append(entries(2, 0, "a"))
+		require.NoError(t, err)
+
+		term++
+		_, err = p.append(entries(2, 1, "b"))
+		require.ErrorIs(t, err, raft.ErrNotLeader)
+		_, err = p.install(install(2, 100, 2), strings.NewReader("{}"))
+		require.ErrorIs(t, err, raft.ErrNotLeader)
+		last, err := follower.store.LastIndex()
+		require.NoError(t, err)
+		require.EqualValues(t, 1, last)
+	})
+}

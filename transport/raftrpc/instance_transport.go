@@ -110,11 +110,24 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 		}
 		return it.append(ClassHeartbeat, id, target, args, resp)
 	}
+	if err := it.checkTerm(id, args.Term); err != nil {
+		return err
+	}
 	err := it.append(ClassAppend, id, target, args, resp)
 	if err != nil {
 		err = it.delayAppend(id, target, args, resp, err)
 	}
 	return err
+}
+
+// checkTerm stops the requests of a deposed leader. raft v1.8.0 does not wait for its replication to end. So that may
+// read entries, a snapshot or a commit index of the next leader, and send them with the old term. raft takes the new term
+// before it changes any of these, so a request that passes has nothing of them.
+func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
+	if it.t.cfg.CurrentTerm() > term {
+		return fmt.Errorf("raftrpc: request to %s: term %d is over: %w", id, term, raft.ErrNotLeader)
+	}
+	return nil
 }
 
 // append sends args once.
@@ -198,6 +211,9 @@ func (it *instanceTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddr
 
 // InstallSnapshot sends args and then args.Size bytes of data.
 func (it *instanceTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := it.checkTerm(id, args.Term); err != nil {
+		return err
+	}
 	return it.install(id, target, args, resp, data)
 }
 
