@@ -59,7 +59,7 @@ var replicaFamilies = slices.Concat([]family{
 	},
 	boundedRefusing("holdfast_forwards", "", "Requests sent to the leader and not yet answered.",
 		func(s *scrape) replica.Gauge { return s.member.Forwards }),
-	boundedRefusing("holdfast_forward_backlog", "bytes", "Bytes of requests that wait to be sent to the leader; beyond the limit the connection is broken.",
+	boundedRefusing("holdfast_forward_backlog", "bytes", "Bytes of requests that wait to be sent to the leader; beyond the limit requests are refused.",
 		func(s *scrape) replica.Gauge { return s.member.ForwardUnsent }),
 	boundedRefusing("holdfast_forward_server_connections", "", "Connections on which other members forward requests.",
 		func(s *scrape) replica.Gauge { return s.member.ForwardConns }),

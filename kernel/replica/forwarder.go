@@ -282,9 +282,6 @@ func (c *peerConn) fail(err error) {
 	c.mu.Lock()
 	if c.broken == nil {
 		c.broken = err
-		if errors.Is(err, ErrBusy) {
-			c.counters.forwardBroken.Add(1)
-		}
 	}
 	waiting := c.waiting
 	c.waiting = map[uint64]chan frame{}
@@ -316,8 +313,12 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	id := c.lastID
 	c.waiting[id] = ch
 	c.mu.Unlock()
+	if !c.out.tryWrite(frame{kind, id, body}) { // to break the connection would leave the outcome of all others unknown
+		c.forget(id)
+		c.counters.forwardBytesRefused.Add(1)
+		return frame{}, ErrBusy
+	}
 	c.counters.forwards.Add(1)
-	c.out.write(frame{kind, id, body})
 	select {
 	case got, ok := <-ch:
 		if !ok {
@@ -325,11 +326,15 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 		}
 		return got, nil
 	case <-ctx.Done():
-		c.mu.Lock()
-		delete(c.waiting, id)
-		c.mu.Unlock()
+		c.forget(id)
 		return frame{}, fmt.Errorf("%w (%w)", ErrUnknown, ctx.Err())
 	}
+}
+
+func (c *peerConn) forget(id uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.waiting, id)
 }
 
 func (c *peerConn) read() {

@@ -36,17 +36,21 @@ func newFrameWriter(nc net.Conn, failed func(error)) *frameWriter {
 // write queues a frame. The connection fails if the peer stops reading for writeTimeout, or if more
 // than maxUnsentBytes are queued.
 func (w *frameWriter) write(f frame) {
+	if !w.tryWrite(f) {
+		w.onError(ErrBusy)
+	}
+}
+
+// tryWrite queues a frame, and reports whether there was room for it.
+func (w *frameWriter) tryWrite(f frame) bool {
 	w.mu.Lock()
 	full := len(w.buf) > maxUnsentBytes
 	if !w.closed && !full {
 		w.buf = appendFrame(w.buf, f)
 	}
 	w.mu.Unlock()
-	if full {
-		w.onError(ErrBusy)
-		return
-	}
 	w.signal()
+	return !full
 }
 
 // unsentBytes returns the number of queued bytes.

@@ -139,7 +139,7 @@ type Metrics struct {
 type counters struct {
 	proposals                                                       [Outcomes]atomic.Uint64
 	queueRefused, readsRefused, forwardsRefused                     atomic.Uint64
-	forwards, forwardBroken, refusedUnlogged                        atomic.Uint64
+	forwards, forwardBytesRefused, refusedUnlogged                  atomic.Uint64
 	peerConnsRefused, answersBroken                                 atomic.Uint64
 	readRounds, readRoundsFailed                                    atomic.Uint64
 	leaderChanges, snapshotsTaken, snapshotsInstalled, raftRestarts atomic.Uint64
@@ -194,7 +194,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	out.ApplyWaiters = r.state.waiters.len()
 	waiting, unsent := r.forwarder.load()
 	out.Forwards = Gauge{waiting, maxLeaderRequests, m.forwardsRefused.Load()}
-	out.ForwardUnsent = Gauge{unsent, maxUnsentBytes, m.forwardBroken.Load()}
+	out.ForwardUnsent = Gauge{unsent, maxUnsentBytes, m.forwardBytesRefused.Load()}
 	conns, answers := r.peerServer.load()
 	out.ForwardConns = Gauge{conns, maxPeerConns, m.peerConnsRefused.Load()}
 	out.AnswerUnsent = Gauge{answers, maxUnsentBytes, m.answersBroken.Load()}

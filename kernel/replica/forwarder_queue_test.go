@@ -1,0 +1,26 @@
+package replica
+
+import (
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A request that finds the queue for the leader full is refused. Those before it keep their connection.
+func TestFullQueueRefusesOnlyTheNewRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, leader := net.Pipe()
+		defer leader.Close()
+		c := newPeerConn(ours, &counters{}, nil)
+		c.out.write(frame{framePropose, 1, nil})
+		synctest.Wait() // the leader does not read it yet
+		c.out.write(frame{framePropose, 2, make([]byte, maxUnsentBytes)})
+
+		_, err := c.request(t.Context(), framePropose, nil)
+		require.Equal(t, ErrBusy, err)
+		require.True(t, c.alive())
+		require.Empty(t, c.waiting)
+	})
+}
