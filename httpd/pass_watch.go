@@ -124,6 +124,9 @@ func (w *passedWatch) use(conn net.Conn, member string) bool {
 		_ = conn.Close()
 		return false
 	}
+	if w.conn != nil {
+		_ = w.conn.Close() // of the former server
+	}
 	w.conn, w.member = conn, member
 	return true
 }
@@ -146,10 +149,10 @@ func (w *passedWatch) stop() {
 func (w *passedWatch) serve(head []byte, resp *http.Response) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer w.client.serverConn.Close() // ends readClient
+	defer w.client.wakeReader() // the caller closes the connection, with closeAnswered
+	defer w.stop()
 	wg.Go(w.readClient)
 	if !w.write(head) {
-		w.stop()
 		return
 	}
 	for w.copyEvents(resp) {
@@ -161,10 +164,9 @@ func (w *passedWatch) serve(head []byte, resp *http.Response) {
 			return
 		}
 		if resp.StatusCode != fasthttp.StatusOK {
-			break // its events are no longer kept: the client asks again, and is told so
+			return // its events are no longer kept: the client asks again, and is told so
 		}
 	}
-	w.stop()
 }
 
 // copyEvents copies whole events to the client. It returns true if the watch is to go on at another server.
@@ -197,6 +199,9 @@ func (w *passedWatch) readClient() {
 	ignored := make([]byte, 256) // the connection closes after this response
 	for {
 		err := w.client.serverConn.SetReadDeadline(time.Now().Add(aliveInterval))
+		if w.isGone() { // after the deadline is set, which may have replaced that of wakeReader
+			return
+		}
 		if err == nil {
 			_, err = w.client.serverConn.Read(ignored)
 		}
@@ -205,9 +210,12 @@ func (w *passedWatch) readClient() {
 		case !errors.Is(err, os.ErrDeadlineExceeded) || w.server.stopping():
 			w.stop()
 			return
-		case !slices.Contains(w.agent.ServerURLs(), w.member):
+		default:
+			alive := w.agent.ServerURLs()
 			w.mu.Lock()
-			_ = w.conn.Close() // copyEvents then goes on at another server
+			if !slices.Contains(alive, w.member) {
+				_ = w.conn.Close() // copyEvents then goes on at another server
+			}
 			w.mu.Unlock()
 		}
 	}

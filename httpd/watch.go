@@ -90,7 +90,7 @@ const (
 	watchWaiting watchState = iota // for events
 	watchEnding                    // unwritten contains the end of the body
 	watchDone                      // the response is complete, and the connection is kept
-	watchClosed                    // the connection is closed
+	watchClosed                    // the connection is closed, or its reader is about to close it
 )
 
 // serve serves a watch, and the watches that follow it on the same connection. It returns true if the
@@ -322,7 +322,9 @@ func (w *clientWatch) endBody() {
 func (w *clientWatch) finish() {
 	w.endedAt = time.Now()
 	if !w.keepConn {
-		w.closeConn()
+		// The reader closes the connection, with closeAnswered: the client may still be sending.
+		w.end()
+		w.conn.wakeReader()
 		return
 	}
 	w.state = watchDone
