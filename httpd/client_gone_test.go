@@ -3,6 +3,7 @@ package httpd
 import (
 	"context"
 	"io"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -11,9 +12,9 @@ import (
 )
 
 // longRequest adds a path whose requests take until end is closed or their client leaves.
-func (f *fixture) longRequest() (began <-chan context.Context, end chan struct{}) {
+func (s *Server) longRequest(path string) (began <-chan context.Context, end chan struct{}) {
 	work, end := make(chan context.Context, 1), make(chan struct{})
-	f.server.clientRoutes = append(f.server.clientRoutes, route{path: "/long", rights: openToAll, serve: func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
+	s.clientRoutes = slices.Insert(s.clientRoutes, 0, route{path: path, rights: openToAll, serve: func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
 		w, stop := whileConnected(ctx)
 		defer stop()
 		work <- w
@@ -28,7 +29,7 @@ func (f *fixture) longRequest() (began <-chan context.Context, end chan struct{}
 // The work on a request ends when its client leaves.
 func TestClientLeaves(t *testing.T) {
 	f := newFixture(t, Limits{})
-	began, _ := f.longRequest()
+	began, _ := f.server.longRequest("/long")
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began
@@ -41,7 +42,7 @@ func TestClientLeaves(t *testing.T) {
 // What the client sends meanwhile is answered afterwards, on the same connection.
 func TestClientGoesOn(t *testing.T) {
 	f := newFixture(t, Limits{})
-	began, end := f.longRequest()
+	began, end := f.server.longRequest("/long")
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began
@@ -61,8 +62,9 @@ func TestClientGoesOn(t *testing.T) {
 
 // A server that stops ends the work, and still answers.
 func TestStopEndsWork(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, Limits{})
-	began, _ := f.longRequest()
+	began, _ := f.server.longRequest("/long")
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began

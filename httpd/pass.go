@@ -1,8 +1,10 @@
 package httpd
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -41,11 +43,24 @@ func (s *Server) passOn(ctx *fasthttp.RequestCtx, a *cluster.Agent) {
 	s.passURI(ctx, a, ctx.Request.Header.RequestURI())
 }
 
+// takesLong reports whether a server answers a request only when it has read or written backups.
+func takesLong(ctx *fasthttp.RequestCtx) bool {
+	return isAntfly(ctx.Path()) && (ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")))
+}
+
 // passURI is passOn for a request with a short answer. It asks the servers for uri.
 func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte) {
-	limited, cancel := context.WithTimeout(context.Background(), passTime)
-	defer cancel()
 	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender}
+	work := context.Background()
+	if takesLong(ctx) {
+		var stop func()
+		work, stop = whileConnected(ctx)
+		defer stop()
+		// The kernel of a frozen server keeps its connections open. Only gossip tells that it has failed.
+		r.KeepWaiting = func(server string) bool { return work.Err() == nil && slices.Contains(a.ServerURLs(), server) }
+	}
+	limited, cancel := context.WithTimeout(work, passTime)
+	defer cancel()
 	for {
 		urls := a.ServerURLs()
 		resp, err := s.proxyClient.Do(limited, urls, r)

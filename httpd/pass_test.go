@@ -158,6 +158,7 @@ func TestSameHost(t *testing.T) {
 
 // A client agent shows the health that the servers tell it. It is ready if one of them reads for it.
 func TestClientAgentHealth(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
 	d := c.clientAgent()
 	shows := func(status, ready string) {
@@ -208,6 +209,45 @@ func TestClientAgentWatches(t *testing.T) {
 	rest, err := io.ReadAll(once)
 	require.NoError(t, err)
 	require.Contains(t, string(rest), `"key":"/p"`)
+}
+
+// A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives to
+// other requests, and ends it when its client leaves.
+func TestClientAgentWaitsForBackups(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1)
+	c.agent.proxyClient.Close()
+	c.agent.proxyClient = proxy.New(proxy.Config{Networks: c.agent.networks, MaxRequests: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
+	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
+		began, end := c.members[1].server.longRequest(target[1])
+		client := c.dial(4)
+		client.send(request(target[0], target[1], ""))
+		<-began
+		close(end)
+		resp, body := client.answer(target[0])
+		require.Equal(t, 200, resp.StatusCode, body)
+
+		began, _ = c.members[1].server.longRequest(target[1])
+		client.send(request(target[0], target[1], ""))
+		work := <-began
+		require.NoError(t, work.Err())
+		require.NoError(t, client.Close())
+		<-work.Done()
+	}
+}
+
+// A client agent does not wait for the backup of a server that has failed without closing its connections.
+func TestClientAgentLeavesFailedServer(t *testing.T) {
+	c := newTrio(t)
+	d := c.clientAgent(1)
+	began, _ := c.members[1].server.longRequest("/api/v1/backup")
+	client := c.dial(4)
+	client.send(request("POST", "/api/v1/backup", ""))
+	<-began
+	d.set(2, 3)
+	resp, body := client.answer("POST")
+	assert.Equal(t, 500, resp.StatusCode)
+	assert.Contains(t, body, "outcome unknown")
 }
 
 // watch sends a watch and returns the body of its response.

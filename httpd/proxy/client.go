@@ -40,7 +40,7 @@ type Config struct {
 	Networks Networks
 	// MaxRequests limits the inflight requests, and so the connections. Further requests wait.
 	MaxRequests int
-	// ResponseHeaderTimeout is how long a member may take to send the head of its response.
+	// ResponseHeaderTimeout is how long a member may take to send the head of its response, unless the request has KeepWaiting.
 	// PieceTimeout applies to each further piece.
 	ResponseHeaderTimeout, PieceTimeout time.Duration
 }

@@ -132,7 +132,7 @@ func (c *conn) exchange(r *Request) (*http.Response, error) {
 	if n, err := c.Write(wire); err != nil && n < len(wire) {
 		return nil, err // a member does not execute an incomplete request
 	}
-	if err := c.SetReadDeadline(time.Now().Add(c.client.cfg.ResponseHeaderTimeout)); err != nil {
+	if err := c.awaitResponse(r); err != nil {
 		return nil, fmt.Errorf("%w (%w)", ErrNoResponse, err)
 	}
 	resp, err := http.ReadResponse(c.in, &http.Request{Method: string(r.Header.Method())})
@@ -141,6 +141,28 @@ func (c *conn) exchange(r *Request) (*http.Response, error) {
 	}
 	resp.Body = &responseBody{from: resp.Body, conn: c, last: resp.Close}
 	return resp, nil
+}
+
+// keepWaitingInterval is how often Request.KeepWaiting is asked.
+const keepWaitingInterval = 250 * time.Millisecond
+
+// awaitResponse sets the deadline for the head of a response. If that may take any time, it waits for its first byte.
+func (c *conn) awaitResponse(r *Request) error {
+	if r.KeepWaiting == nil {
+		return c.SetReadDeadline(time.Now().Add(c.client.cfg.ResponseHeaderTimeout))
+	}
+	for {
+		err := c.SetReadDeadline(time.Now().Add(keepWaitingInterval))
+		if err == nil {
+			_, err = c.in.Peek(1)
+		}
+		if err == nil {
+			return c.SetReadDeadline(time.Now().Add(c.client.cfg.PieceTimeout))
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) || !r.KeepWaiting(c.member) {
+			return err
+		}
+	}
 }
 
 // responseBody is the body of a response. When it has been read to its end, the connection is

@@ -36,6 +36,9 @@ type Request struct {
 	Sender string
 	// Voucher is that of replica.Vouch, or empty.
 	Voucher string
+	// KeepWaiting replaces Config.ResponseHeaderTimeout for a request that may take any time, and is nil for all others. It is
+	// called with the client URL of the member while that does not answer. If it returns false the request ends with ErrNoResponse.
+	KeepWaiting func(member string) bool
 }
 
 var canonicalMarkHeader, canonicalVoucherHeader = []byte(MarkHeader), []byte(voucherHeader)
