@@ -12,6 +12,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd/consul"
 	"holdfast/kernel"
 	"holdfast/kernel/archive"
 	"holdfast/kernel/replica"
@@ -25,7 +26,7 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx) {
 	case query.Has("stale"):
 		plainError(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
 		return
-	case len(query.Peek("dc")) > 0 && string(query.Peek("dc")) != "dc1":
+	case consul.OtherDatacenter(query):
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	case s.uploads.path == "":

@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd/consul"
 	"holdfast/kernel"
 	"holdfast/kernel/archive"
 	"holdfast/kernel/replica"
@@ -52,7 +53,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 	case stale && query.Has("consistent"):
 		plainError(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
 		return
-	case len(query.Peek("dc")) > 0:
+	case consul.OtherDatacenter(query):
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	}

@@ -47,7 +47,7 @@ func TestSnapshot(t *testing.T) {
 	f := newFixture(t, Limits{})
 	f.fillLarge()
 	c := f.dial()
-	for _, query := range []string{"", "?consistent", "?stale", "?stale=false"} {
+	for _, query := range []string{"", "?consistent", "?stale", "?stale=false", "?dc=dc1"} {
 		index := f.put("/k", query)
 		resp, body := c.ask("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusOK, resp.StatusCode)
@@ -86,6 +86,7 @@ func TestSnapshotRefusals(t *testing.T) {
 		{"HEAD", "/v1/snapshot", 405, ""},
 		{"GET", "/v1/snapshot?stale&consistent", 400, "Cannot specify ?stale with ?consistent, conflicting semantics.\n"},
 		{"GET", "/v1/snapshot?dc=east", 500, "No path to datacenter\n"},
+		{"PUT", "/v1/snapshot?dc=east", 500, "No path to datacenter\n"},
 		{"GET", "/v1/snapshots", 404, "404 page not found\n"},
 		{"GET", "/v1", 404, "404 page not found\n"},
 	} {
@@ -149,13 +150,14 @@ func TestMaxSnapshots(t *testing.T) {
 // A snapshot that ends early, because the member stops or the client does not read, does not look
 // complete.
 func TestTruncatedSnapshot(t *testing.T) {
+	t.Parallel()
 	for name, cut := range map[string]func(f *fixture){
 		"server stops": func(f *fixture) { _ = f.server.Shutdown(context.Background()) },
 		"member stops": func(f *fixture) { require.NoError(f.t, f.replica.Close()) },
 		"too slow":     func(f *fixture) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			limits := Limits{WriteTimeout: 50 * time.Millisecond}
+			limits := Limits{WriteTimeout: time.Second} // the head must arrive within it
 			if name != "too slow" {
 				limits = Limits{}
 			}

@@ -65,7 +65,7 @@ var endpoints = []endpoint{
 // Serve answers one request.
 func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
-	if dc := string(ctx.QueryArgs().Peek("dc")); dc != "" && dc != datacenter {
+	if OtherDatacenter(ctx.QueryArgs()) {
 		fail(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	}
@@ -83,6 +83,12 @@ func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	NotFound(ctx)
+}
+
+// OtherDatacenter reports whether a request is for another datacenter than ours, to which there is no path.
+func OtherDatacenter(query *fasthttp.Args) bool {
+	dc := string(query.Peek("dc"))
+	return dc != "" && dc != datacenter
 }
 
 // NotFound answers a path that does not exist.

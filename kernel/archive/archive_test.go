@@ -109,18 +109,22 @@ func TestSameBytes(t *testing.T) {
 	require.Equal(t, write(t, s), write(t, s))
 }
 
-// tar and sha256sum can unpack and check an archive, in case holdfast is not available.
+// tar and sha256sum can unpack and check an archive, in case holdfast is not available. What tar packs again,
+// with zeros at its end, is an archive.
 func TestSystemTools(t *testing.T) {
 	s := someState(t)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "archive"), write(t, s), 0o600))
-	for _, line := range []string{"tar -xzf archive", "sha256sum --check --quiet SHA256SUMS"} {
+	for _, line := range []string{"tar -xzf archive", "sha256sum --check --quiet SHA256SUMS", "tar -czf again meta.json state.bin SHA256SUMS"} {
 		words := strings.Fields(line)
 		command := exec.Command(words[0], words[1:]...)
 		command.Dir = dir
 		out, err := command.CombinedOutput()
 		require.NoError(t, err, "%s: %s", line, out)
 	}
+	again, err := os.ReadFile(filepath.Join(dir, "again"))
+	require.NoError(t, err)
+	require.NoError(t, verify(again))
 	state, err := os.ReadFile(filepath.Join(dir, stateFile))
 	require.NoError(t, err)
 	require.Equal(t, stateBytes(t, s), state)
@@ -241,7 +245,8 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"two files", pack(t, whole[:2]), "SHA256SUMS"},
 		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `"state.bin" in its place`},
 		{"a file too many", pack(t, append(whole[:3:3], part{"x", nil})), "behind SHA256SUMS"},
-		{"bytes behind the tar", pack(t, whole, 0), "behind the last file"},
+		{"bytes behind the tar", pack(t, whole, 0, 1), "behind the last file"},
+		{"more zeros than tar adds", pack(t, whole, make([]byte, maxPaddingBytes+1)...), "behind the last file"},
 		{"a name with a path", pack(t, append([]part{{"../meta.json", whole[0].content}}, whole[1:]...)), "meta.json"},
 		{"a long description", pack(t, with(0, strings.Repeat(" ", MaxMetaBytes+1))), "the limit is 65536"},
 		{"long sums", pack(t, with(2, strings.Repeat(" ", MaxSumsBytes+1))), "the limit is 4096"},

@@ -8,8 +8,8 @@
 //	SHA256SUMS  the checksums of both, in the format of sha256sum(1)
 //
 // [Write] writes a consistent state while the member continues to apply entries.
-// [Read] and [Verify] refuse archives that are damaged, truncated or not written by
-// this package. All three need little memory, whatever the size of the store, and
+// [Read] and [Verify] refuse archives that are damaged, truncated or in another form
+// than this package writes. All three need little memory, whatever the size of the store, and
 // whatever an archive claims about its size.
 //
 // docs/format-archive.md describes the format.

@@ -17,12 +17,14 @@ const (
 	sumsFile  = "SHA256SUMS"
 )
 
-// Limits of the files that are read into memory.
+// Limits of what is read into memory.
 const (
 	// MaxMetaBytes is the largest meta.json.
 	MaxMetaBytes = 64 << 10
 	// MaxSumsBytes is the largest SHA256SUMS.
 	MaxSumsBytes = 4 << 10
+	// maxPaddingBytes is the size of which tar(1) makes every archive a multiple.
+	maxPaddingBytes = 10 << 10
 )
 
 // version is the format version that this build writes.

@@ -98,7 +98,7 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 		return meta, damaged("a file behind "+sumsFile, err)
 	}
 	// The end of the gzip stream contains its checksum.
-	if err := atEnd(z); err != nil {
+	if err := atPaddedEnd(z); err != nil {
 		return meta, damaged("behind the last file", err)
 	}
 	if err := atEnd(raw); err != nil {
@@ -131,6 +131,18 @@ func atEnd(r io.Reader) error {
 		return nil
 	}
 	return err
+}
+
+// atPaddedEnd is atEnd for the end of a tar, which tar(1) fills up with zeros.
+func atPaddedEnd(r io.Reader) error {
+	padding, err := io.ReadAll(io.LimitReader(r, maxPaddingBytes))
+	switch {
+	case err != nil:
+		return err
+	case len(bytes.Trim(padding, "\x00")) > 0:
+		return errMore
+	}
+	return atEnd(r)
 }
 
 // nextFile advances to the next file, which must have this name.
