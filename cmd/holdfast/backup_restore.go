@@ -64,7 +64,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		}
 		return write(cmd.Root().Writer, fmt.Appendf(nil, "The restore of %d tables has begun\n", len(started.Tables)))
 	}
-	p, err := awaitRestore(ctx, cmd, started.JobID)
+	p, err := awaitRestore(ctx, cmd, &started)
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,9 @@ func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 // awaitTime is how long awaitRestore tries to reach a member.
 const awaitTime = time.Minute
 
-// awaitRestore waits for the end of a restore. Any member knows it, but some may still know an earlier one.
-func awaitRestore(ctx context.Context, cmd *cli.Command, job string) (*backup.RestoreProgress, error) {
+// awaitRestore waits for the end of a restore. Any member knows it, but some may still know an earlier one, and
+// after the next one has begun none does.
+func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.RestoreResult) (*backup.RestoreProgress, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -108,8 +109,10 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, job string) (*backup.Re
 	for heard := time.Now(); ; {
 		p, err := restoreProgress(ctx, c)
 		switch {
-		case err == nil && p != nil && p.JobID == job && p.Status != backup.Running:
+		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
 			return p, nil
+		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
+			return nil, fail("restore", c.Endpoints()[0], errors.New("another restore has followed, and only its result is kept"), "look at the tables")
 		case err == nil:
 			heard = time.Now()
 		case time.Since(heard) > awaitTime:

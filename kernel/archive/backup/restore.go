@@ -29,9 +29,11 @@ type RestoreRequest struct {
 
 // RestoreResult says which tables are being restored.
 type RestoreResult struct {
-	JobID  string        `json:"job_id"`
-	Tables []TableResult `json:"tables"`
-	Status string        `json:"status"`
+	JobID string `json:"job_id"`
+	// Revision is less than that of each later restore: see RestoreProgress.
+	Revision uint64        `json:"revision"`
+	Tables   []TableResult `json:"tables"`
+	Status   string        `json:"status"`
 }
 
 // triggered is the status of a restore that has begun.
@@ -66,6 +68,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		result.Tables = append(result.Tables, TableResult{Name: t.Name, Status: status})
 	}
 	err = record(ctx, store, &job, kernel.RestoreStep{Anywhere: !isFile(request.Location)}, step{Begun: p})
+	result.Revision = job.Revision
 	var refusal *kernel.Error
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == kernel.CodeRestoreRunning:

@@ -94,6 +94,10 @@ func (f *fixture) restore(s *singleStore, mode string, tables ...string) (*Resto
 	}
 	assert.Equal(f.t, triggered, result.Status)
 	assert.Equal(f.t, Running, LastRestore(s.state.View()).Status)
+	assert.Equal(f.t, LastRestore(s.state.View()).Revision, result.Revision)
+	if before != nil {
+		assert.Greater(f.t, result.Revision, before.Revision)
+	}
 	for r.CarryOn(f.t.Context(), s) != nil {
 		require.Less(f.t, s.restores, 10)
 	}

@@ -50,7 +50,9 @@ type Store interface {
 
 // RestoreProgress describes a restore.
 type RestoreProgress struct {
-	JobID    string `json:"job_id"` // differs from that of each earlier restore
+	JobID string `json:"job_id"` // differs from that of each earlier restore
+	// Revision counts the steps of all restores. It tells a later restore from an earlier one.
+	Revision uint64 `json:"revision,omitempty"`
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
 	Mode     string `json:"restore_mode"`
@@ -122,7 +124,7 @@ func progressOf(job *kernel.RestoreJob) (p *RestoreProgress, err error) {
 	if p == nil {
 		return nil, errors.New("the record of the restore is empty")
 	}
-	p.JobID, p.Member = job.ID, strconv.FormatUint(job.Member, 16)
+	p.JobID, p.Revision, p.Member = job.ID, job.Revision, strconv.FormatUint(job.Member, 16)
 	return p, nil
 }
 
