@@ -45,11 +45,8 @@ func describeUser(a *kernel.Access, u *kernel.User) describedUser {
 // nameIn returns the name in a path below /v2/auth/users or roles. It is "" for the list of all. ok is false if the path
 // goes on after the name.
 func nameIn(path []byte) (name string, ok bool) {
-	parts := strings.Split(strings.Trim(string(path[len(authPrefix):]), "/"), "/")
-	if len(parts) == 1 {
-		return "", true
-	}
-	return parts[1], len(parts) == 2
+	_, name, _ = strings.Cut(strings.Trim(string(path[len(authPrefix):]), "/"), "/")
+	return name, name == "" || credentials.IsName(name)
 }
 
 // serveUsers serves /v2/auth/users and what is below.

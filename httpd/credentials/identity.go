@@ -1,6 +1,15 @@
 package credentials
 
-import "holdfast/kernel"
+import (
+	"strings"
+
+	"holdfast/kernel"
+)
+
+// IsName reports whether a user or a role can have this name. It is one element of the path with which they are changed.
+func IsName(name string) bool {
+	return name != "" && name != "." && name != ".." && !strings.Contains(name, "/")
+}
 
 // Identity is who sends a request: a user, a token, or a guest, which is the zero value.
 type Identity struct {

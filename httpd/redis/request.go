@@ -196,6 +196,8 @@ func (r *request) check(action string) *Problem {
 		return wrongField("credentials.password", "is missing; send the one of %.80q", user.Username)
 	case strings.ContainsAny(user.Username, `&<>":`):
 		return wrongField("credentials.username", `contains one of & < > " :; choose another name`)
+	case action == createCluster && !credentials.IsName(user.Username):
+		return wrongField("credentials.username", "%.80q could never be changed or removed; choose a name without /, and not . or ..", user.Username)
 	case len(user.Username) > kernel.MaxNameBytes || len(user.Username)+len(user.Password) > credentials.MaxBytes:
 		return wrongField("credentials", "name or password is too long; shorten it")
 	case id.RackID != "" && !rackID.MatchString(id.RackID):

@@ -64,6 +64,8 @@ func TestWrongRequests(t *testing.T) {
 		{createCluster, `{"cluster": {"name": "a", "nodes": "10.0.0.1"}, ` + users + `}`, "cluster.nodes"},
 		{createCluster, `{"cluster": {"name": "a"}}`, "credentials"},
 		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "a&b", "password": "c"}}`, "credentials.username"},
+		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "ops/admin", "password": "c"}}`, "credentials.username"},
+		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "..", "password": "c"}}`, "credentials.username"},
 		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`, "credentials"},
 		{createCluster, `{"cluster": {"name": "a", "rack_aware": true}, ` + users + `}`, "node.identity.rack_id"},
 		{createCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "1a"}}, ` + users + `}`, "node.identity.rack_id"},
