@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ type Config struct {
 	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: at the start to
 	// find a port that is in use, and again when this node can answer.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
-	// Leave is closed to make this node leave its cluster and stop.
+	// Leave is closed to make this node leave its cluster and stop. It has no effect after the end of Run's context.
 	Leave <-chan struct{}
 	// Waiting is called when all ports of an idle server or a client agent are served.
 	Waiting func(*cluster.Agent)
@@ -54,7 +55,7 @@ func Run(ctx context.Context, cfg Config) error {
 	a, err := start(ctx, &cfg, p)
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			err = nil // it was stopped while it waited for other members
+			err = nil // it was stopped while it started
 		}
 		err = errors.Join(err, cfg.Server.Shutdown(context.Background()))
 		p.serving.Wait()
@@ -92,6 +93,9 @@ func start(ctx context.Context, cfg *Config, p *ports) (*cluster.Agent, error) {
 	a, err := cluster.StartAgent(ctx, cfg.Member)
 	if err != nil {
 		return nil, err
+	}
+	if ctx.Err() != nil { // it was stopped while it read its disk
+		return nil, cmp.Or(a.Close(), ctx.Err())
 	}
 	cfg.Server.SetAgent(a)
 	member := a.Member()
@@ -136,6 +140,9 @@ func run(ctx context.Context, cfg *Config, a *cluster.Agent, p *ports) error {
 			cfg.Logf("stopping: %v", err)
 			return err
 		case <-leave:
+			if ctx.Err() != nil { // the signal that stops a node ends the wait for the one that makes it leave
+				return nil
+			}
 			leave = nil
 			wg.Go(func() { _ = a.Leave(background) }) // which logs its error, and ends this node in any case
 		}

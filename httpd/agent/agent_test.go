@@ -87,6 +87,34 @@ func TestRunAndStop(t *testing.T) {
 	}
 }
 
+// A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also closes
+// Leave.
+func TestStopDuringStart(t *testing.T) {
+	cfg := config(t, transport.NewMemory())
+	ctx, stop := context.WithCancel(t.Context())
+	leave := make(chan struct{})
+	close(leave)
+	open := cfg.ClientPorts
+	cfg.Leave, cfg.ClientPorts = leave, func() ([]net.Listener, error) {
+		stop()
+		return open()
+	}
+	cfg.Started = func(*cluster.Member) { assert.Fail(t, "it serves") }
+	require.NoError(t, Run(ctx, cfg))
+
+	a, err := cluster.StartAgent(t.Context(), cfg.Member)
+	require.NoError(t, err)
+	for range 50 { // each time, a select could take either
+		require.NoError(t, run(ctx, &cfg, a, &ports{}))
+	}
+	select {
+	case <-a.Ended():
+		assert.Fail(t, "it has left")
+	default:
+	}
+	require.NoError(t, a.Close())
+}
+
 // A port that is in use is reported before anything is written.
 func TestPortInUse(t *testing.T) {
 	memory := transport.NewMemory()
