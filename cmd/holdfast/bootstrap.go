@@ -112,7 +112,11 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	if cmd.Bool("rack-aware") {
 		body["policy"] = map[string]bool{"rack_aware": true}
 	}
-	body["cluster"] = map[string]any{"name": cmd.String(flagClusterName), "nodes": cmd.StringSlice(flagNode)}
+	nodes := cmd.StringSlice(flagNode)
+	for i, addr := range nodes {
+		nodes[i] = peerAddress(addr)
+	}
+	body["cluster"] = map[string]any{"name": cmd.String(flagClusterName), "nodes": nodes}
 	body["node"] = map[string]any{"identity": identity, "paths": paths}
 	return body, nil
 }

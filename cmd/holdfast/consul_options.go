@@ -56,6 +56,9 @@ func (p *optionParser) bootstrapExpect() int {
 	return int(n)
 }
 
+// peerAddress returns the address in a peer URL, which "holdfast member list" prints. Other texts stay as they are.
+func peerAddress(text string) string { return strings.TrimPrefix(plainPeerURL(text), "http://") }
+
 // joinAddrs parses peer addresses. The port may be missing.
 func (p *optionParser) joinAddrs(flag string) []string {
 	text := p.optional(flag)
@@ -64,7 +67,7 @@ func (p *optionParser) joinAddrs(flag string) []string {
 	}
 	var list []string
 	for _, addr := range strings.Split(text, ",") {
-		addr = strings.TrimPrefix(plainPeerURL(strings.TrimSpace(addr)), "http://")
+		addr = peerAddress(strings.TrimSpace(addr))
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 		}

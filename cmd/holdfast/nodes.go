@@ -78,7 +78,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	}
 	joined := 0
 	for _, addr := range addrs {
-		_, err := askAgent(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(addr), nil)
+		_, err := askAgent(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(peerAddress(addr)), nil)
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
@@ -119,16 +119,24 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	var nodes []node
-	if err := json.Unmarshal(body, &nodes); err != nil {
+	var all, nodes []node
+	var whole, entries []json.RawMessage // the same, with the fields that node does not have
+	if err = json.Unmarshal(body, &all); err == nil {
+		err = json.Unmarshal(body, &whole)
+	}
+	if err != nil {
 		return &program.PlainError{Text: "Error retrieving members: " + err.Error(), Code: program.ExitFailed}
 	}
-	nodes = slices.DeleteFunc(nodes, func(n node) bool { return !pattern.MatchString(statusOf(&n)) })
+	for i, n := range all {
+		if pattern.MatchString(statusOf(&n)) {
+			nodes, entries = append(nodes, n), append(entries, whole[i])
+		}
+	}
 	if len(nodes) == 0 {
 		return &program.PlainError{Text: "", Code: program.ExitUsage}
 	}
 	if outputFormat(cmd) == formatJSON {
-		return printRaw(cmd.Root().Writer, body)
+		return printJSON(cmd.Root().Writer, entries)
 	}
 	return printNodes(cmd, nodes)
 }
@@ -214,7 +222,7 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("prune") {
 		query.Set("prune", "1")
 	}
-	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(args[0]), query)
+	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(peerAddress(args[0])), query)
 	return err
 }
 
