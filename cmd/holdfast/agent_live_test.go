@@ -2,6 +2,9 @@ package main
 
 import (
 	"net"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,12 +16,26 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports,
+// TestLive runs the scripts that need no program which a newcomer may lack. The gate has such programs, and would not notice.
+func TestLive(t *testing.T) {
+	scripts, err := filepath.Glob("testdata/live/*.txtar")
+	require.NoError(t, err)
+	for _, name := range scripts {
+		script, err := os.ReadFile(name)
+		require.NoError(t, err)
+		for _, call := range regexp.MustCompile(`(?m)^(?:! )?(?:exec|retry|exits \d+) (\S+)`).FindAllStringSubmatch(string(script), -1) {
+			require.Contains(t, []string{"holdfast", "sh", "truncate"}, call[1], "%s: move this to testdata/other_clients", name)
+		}
+	}
+	runLive(t, "testdata/live")
+}
+
+// runLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports,
 // $CLIENT_TLS and $OPS_TLS the same with https,
 // $CLIENT2 and so on are for more agents.
-func TestLive(t *testing.T) {
+func runLive(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/live",
+		Dir: dir,
 		Setup: func(env *testscript.Env) error {
 			for _, name := range []string{"CLIENT", "PEER", "OPS", "CLIENT2", "PEER2", "OPS2", "CLIENT3", "PEER3", "OPS3"} {
 				env.Setenv(name, freeURL(t))
