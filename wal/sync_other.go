@@ -4,5 +4,4 @@ package wal
 
 import "os"
 
-// syncData makes a file's content durable.
-func syncData(f *os.File) error { return f.Sync() }
+func fdatasync(f *os.File, _ uintptr) error { return f.Sync() }
