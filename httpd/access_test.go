@@ -267,6 +267,7 @@ func TestConcurrentChanges(t *testing.T) {
 
 // Watches end when their token expires, as at a shutdown. Others go on.
 func TestWatchEndsWithToken(t *testing.T) {
+	t.Parallel()
 	f := secured(t)
 	watch := func(query, who string) (*conn, *http.Response) {
 		c := f.dial()

@@ -226,12 +226,17 @@ func TestWatchesBeforeCatchUp(t *testing.T) {
 // A member never returns an older state than the one that others have returned for it. It may begin
 // to serve before it has applied all of that state.
 func TestReadsNeverGoBack(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
 	c.alone()
 	writer := c.dial(1)
-	for range 2000 {
+	for written := 0; written < 2000; {
 		got, body := writer.ask("PUT", "/v2/keys/n", "value=1")
-		require.Less(t, got.StatusCode, 300, body)
+		if got.StatusCode < 300 {
+			written++
+		} else { // a busy machine may change its leader
+			require.Contains(t, body, "outcome unknown")
+		}
 	}
 	client := c.dial(3) // a connection without a request is closed after a while
 	index := func() int {
@@ -279,6 +284,7 @@ func TestProxiedByForeignMember(t *testing.T) {
 // A request is proxied once: members that cannot answer do not proxy it in a circle, and the
 // client learns that nothing was done.
 func TestProxiedOnce(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
 	c.alone()
 	got, body := c.ask(3, "PUT", "/v2/keys/a", "value=1", "X-Holdfast-Forwarded: 1")

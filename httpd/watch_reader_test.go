@@ -136,6 +136,7 @@ func slowStreamGetsAllEvents(t *testing.T, f *fixture) {
 // A client that does not read delays no other client. The memory for its events is limited, for
 // each version of HTTP and any length of events.
 func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		version       string
 		bytes, events int

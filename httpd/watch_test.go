@@ -281,6 +281,7 @@ func TestPipelineLimitDuringWatch(t *testing.T) {
 // A server that closes a connection while the client still sends lets the client read all earlier
 // responses.
 func TestResponsesBeforeClose(t *testing.T) {
+	t.Parallel()
 	value := strings.Repeat("v", 200<<10)
 	rest := strings.Repeat("x", maxPipelined+maxPipelined/2)
 	watch := request("GET", "/v2/keys/k?wait=true&waitIndex=1000", "")

@@ -71,6 +71,13 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 		m := f.member.Metrics() // an entry is applied before it is counted
 		return f.member.Status().Ready && len(members) == 1 && members[0].Name == "one" && observed(m.CommitTime) == observed(m.BatchCommands)
 	})
+	// A member counts its first leader, and reads once, in goroutines of its own.
+	f.eventually("started", func() bool {
+		m := f.member.Metrics()
+		return m.LeaderChanges > 0 && m.ReadRounds > 0
+	})
+	_, err = f.member.Local() // reads again if that read has not returned yet
+	require.NoError(t, err)
 	return f
 }
 

@@ -198,11 +198,11 @@ func TestErrorsAreCounted(t *testing.T) {
 	assert.Zero(t, h.TotalCount())
 }
 
-// Disconnected watchers count as an error. They are connected again, and the slice continues.
+// Disconnected watchers count as an error. They are connected again, and the run continues.
 func TestWatchersLost(t *testing.T) {
 	f := newFlaky(t, 3) // 1 makes the key, 2 is the first round
 	o := small(Watch, f.Listener.Addr().String())
-	o.Slices = 1
+	o.Slices = 3 // each has a round at least
 	report, err := Measure(t.Context(), o, func(Run) {})
 	require.NoError(t, err)
 	r := report.Runs[0].Targets[0]
@@ -216,13 +216,13 @@ func TestWatchersLost(t *testing.T) {
 func TestWatchTimeout(t *testing.T) {
 	silent, _ := serveText(t, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")
 	o := small(Watch, silent)
-	o.Slices, o.Timeout = 1, 50*time.Millisecond
+	o.Slices, o.Timeout = 1, 2*time.Second // it also limits the requests that must succeed
 	report, err := Measure(t.Context(), o, func(Run) {})
 	require.NoError(t, err)
 	r := report.Runs[0].Targets[0]
 	assert.Zero(t, r.Count)
 	assert.Positive(t, r.Errors)
-	assert.Contains(t, r.ErrorSample, "5 of 5 watchers did not get an event within 50ms")
+	assert.Contains(t, r.ErrorSample, "5 of 5 watchers did not get an event within 2s")
 }
 
 // With a rate each request is sent once, and its latency counts from when it was due: a store that answers too slowly
@@ -253,10 +253,10 @@ func TestRate(t *testing.T) {
 	assert.Equal(t, int64(20), r.Operations)
 	assert.GreaterOrEqual(t, r.Latency.Max, 19*float64(pause/time.Millisecond)-95, "the last one was due after 95 ms")
 
-	o.Timeout = 3 * pause
+	o.Timeout, o.Rate = 100*pause, 2000 // there is time for half of the requests
 	report, err = Measure(t.Context(), o, func(Run) {})
 	require.NoError(t, err)
 	r = report.Runs[0].Targets[0]
 	assert.Positive(t, r.Errors)
-	assert.Less(t, r.Operations, int64(20))
+	assert.Less(t, r.Operations, int64(200))
 }

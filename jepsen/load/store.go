@@ -217,7 +217,14 @@ func (s *store) work(ctx context.Context, w Workload, length time.Duration, late
 		return s.workAt(ctx, w, length, latencies)
 	}
 	var stop atomic.Bool
-	return s.workAll(w, func(last time.Time) (time.Time, bool) { return last, !stop.Load() }, latencies, func() {
+	// The time counts from the first request on, or a short slice on a busy machine could have none.
+	begun := make(chan struct{})
+	begin := sync.OnceFunc(func() { close(begun) })
+	return s.workAll(w, func(last time.Time) (time.Time, bool) {
+		defer begin()
+		return last, !stop.Load()
+	}, latencies, func() {
+		<-begun
 		wait(ctx, length)
 		stop.Store(true)
 		s.expire(time.Now().Add(s.options.Timeout))

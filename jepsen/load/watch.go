@@ -88,10 +88,10 @@ func (w *watchers) stop() {
 	w.group = nil
 }
 
-// slice makes rounds for some time, or until ctx is done.
+// slice makes rounds for some time, one at least, or until ctx is done.
 func (w *watchers) slice(ctx context.Context, length time.Duration, latency *hdrhistogram.Histogram) sample {
 	var got sample
-	for end := time.Now().Add(length); ctx.Err() == nil && time.Now().Before(end); {
+	for end, more := time.Now().Add(length), true; more && ctx.Err() == nil; more = time.Now().Before(end) {
 		events, err := w.round(ctx, latency)
 		got.Count += events
 		if err == nil {

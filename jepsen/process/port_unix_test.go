@@ -11,7 +11,8 @@ import (
 
 // No other program gets a reserved port: a lock on the same file is refused.
 func TestPortsAreReserved(t *testing.T) {
-	const port = lastPort + 1 // no member gets this port
+	t.Setenv("TMPDIR", t.TempDir()) // a reservation lasts as long as the process, which may repeat this test
+	const port = firstPort
 	ours, err := reserve(port)
 	require.NoError(t, err)
 	assert.True(t, ours)

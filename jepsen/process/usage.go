@@ -17,41 +17,24 @@ type Usage struct {
 	Peak      int64         // the most that Resident has been
 }
 
-// ticksPerSecond is the unit of CPU times in /proc. It is the same on every Linux.
-const ticksPerSecond = 100
-
-// UsageOf reads the usage of a process from /proc, which only Linux has.
+// UsageOf reads the usage of a process. It needs Linux.
 func UsageOf(pid int) (Usage, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return Usage{}, fmt.Errorf("usage of process %d: %w", pid, err)
-	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return Usage{}, fmt.Errorf("usage of process %d: %w", pid, err)
 	}
-	u, err := parseUsage(string(stat), string(status))
+	u, err := parseMemory(string(status))
+	if err == nil {
+		u.CPU, err = cpuTime(pid)
+	}
 	if err != nil {
 		return Usage{}, fmt.Errorf("usage of process %d: %w", pid, err)
 	}
 	return u, nil
 }
 
-// parseUsage reads proc_pid_stat(5) and proc_pid_status(5).
-func parseUsage(stat, status string) (u Usage, err error) {
-	// The second field, the name of the program, may contain any characters. The last ")" ends it.
-	const utime, stime = 14 - 3, 15 - 3 // numbers of the manual, less those of the fields before
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	if len(fields) <= stime {
-		return u, fmt.Errorf("stat has %d fields", len(fields))
-	}
-	for _, field := range []int{utime, stime} {
-		ticks, err := strconv.ParseUint(fields[field], 10, 62)
-		if err != nil {
-			return u, fmt.Errorf("stat: %w", err)
-		}
-		u.CPU += time.Duration(ticks) * time.Second / ticksPerSecond
-	}
+// parseMemory reads proc_pid_status(5).
+func parseMemory(status string) (u Usage, err error) {
 	for line := range strings.Lines(status) {
 		name, rest, _ := strings.Cut(line, ":")
 		into := map[string]*int64{"VmRSS": &u.Resident, "RssAnon": &u.Anonymous, "VmHWM": &u.Peak}[name]

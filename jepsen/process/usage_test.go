@@ -10,26 +10,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The kernel reports CPU times in hundredths of a second and memory in kB of 1,024 bytes. The name of a program may
-// look like other fields.
-func TestParseUsage(t *testing.T) {
-	stat := "7 (a) b (c) S " + strings.Repeat("0 ", 10) + "150 50 " + strings.Repeat("0 ", 30)
+// The kernel reports memory in kB of 1,024 bytes. The name of a program may look like other fields.
+func TestParseMemory(t *testing.T) {
 	const status = "Name:\tVmRSS: 1 kB\nVmHWM:\t   30000 kB\nVmRSS:\t   20000 kB\nRssAnon:\t   10000 kB\nRssFile:\t 1 kB\n"
-	u, err := parseUsage(stat, status)
+	u, err := parseMemory(status)
 	require.NoError(t, err)
-	assert.Equal(t, Usage{CPU: 2 * time.Second, Resident: 20000 << 10, Anonymous: 10000 << 10, Peak: 30000 << 10}, u)
-	for name, bad := range map[string][2]string{
-		"no fields":  {"7 (a) S 1", status},
-		"CPU time":   {strings.Replace(stat, "150", "-1", 1), status},
-		"empty":      {stat, ""},
-		"a zombie":   {stat, "Name:\tx\nState:\tZ (zombie)\n"},
-		"unit":       {stat, strings.Replace(status, "20000 kB", "20000 MB", 1)},
-		"number":     {stat, strings.Replace(status, "20000 kB", "-1 kB", 1)},
-		"no RssAnon": {stat, strings.Replace(status, "RssAnon", "RssShmem", 1)},
+	assert.Equal(t, Usage{Resident: 20000 << 10, Anonymous: 10000 << 10, Peak: 30000 << 10}, u)
+	for name, bad := range map[string]string{
+		"empty":      "",
+		"a zombie":   "Name:\tx\nState:\tZ (zombie)\n",
+		"unit":       strings.Replace(status, "20000 kB", "20000 MB", 1),
+		"number":     strings.Replace(status, "20000 kB", "-1 kB", 1),
+		"no RssAnon": strings.Replace(status, "RssAnon", "RssShmem", 1),
 	} {
-		_, err := parseUsage(bad[0], bad[1])
+		_, err := parseMemory(bad)
 		assert.Error(t, err, name)
 	}
+}
+
+// CPU time is not rounded to the hundredths of a second that /proc has.
+func TestShortWorkHasACost(t *testing.T) {
+	var rest time.Duration
+	for range 10 {
+		u, err := UsageOf(os.Getpid())
+		require.NoError(t, err)
+		rest += u.CPU % (10 * time.Millisecond)
+	}
+	assert.Positive(t, rest)
 }
 
 // The usage of this process is plausible, and there is none of a process that does not exist.

@@ -49,6 +49,9 @@ func (r *run) upsetOnce(ctx context.Context, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTime)
 	defer cancel()
 	leader, err := r.cluster.Leader(ctx)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil // the run has ended meanwhile
+	}
 	if err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func (r *run) pause(m *process.Member) error {
 	}
 	err := syscall.Kill(pid, syscall.SIGSTOP)
 	if err == nil {
-		time.Sleep(paused)
+		time.Sleep(min(paused, r.between/2)) // a short run needs samples of this member, too
 	}
 	err = errors.Join(err, syscall.Kill(pid, syscall.SIGCONT))
 	r.upheavals.Add(1)

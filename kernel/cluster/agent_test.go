@@ -106,6 +106,7 @@ func (r *runningServer) read(path string) string {
 
 // It does not matter who joins whom. When Join returns, the new server votes.
 func TestServersJoinFromEitherSide(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
 	require.Nil(t, b.Member())
@@ -140,6 +141,7 @@ func TestIdleServersWaitTogether(t *testing.T) {
 // A leader leaves: the others go on. Its next start waits, with its old data, until it is joined again,
 // and then it is a new member.
 func TestLeaveAndRejoin(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
 	a.joins("b")
@@ -211,6 +213,7 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 // A leave that would stop the cluster is refused. The server stops and stays a member, and its next start
 // goes on without a join.
 func TestLastVotersAreKept(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b := c.first("a"), c.start("b", nil)
 	a.joins("b")
@@ -236,6 +239,7 @@ func TestLastVotersAreKept(t *testing.T) {
 
 // Two clusters never merge, from whichever side it is tried. Without its raft/ the server joins.
 func TestSecondBootstrap(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, x := c.first("a"), c.start("b", nil), c.first("x")
 	a.joins("b")
@@ -262,6 +266,7 @@ func TestSecondBootstrap(t *testing.T) {
 // A server that has lost its disk takes the place of its old member. It does not take that of one that
 // still answers.
 func TestWipedServerIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
 	a.joins("b")
@@ -304,6 +309,7 @@ func TestForceLeave(t *testing.T) {
 
 // A member that has moved is one node, and is not removed by its old address.
 func TestForceLeaveOfAMovedMember(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
 	a.joins("b")
@@ -324,6 +330,7 @@ func TestForceLeaveOfAMovedMember(t *testing.T) {
 
 // A member that was removed while it was down says so, and then waits to be joined.
 func TestRemovedServerComesBack(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
 	a.joins("b")
@@ -390,6 +397,7 @@ func TestJoinAtStart(t *testing.T) {
 // A leader removes a server that does not answer for long, but not one without which no majority would
 // answer.
 func TestDeadServerIsRemoved(t *testing.T) {
+	t.Parallel()
 	c := newServers(t)
 	impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
 	a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })

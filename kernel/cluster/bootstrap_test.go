@@ -27,6 +27,7 @@ func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, na
 // An idle server makes a cluster with its labels, in the directories that it is told. After a restart it has them, and knows what
 // the cluster lacks. Another server takes the uid of a lost one.
 func TestEnter(t *testing.T) {
+	t.Parallel()
 	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
 	data, disk := t.TempDir(), t.TempDir()
 	a := idleServer(t, memory, gossip, "n1", data)

@@ -18,6 +18,7 @@ import (
 // even if their term is higher, and logs the conflict. When one of the old disks is back, all
 // acknowledged writes are there.
 func TestMajorityRecreated(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
 	for _, m := range members[1:] {
@@ -77,6 +78,7 @@ func TestMajorityRecreated(t *testing.T) {
 // member missed too. These two are a majority without those entries, and could elect a leader
 // that loses them. They must not, because the first member is up and has the entries.
 func TestOldCopyIsNotElected(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
 	for _, m := range members[1:] {

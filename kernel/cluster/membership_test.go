@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -46,10 +47,16 @@ func change(t *testing.T, m *running, op kernel.Op, member kernel.Member) *kerne
 	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: op, Member: member})
 	require.NoError(t, err)
 	var result replica.ProposeResult
+	unknown := false
 	eventually(t, "a change of members", func() bool {
 		result, err = m.Replica().Propose(context.Background(), command)
+		unknown = unknown || errors.Is(err, replica.ErrUnknown)
 		return err == nil
 	})
+	// A leader that is removed may hand over before its answer has arrived. The next attempt finds no such member.
+	if unknown && op == kernel.OpMemberRemove && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
+		return nil
+	}
 	return result.Err
 }
 
@@ -244,6 +251,7 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 
 // What would cost the quorum is refused with the reason.
 func TestUnsafeChanges(t *testing.T) {
+	t.Parallel()
 	c, first := newGrowing(t)
 	put(t, first.Member, "/a", "1")
 	refused := change(t, first, kernel.OpMemberRemove, kernel.Member{ID: first.ID()})
@@ -298,6 +306,7 @@ func TestChangesAtOnce(t *testing.T) {
 // Members restart with other peer URLs, the leader among them. The cluster learns their new addresses
 // by itself. A copy of a running member's directory at another address is refused.
 func TestMoved(t *testing.T) {
+	t.Parallel()
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
 	moved := func(i int) (Config, *lines) {
@@ -342,6 +351,7 @@ func TestMoved(t *testing.T) {
 // that has moved. The copy gets the vote anew. When it has ended, the member finds out and takes its place
 // again.
 func TestCopyTakesThePlace(t *testing.T) {
+	t.Parallel()
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
 	for _, host := range []string{"n1", "n2"} {

@@ -131,6 +131,7 @@ func TestHistoryEvents(t *testing.T) {
 // Three members, started in any order, elect a leader and publish themselves. Then they serve
 // clients. Seven commands precede the first write, as in etcd.
 func TestThreeMembers(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 3, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			c := newTrio(t)

@@ -9,6 +9,7 @@ import (
 // A member whose hash differs from that of a majority is wrong. Without a majority nobody knows
 // which member is wrong.
 func TestCompare(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name      string
 		tampered  []int // members whose hash is made another one

@@ -13,12 +13,12 @@ import (
 
 // A new leader expires the keys that clients of the old one have set.
 func TestKeysExpireAfterFailover(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2})
 	require.NoError(t, err)
 	lead := c.leader()
-	_, err = c.live[lead].Propose(context.Background(), command)
-	require.NoError(t, err)
+	c.propose(c.live[lead], command)
 	next := c.live[(lead+1)%3]
 	// Followers have seen ticks by then, which must not count as asked.
 	c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })

@@ -25,6 +25,7 @@ func (c *trio) says(r *Replica, state HealthState, words string) Health {
 
 // Each member knows the health of the cluster, and names who is at fault.
 func TestHealth(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	for _, r := range c.live {
 		h := c.says(r, Healthy, "all 3 voters answer and have what is committed")
@@ -50,6 +51,7 @@ func TestHealth(t *testing.T) {
 
 // The worst condition decides, and all are named, the worst first.
 func TestWorstConditionDecides(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	leader := c.leader()
 	r := c.live[leader]

@@ -46,6 +46,7 @@ const (
 // When the leader's process has ended, the first of the other voters, by id, stands for election at
 // once, without a timeout. If that one is down as well, the next one does.
 func TestSuccession(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		name    string
 		members int
@@ -79,6 +80,7 @@ func TestSuccession(t *testing.T) {
 // A leader that only closed a connection stays the leader. The end of a follower's connection has
 // no effect.
 func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, patient(map[uint64]*said{}))
 	lead := c.leader()
 	term := c.live[lead].currentRaft().CurrentTerm()
@@ -114,6 +116,7 @@ func patient(all map[uint64]*said) func(*Config) {
 
 // A successor that is slow when the one before it is elected does not depose it.
 func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, patient(map[uint64]*said{}))
 	lead := c.leader()
 	successors := c.successors(lead)
@@ -144,6 +147,7 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 // A successor whose log may be behind loses its election. Then the next one is elected, without a
 // timeout.
 func TestSuccessorWhoseLogIsBehind(t *testing.T) {
+	t.Parallel()
 	all := map[uint64]*said{}
 	c := newCluster(t, 3, patient(all))
 	lead := c.leader()
@@ -179,6 +183,7 @@ func (n unreachable) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // No answer to a connection attempt does not prove that the leader has ended.
 func TestNoSuccessionWithoutARefusal(t *testing.T) {
+	t.Parallel()
 	var addr atomic.Pointer[string]
 	c := newCluster(t, 3, func(cfg *Config) {
 		patient(map[uint64]*said{})(cfg)

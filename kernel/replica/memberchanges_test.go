@@ -113,6 +113,7 @@ func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
 // A member is removed from the table, and then another one fails, before the leader has taken the vote of the first. The
 // two that are left still need it. It goes when the failed one is back.
 func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
+	t.Parallel()
 	c, stopped := newRemovableCluster(t, 3)
 	leader := c.leader()
 	r, removed, failed := c.live[leader], c.peers[(leader+1)%3], (leader+2)%3

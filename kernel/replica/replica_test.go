@@ -72,6 +72,7 @@ func TestLeaderIsLostAndComesBack(t *testing.T) {
 // A leader that is cut off serves no linearizable read, and its writes end with ErrUnknown. The
 // other members continue.
 func TestDeposedLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	old := c.leader()
 	c.put(c.live[old], "/k", "1")
@@ -157,12 +158,12 @@ func TestConcurrentWriters(t *testing.T) {
 
 // Keys expire through the log, on every member, and not too early.
 func TestExpiry(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1})
 	require.NoError(t, err)
 	called := time.Now()
-	_, err = c.live[0].Propose(context.Background(), command)
-	require.NoError(t, err)
+	c.propose(c.live[0], command)
 	for _, r := range c.live {
 		c.eventually("expired", func() bool {
 			v, err := r.Local()

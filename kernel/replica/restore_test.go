@@ -49,6 +49,7 @@ func (c *trio) sameState(want string) {
 // A restore through a follower replaces the store on all members, although the leader stops in the middle.
 // Watches end, and times to live go on.
 func TestRestoreWhileTheLeaderStops(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.raiseLevel()
 	for i := range 4 {
@@ -118,6 +119,7 @@ func TestRestoreThatFails(t *testing.T) {
 
 // Without a quorum a restore does not begin.
 func TestRestoreWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.raiseLevel()
 	c.stop(1)

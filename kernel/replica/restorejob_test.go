@@ -11,6 +11,7 @@ import (
 // A restore of tables belongs to one member. If that does not answer, the leader carries the restore on, but not
 // one that only that member can carry out: that waits until the member is back, or has left the cluster.
 func TestRestoreJobIsTakenOver(t *testing.T) {
+	t.Parallel()
 	for _, anywhere := range []bool{true, false} {
 		c := newCluster(t, 3, nil)
 		c.setUp()

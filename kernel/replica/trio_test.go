@@ -132,10 +132,16 @@ func set(path, value string) []byte {
 // again.
 func (c *trio) put(r *Replica, path, value string) ProposeResult {
 	c.t.Helper()
+	return c.propose(r, set(path, value))
+}
+
+// propose repeats a command until it is confirmed: a busy machine has elections that no test asked for.
+func (c *trio) propose(r *Replica, command []byte) ProposeResult {
+	c.t.Helper()
 	var result ProposeResult
 	c.eventually("a write", func() bool {
 		var err error
-		result, err = r.Propose(context.Background(), set(path, value))
+		result, err = r.Propose(context.Background(), command)
 		if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotReady) {
 			require.ErrorIs(c.t, err, ErrNoLeader)
 		}

@@ -32,6 +32,7 @@ func (c *trio) write(r *Replica, path string, n int, value string) {
 // A watch gets the events that were in the history when it began, however much is written before
 // its client takes them.
 func TestReplayIsNotDiscarded(t *testing.T) {
+	t.Parallel()
 	for _, kept := range []int{kernel.DefaultHistoryEvents, 5000} {
 		t.Run(fmt.Sprint(kept), func(t *testing.T) {
 			c, r := keep(t, kept)
@@ -53,6 +54,7 @@ func TestReplayIsNotDiscarded(t *testing.T) {
 // A slow watcher reads the event history. When its next event is no longer there, the watch ends
 // without an error, and without a gap before its end.
 func TestSlowWatcherReadsTheHistory(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		kept, events int
 		size, want   int
