@@ -1,6 +1,8 @@
 package backups
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,8 +18,25 @@ import (
 	"holdfast/kernel/archive/backup"
 )
 
-// restoreTime is the longest time until a restore has reached a moment.
-const restoreTime = 5 * time.Minute
+// errMissed says that a backup or restore had ended before a member could be killed. With few keys its moments are short.
+var errMissed = errors.New("it had ended before the kill")
+
+// tries is how often a moment may be missed.
+const tries = 20
+
+// untilHit repeats a step as long as it misses its moment.
+func (r *run) untilHit(moment string, step func() error) (err error) {
+	for range tries {
+		if err = step(); !errors.Is(err, errMissed) {
+			break
+		}
+		r.say("%s: %v", moment, err)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", moment, err)
+	}
+	return nil
+}
 
 // lastTable is the last one that a backup writes.
 var lastTable = tableName(tables - 1)
@@ -52,9 +72,14 @@ var backupKills = []backupKill{
 
 // killDuringBackups kills members that make backups, and repeats these.
 func (r *run) killDuringBackups() error {
-	for i, k := range backupKills {
-		if err := r.killDuringBackup(k, fmt.Sprintf("killed-%d", i+1)); err != nil {
-			return fmt.Errorf("%s: %w", k.moment, err)
+	number := 0
+	for _, k := range backupKills {
+		err := r.untilHit(k.moment, func() error {
+			number++
+			return r.killDuringBackup(k, fmt.Sprintf("killed-%02d", number))
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -87,15 +112,20 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 	}
 	killed := make(chan error, 1)
 	k.arm(r, id, func() { killed <- r.kill(worker, role, k.moment) })
-	if err := r.save(worker, id, p); err == nil {
-		return errors.New("the backup was completed before the kill")
+	saved := r.save(worker, id, p)
+	select {
+	case err = <-killed:
+	case <-time.After(readyTime):
+		err = errors.Join(errors.New("the backup did not get there"), saved)
 	}
-	if err := <-killed; err != nil {
+	if err != nil {
 		return err
 	}
 	list, err := r.holdfast(another, "backup", "list", "--location", p.location())
-	if err == nil && strings.Contains(list, id) {
-		err = fmt.Errorf("half a backup is listed: %s", list)
+	if err == nil && (saved == nil || strings.Contains(list, id)) {
+		// The kill came too late, if the backup is whole.
+		r.Kills--
+		return cmp.Or(r.start(worker), r.expectBackup(worker, id, p), errMissed)
 	}
 	if err == nil && !k.other {
 		another, err = worker, r.start(worker)
@@ -111,13 +141,18 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 			return err
 		}
 	}
+	return r.expectBackup(another, id, p)
+}
+
+// expectBackup checks that a backup has the changed state, and that no other try has left files.
+func (r *run) expectBackup(m *process.Member, id string, p place) error {
 	if err := checkFiles(p); err != nil {
 		return err
 	}
-	if err := r.restore(another, id, p.location(), backup.Overwrite); err != nil {
+	if err := r.restore(m, id, p.location(), backup.Overwrite); err != nil {
 		return err
 	}
-	return r.expect(another, r.changed)
+	return r.expect(m, r.changed)
 }
 
 // restoreKill is a moment of a restore at which a member is killed.
@@ -131,7 +166,7 @@ type restoreKill struct {
 
 var restoreKills = []restoreKill{
 	{"while a table is copied", 0, false, true, func(t []backup.TableProgress) bool {
-		return t[tables/4].State == backup.Copying && t[tables/4].KeysDone > 0
+		return slices.ContainsFunc(t[tables/4:], func(t backup.TableProgress) bool { return t.State == backup.Copying && t.KeysDone > 0 })
 	}},
 	{"at the swap of a table", 1, true, true, atSwap},
 	{"at the swap of a table", 1, false, false, atSwap},
@@ -148,12 +183,15 @@ func atSwap(t []backup.TableProgress) bool {
 func (r *run) killDuringRestores() error {
 	for _, k := range restoreKills {
 		p := r.places[k.place]
-		err := r.killDuringRestore(k, p)
-		if err == nil {
-			err = r.restore(r.cluster.Members[0], "changed", p.location(), backup.Overwrite)
-		}
+		err := r.untilHit(k.moment, func() error {
+			err := r.killDuringRestore(k, p)
+			if err != nil && !errors.Is(err, errMissed) {
+				return err
+			}
+			return cmp.Or(r.restore(r.cluster.Members[0], "changed", p.location(), backup.Overwrite), err)
+		})
 		if err != nil {
-			return fmt.Errorf("%s: %w", k.moment, err)
+			return err
 		}
 	}
 	return nil
@@ -171,9 +209,10 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 	case k.worker:
 		victim, witness, role = follower, leader, "a follower that restores "+p.from()
 	}
+	restoring, ended := context.WithCancel(r.ctx)
 	killed := make(chan error, 1)
 	go func() {
-		err := r.await(witness, k.reached)
+		err := await(restoring, witness, k.reached)
 		if err == nil {
 			err = r.kill(victim, role, k.moment)
 		}
@@ -185,7 +224,12 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 	err = r.step("overwrite all tables "+p.from()+" meanwhile", func() error {
 		return r.restore(worker, "old", p.location(), backup.Overwrite)
 	})
-	if err = errors.Join(err, <-killed); err != nil {
+	ended()
+	killing := <-killed
+	if err != nil && errors.Is(killing, errMissed) {
+		return err
+	}
+	if err = errors.Join(err, killing); err != nil {
 		return err
 	}
 	if !victim.Running() {
@@ -196,9 +240,9 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 	return r.expect(victim, r.old)
 }
 
-// await waits until a member knows that the restore of the old state has reached a moment.
-func (r *run) await(m *process.Member, reached func([]backup.TableProgress) bool) error {
-	for deadline := time.Now().Add(restoreTime); time.Now().Before(deadline) && r.ctx.Err() == nil; {
+// await waits until a member knows that the restore of the old state has reached a moment. The context ends with the restore.
+func await(restoring context.Context, m *process.Member, reached func([]backup.TableProgress) bool) error {
+	for restoring.Err() == nil {
 		p, err := restoreProgress(m)
 		if err != nil {
 			return err
@@ -207,7 +251,7 @@ func (r *run) await(m *process.Member, reached func([]backup.TableProgress) bool
 			return nil
 		}
 	}
-	return errors.New("that moment was not seen")
+	return errMissed
 }
 
 // restoreProgress asks a member for the last restore.
