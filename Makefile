@@ -6,8 +6,11 @@ OUT      ?= bin/guest.wasm
 TESTARGS ?=
 # "gate" adds the tests that only the gate runs: those that take long, and comparisons with the real etcd.
 TAGS     ?=
-# Packages that are tested at a time. Most tests wait for clocks and elections, not for a processor.
+# Packages that are tested at a time. Most tests wait for clocks and elections, not for a processor:
+# that is also why eight tests of a package may run at a time.
 PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+# Those that wait longest begin first: the others are compiled meanwhile.
+WAITING   = ./kernel/replica ./kernel/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
 RACE_PKGS  = ./kernel/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/load ./cmd/holdfast ./cmd/holdfast/internal/...
@@ -22,10 +25,13 @@ help: ## list the targets
 
 # Nothing but the source and the commit goes into the programs: the same commit
 # gives the same bytes in any directory.
-BUILD = mkdir -p bin && CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=auto -o bin/
+BUILDFLAGS = -trimpath -buildvcs=auto -o bin/
+BUILD      = CGO_ENABLED=0 $(GO) build $(BUILDFLAGS)
 
 build: ## build the programs into bin/
-	$(BUILD) ./cmd/...
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
+	$(GO) mod download github.com/tetratelabs/wazero
+	CGO_ENABLED=0 GOOS= GOARCH= $(GO) run -trimpath -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
 
 # Only the daemon: the tools would take as long again.
 run: ## build and start a store of one member on 127.0.0.1:2379
@@ -36,8 +42,11 @@ cluster: ## start three members on this machine; Ctrl-C stops them
 	$(BUILD) ./cmd/holdfast
 	exec .ci/cluster
 
+# With the flags of BUILD, also for what tests build: no package is compiled twice. Compiling takes most of the time,
+# and less if compiler and linker collect less garbage.
 test: ## run the tests (a few minutes)
-	$(GO) test -p $(PACKAGES) -vet=off -tags '$(TAGS)' $(TESTARGS) ./...
+	CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath" \
+	  $(GO) test -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS) $(WAITING) ./...
 
 check: lint race sim ## all that has to hold before a change is done (half an hour)
 	$(MAKE) test TAGS=gate
@@ -58,10 +67,10 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	  sed 's|^\(.*\)/[^/]*:[0-9]*:func \(.*\)$$|\1 \2|' | sort | \
 	  while read -r dir target; do \
 	    echo "$$dir $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir" || exit 1; \
+	    $(GO) test -tags gate -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir" || exit 1; \
 	  done
 
-sim: guest ## simulate whole clusters under every fault: is it right? (five minutes)
+sim: guest ## simulate whole clusters under every fault: is it right? (two minutes)
 	bin/holdfast-sim sweep --preset quick
 
 guest: build ## build what the simulator runs; OVERLAY and MODFILE plant faults of your own, OUT is where it goes

@@ -19,8 +19,11 @@ func (k *rightsCheck) checkAccess() {
 			unclear = append(unclear, s)
 			continue
 		}
-		if k.restoredAt(s.from) {
-			continue // see below
+		if archives := k.restoredAt(s.from); slices.ContainsFunc(archives, s.comesFrom) {
+			if slices.ContainsFunc(archives, accessState.empty) {
+				unclear = append(unclear, s)
+			}
+			continue
 		}
 		if cause := k.causeOf(&before, &s, matched); cause >= 0 {
 			matched[cause] = true
@@ -43,8 +46,29 @@ func (k *rightsCheck) checkAccess() {
 	}
 }
 
-func (k *rightsCheck) restoredAt(entry uint64) bool {
-	return slices.ContainsFunc(k.log.restores, func(e Event) bool { return e.Table == "" && k.log.at(e.Index).LogIndex == entry })
+// restoredAt returns the users and roles of each archive that an entry can have restored. Archives of one store index may have
+// different ones.
+func (k *rightsCheck) restoredAt(entry uint64) (archives rightsLog) {
+	for _, e := range k.log.restores {
+		if e.Table != "" || k.log.at(e.Index).LogIndex != entry {
+			continue
+		}
+		for i := range k.run.History {
+			if o := &k.run.History[i]; o.Op == Restore && o.Archive == e.Archive && o.Outcome != Fail {
+				archives = append(archives, k.rights.between(o.ArchiveEntry, o.ArchiveEntry)[0])
+			}
+		}
+	}
+	return archives
+}
+
+// empty reports whether there have never been users or roles. The restore of such an archive leaves those that there are, and
+// another command of its entry may change them.
+func (s accessState) empty() bool { return s.Is.Revision == 0 }
+
+// comesFrom reports whether the restore of an archive has put these users and roles in place.
+func (s accessState) comesFrom(archive accessState) bool {
+	return !archive.empty() && sameAccess(&archive.Is, &s.Is)
 }
 
 // causeOf returns the operation that turned one state into the next, or -1. Of several it is the confirmed one that
@@ -63,24 +87,12 @@ func (k *rightsCheck) causeOf(before, s *accessState, matched []bool) int {
 	return best
 }
 
-// checkRestored checks the users and roles after a restore. An archive without any leaves those that there are.
+// checkRestored checks the users and roles after a restore.
 func (k *rightsCheck) checkRestored(g *logged) {
-	now, known := k.rights.between(g.LogIndex, g.LogIndex)[0], false
-	for i := range k.run.History {
-		o := &k.run.History[i]
-		if o.Op != Restore || o.Archive != g.Archive || o.Outcome == Fail {
-			continue
-		}
-		known = true
-		want := k.rights.between(o.ArchiveEntry, o.ArchiveEntry)[0]
-		if want.Is.Revision == 0 {
-			want = k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
-		}
-		if sameAccess(&want.Is, &now.Is) {
-			return
-		}
-	}
-	if known {
+	now, archives := k.rights.between(g.LogIndex, g.LogIndex)[0], k.restoredAt(g.LogIndex)
+	before := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
+	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1 // checkAccess finds its cause
+	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
 		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, leaves %s; its archive has others", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
 	}
 }

@@ -53,6 +53,7 @@ const actionGet = "get"
 // misanswered returns why no server may ever give this answer; "" if one may. The actions of
 // changes and of watched events are compared with the log elsewhere.
 func misanswered(o *Operation) string {
+	parameter, code := o.invalidParameter()
 	switch {
 	case o.Odd != "":
 		return "was answered with a contradiction: " + o.Odd
@@ -67,6 +68,8 @@ func misanswered(o *Operation) string {
 			return fmt.Sprintf("has a URI that is too long, and was answered with status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""
+	case code != 0 && o.answered() && o.ErrorCode != code:
+		return fmt.Sprintf("has the invalid parameter %s, and was answered with code %d", parameter, o.ErrorCode)
 	case o.tooLong():
 		if o.answered() && (o.Status != http.StatusRequestEntityTooLarge || o.ErrorCode != codeInvalidField) {
 			return fmt.Sprintf("has a value that is too long, and was answered with status %d and code %d", o.Status, o.ErrorCode)
@@ -76,7 +79,7 @@ func misanswered(o *Operation) string {
 		return "was answered with nodes that are not sorted"
 	case o.Status != 0:
 		return fmt.Sprintf("was answered with status %d, which does not go with what was answered (code %d): %s", o.Status, o.ErrorCode, o.Error)
-	case o.ErrorCode == 0, internal(o.ErrorCode), slices.Contains(codesOf[o.Op], o.ErrorCode),
+	case o.ErrorCode == 0, o.ErrorCode == code, internal(o.ErrorCode), slices.Contains(codesOf[o.Op], o.ErrorCode),
 		o.ErrorCode == codeRootReadOnly && o.Key == "/" && !o.Op.Reads():
 		return ""
 	}

@@ -41,7 +41,6 @@ func everyField(s *runBuilder) {
 			}
 		}
 	}
-	s.r.History[i].RaftIndex, s.r.History[i].RaftTerm = 0, 0 // see below
 	do(Operation{Op: Delete, Key: "/f/a"})
 }
 

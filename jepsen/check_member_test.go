@@ -134,7 +134,8 @@ func watches1(s *runBuilder) {
 		s.pass(time.Second)
 	}), from)
 	old := s.poll(Operation{Key: "/w", WaitIndex: uint64(s.k.Index()) - ringFor}, func() {})
-	s.r.History[old].Outcome, s.r.History[old].ErrorCode = Fail, codeEventCleared
+	refused := &s.r.History[old]
+	refused.Outcome, refused.ErrorCode, refused.PrevModified = Fail, codeEventCleared, uint64(s.k.Index())-ringFor+1
 }
 
 // watchAt returns the n-th watch of a run.
@@ -201,6 +202,7 @@ func TestWatchTellsApart(t *testing.T) {
 		{"a member keeps quiet when its client reads on", func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Conduct = Pauses }, "ended without event"},
 		{"a member keeps quiet for long after a cut", func(s *runBuilder) { afterCut(s, 2500*time.Millisecond) }, "ended without event"},
 		{"401 for what the ring holds", func(s *runBuilder) { watchAt(s, 7).WaitIndex++ }, "refused with code 401: true"},
+		{"401 names another beginning of the ring", func(s *runBuilder) { watchAt(s, 7).PrevModified-- }, "was told that the ring begins"},
 		{"401 by a member that was not so far", func(s *runBuilder) {
 			o := watchAt(s, 7)
 			o.WaitIndex, o.EtcdIndex = o.WaitIndex+1, 0

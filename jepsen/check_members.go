@@ -59,11 +59,20 @@ func checkElections(r *Run, c *collector) {
 			c.add("", o.At, "%s (life %d) leads term %d from %s on with the votes of %q; the voters in its configuration are %q",
 				o.Member, o.Life, o.Term, sec(o.At), votes, voters)
 		}
-		if committed != nil && committed.Term < o.Term && !slices.ContainsFunc(committed.Servers, func(s Server) bool { return s.Votes && r.member(s.Addr) == o.Member }) {
+		if committed != nil && committed.Term < o.Term && !r.mayLead(o.Member, committed, r.Configurations[:next]) {
 			c.add("", o.At, "%s (life %d) leads term %d from %s on; it is no voter since the configuration of entry %d, committed by %s: %s",
 				o.Member, o.Life, o.Term, sec(o.At), committed.Index, sec(committed.At), namesOf(r, committed.Servers))
 		}
 	}
+}
+
+// mayLead reports whether a member votes in the last committed configuration, or in a later one that it has stored. A member
+// uses a configuration before it is committed (Raft dissertation, section 4.1).
+func (r *Run) mayLead(member string, committed *Configuration, reported []Configuration) bool {
+	votes := func(s Server) bool { return s.Votes && r.member(s.Addr) == member }
+	return slices.ContainsFunc(committed.Servers, votes) || slices.ContainsFunc(reported, func(k Configuration) bool {
+		return k.Member == member && k.Index > committed.Index && k.Term >= committed.Term && slices.ContainsFunc(k.Servers, votes)
+	})
 }
 
 // checkSettled compares the last table of members with Raft's configuration, and that with the one that

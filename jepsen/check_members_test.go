@@ -88,3 +88,19 @@ func TestOnlyTheDestroyedNeedNoVote(t *testing.T) {
 		}
 	}
 }
+
+// A member may lead as soon as it has stored the entry that gives it a vote, but not by one that was overwritten.
+func TestPromotedMemberMayLead(t *testing.T) {
+	for term, allowed := range map[uint64]bool{1: false, 2: true} {
+		s := newRunBuilder(t)
+		threeVote(s)
+		committed, own := &s.r.Configurations[0], &s.r.Configurations[2]
+		committed.Servers, committed.Term = servers("n1", "n3"), 2
+		own.Stage, own.Index, own.Term = Stored, 2, term
+		c := &collector{}
+		checkElections(s.end(), c)
+		if found := c.result().Findings; (len(found) == 0) != allowed {
+			t.Errorf("promoted in term %d, found: %v", term, found)
+		}
+	}
+}

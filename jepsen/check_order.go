@@ -74,6 +74,8 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 			c.operations++
 		}
 		switch {
+		case watches(o.Op) && o.EtcdIndex != 0 && o.ErrorCode == 0:
+			p.queries = append(p.queries, o)
 		case !asksState(o):
 			if !o.Op.Reads() && o.Outcome == OK && o.ModifiedIndex == 0 && !restoring(o.Op) {
 				c.add(o.Key, o.Return, "%s was confirmed without an index", r.describe(o))
@@ -124,6 +126,9 @@ func (p *replay) run() {
 	for i := uint64(1); i <= p.log.last() && p.log.sure(i); i++ {
 		g := p.log.at(i)
 		p.follow(g)
+		if g.Session != p.wall.session {
+			p.checkOpening(g)
+		}
 		p.wall.follow(g, p.c)
 		p.tree.apply(g.Event, g.nowAt())
 		p.answers(i)
@@ -163,8 +168,12 @@ func (p *replay) ask(o *Operation) {
 		p.c.add(o.Key, o.Return, "%s shows index %d, which nobody had applied by then: %s was the first, at %s", p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
 		return
 	}
-	if o.Op == Backup {
+	switch {
+	case o.Op == Backup:
 		p.askTables(o)
+		return
+	case watches(o.Op): // what it shows is for checkWatch
+		p.askEntry(o)
 		return
 	}
 	want := p.tree.answer(o)
@@ -187,6 +196,10 @@ func (p *replay) ask(o *Operation) {
 		if saves(o.Op) {
 			p.askSaved(o)
 		}
+	}
+	if at := cmp.Or(o.Node, o.Key); got != 0 && got != codeTestFailed && o.Op != Head && at != p.tree.stop(o.Key) {
+		p.c.add(o.Key, o.Return, "%s was answered with %s for %s; at index %d that was so for %s", p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
+		return
 	}
 	if n := p.tree.get(o.Key); got == codeTestFailed && !metAll(o, n) {
 		p.c.add(o.Key, o.Return, "%s is said to have met %q of index %d; at index %d the key held %q of index %d%s",

@@ -221,6 +221,17 @@ func TestOrderTellsApart(t *testing.T) {
 		{"a refusal that the state does not ask for", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 }, "asks for success"},
 		{"a compare that met something else", func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" }, "is said to have met"},
 		{"a refusal of another kind", func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 }, "directory not empty"},
+		{"expirations are those of another wall clock", func(s *runBuilder) {
+			s.pass(5 * time.Second)
+			s.elect("n2", 3)
+			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 9})
+			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Offset += 4e9 })
+		}, "has the wall clock of a session that was opened at"},
+		{"a refusal names another key", func(s *runBuilder) { find(s, Create, Fail).Node = "/a" }, "for /a; at index"},
+		{"a missing key is said to be another", func(s *runBuilder) {
+			s.r.History[s.do(Operation{Op: Read, Key: "/none/below"})].Node = ""
+		}, "that was so for /none"},
+		{"a watch names an entry of another state", func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 }, "the store was at another index there"},
 		{"an answer at an index that nobody reached", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 }, "no member ever got there"},
 		{"an in-order key with a wrong name", func(s *runBuilder) {
 			o := find(s, InOrder, OK)
@@ -289,6 +300,9 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 				o.Prev, o.PrevIndex = "", uint64(s.k.Index())
 			}
 		}
+		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "anew") {
+			o.Ways = setsAnew
+		}
 		if o.Op == Refresh || !o.Op.Reads() && rapid.IntRange(0, 3).Draw(t, "ttl") == 0 {
 			o.TTL = int64(rapid.IntRange(1, 3).Draw(t, "seconds"))
 		}
@@ -298,7 +312,7 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 		after := s.now + int64(rapid.IntRange(1, 200).Draw(t, "after"))*ms
 		switch {
 		case o.Op == Watch:
-			o.Outcome, o.EtcdIndex, o.Recursive = OK, uint64(s.k.Index()), true
+			o.Outcome, o.EtcdIndex, o.RaftIndex, o.RaftTerm, o.Recursive = OK, uint64(s.k.Index()), uint64(s.log), s.session.Term, true
 			after = s.now + ms
 		case o.Op.Reads():
 			s.look(&o)
@@ -340,4 +354,16 @@ func TestOrderNoticesAnyShiftedRead(t *testing.T) {
 		a.Result, a.ModifiedIndex, a.CreatedIndex, a.EtcdIndex = b.Result, b.ModifiedIndex, b.CreatedIndex, b.EtcdIndex
 		require.NotEmpty(rt, findings(t, s.end(), "order"))
 	})
+}
+
+// The longer a run has lasted, the further the rate error of a clock may have taken its wall clock.
+func TestWallClockDrifts(t *testing.T) {
+	for ahead, found := range map[time.Duration]bool{4 * time.Second: false, 6 * time.Second: true} {
+		s := newRunBuilder(t)
+		s.pass(300 * time.Second)
+		s.elect("n2", 3)
+		s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
+		eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Offset += int64(ahead) })
+		require.Equal(t, found, len(findings(t, s.end(), "order")) > 0, "%v", ahead)
+	}
 }

@@ -17,11 +17,27 @@ func (s *serviceCheck) checkReturns() {
 		if s.run.restoredDuring(back.At, back.At+int64(back.Useless)) {
 			limit += s.run.Election // the snapshot that it got may have been too old then, and it needed another
 		}
-		if limit > 0 && back.Useless > limit {
+		switch idle := s.run.withoutProgress(back); {
+		case limit == 0:
+		case idle > limit:
+			s.c.add("", back.At+int64(back.Useless), "%s came back at %s, when all was healed, and applied nothing for %v although it was behind; it may take %v, of election timeouts of %v",
+				back.Member, sec(back.At), idle, limit, s.run.Election)
+		case back.Useless > limit && !s.run.ShortRequests:
 			s.c.add("", back.At+int64(back.Useless), "%s came back at %s, when all was healed, and for %v had not caught up with what somebody had applied by then; it may take %v, of election timeouts of %v",
 				back.Member, sec(back.At), back.Useless, limit, s.run.Election)
 		}
 	}
+}
+
+// withoutProgress returns the longest time in which a member applied nothing before it had caught up.
+func (r *Run) withoutProgress(back Return) time.Duration {
+	longest, last, until := int64(0), back.At, back.At+int64(back.Useless)
+	for i := range r.Commits {
+		if c := &r.Commits[i]; c.Member == back.Member && last < c.At && c.At < until {
+			longest, last = max(longest, c.At-last), c.At
+		}
+	}
+	return time.Duration(max(longest, until-last))
 }
 
 // restoredDuring reports whether clients restored an archive or a table in a time.

@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -130,6 +131,28 @@ func TestRightsTellsApart(t *testing.T) {
 	})
 }
 
+// An archive without users leaves those that there are. A client may change them in the entry of its restore, and nobody else.
+func TestChangeInTheEntryOfARestore(t *testing.T) {
+	s := newRunBuilder(t)
+	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
+	old := s.archive()
+	s.prepare()
+	s.restore(old)
+	swap, reported := uint64(s.log)-1, len(s.r.Access)
+	s.allow(&rights[0], true)
+	for i := reported; i < len(s.r.Access); i++ {
+		s.r.Access[i].LogIndex = swap
+	}
+	r := s.end()
+	assert.Empty(t, findings(t, r, "rights"))
+	r.AccessChanges = r.AccessChanges[:len(r.AccessChanges)-1]
+	assert.Len(t, findings(t, r, "rights"), 1)
+	for i := reported; i < len(r.Access); i++ {
+		r.Access[i].Is.Revision++
+	}
+	assert.Len(t, findings(t, r, "rights"), 1, "the restore has changed them, too")
+}
+
 // Without any users nobody may be refused.
 func TestRefusedWithoutUsers(t *testing.T) {
 	s := newRunBuilder(t)
@@ -153,4 +176,21 @@ func TestSpan(t *testing.T) {
 	r.Roles = append(r.Roles, Role{Member: "n1", Life: 2, At: s.now})
 	from, _ = p.span(r, o)
 	assert.Equal(t, r.Commits[0].LogIndex, from)
+}
+
+// A client that pauses learns late that its watch has ended with its right. One that still has the right misses no event.
+func TestLateReaderLosesItsRight(t *testing.T) {
+	for user, found := range map[string]int{visitor: 0, worker: 1} {
+		s := newRunBuilder(t)
+		s.prepare()
+		s.allow(&rights[0], true)
+		s.chat("", 50*time.Millisecond)
+		i := s.poll(Operation{Key: "/rights/a", User: user, RaftIndex: uint64(s.log)}, func() {
+			s.allow(&rights[0], false)
+			s.do(Operation{Op: Write, Key: "/rights/a", Arg: "1", User: worker})
+			s.chat("", time.Second)
+		})
+		s.r.History[i].Conduct = Pauses
+		assert.Len(t, findings(t, s.end(), "watch"), found, user)
+	}
 }

@@ -253,6 +253,11 @@ func TestAnswersTellsApart(t *testing.T) {
 		{"a read of cleared events", refused(Read, 401), "code 401, which there is not"},
 		{"a refresh without a ttl", refused(Refresh, 212), "code 212, which there is not"},
 		{"an invalid field", refused(CAS, 209), "code 209, which there is not"},
+		{"an invalid parameter is ignored", func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" }, "invalid parameter ttl=1s, and was answered with code 0"},
+		{"another parameter is blamed", func(s *runBuilder) {
+			refused(Read, 202)(s)
+			s.r.History[0].Ways = "prevIndex=-1"
+		}, "invalid parameter prevIndex=-1, and was answered with code 202"},
 		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = longForm("a", longestSent) }, "has a value that is too long, and was answered with status 0 and code 0"},
 		{"a value that is too long is refused for its key", func(s *runBuilder) {
 			refused(Write, 102)(s)

@@ -1,6 +1,10 @@
 package jepsen
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"time"
+)
 
 // wallClock is what members add to cluster time to show clients Unix time. It is that of a leader's clock session.
 type wallClock struct {
@@ -19,6 +23,32 @@ func (w *wallClock) follow(g *logged, c *collector) {
 			g.Index, g.Event, sec(g.Offset-w.offset), g.Session)
 	}
 	*w = wallClock{g.Session, g.Offset}
+}
+
+// wallError is how much a leader's wall clock may be off, besides its rate error and the stalls of clocks.
+const wallError = 2 * time.Second
+
+// checkOpening checks the wall clock of the clock session in which an event was applied. It is what the leader's clock
+// showed at the opening, so after its election and before anybody had applied the entry.
+func (p *replay) checkOpening(g *logged) {
+	i := slices.IndexFunc(p.log.entries, func(k *Commit) bool { return k.Session == g.Session })
+	if p.r.Epoch == 0 || i < 0 || len(p.log.restores) > 0 { // a restore opens another session in the same term
+		return
+	}
+	from, to := int64(0), p.log.entries[i].At
+	for i := range p.r.Roles {
+		if o := &p.r.Roles[i]; o.State == "leader" && o.Term == g.Session {
+			from = o.At
+		}
+	}
+	off := int64(wallError) + int64(p.r.Rho*float64(to))
+	for _, s := range p.r.Stalls {
+		off += s.To - s.From
+	}
+	if opened := g.Offset + p.log.entries[i].Now - p.r.Epoch; opened < from-off || opened > to+off {
+		p.c.add(g.Key, g.At, "event %d (%s) has the wall clock of a session that was opened at %s; it was between %s and %s, in term %d",
+			g.Index, g.Event, sec(opened), sec(from), sec(to), g.Session)
+	}
 }
 
 // fault returns why an answer cannot show this expiration for a node; "" if it can. Parameter k is the entry that the

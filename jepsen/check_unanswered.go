@@ -1,5 +1,10 @@
 package jepsen
 
+import (
+	"strings"
+	"time"
+)
+
 // Outage is a time in which something other than a member may have ended its connections to
 // clients, on the clock of the history. To is not before From.
 type Outage struct {
@@ -14,6 +19,9 @@ type Outage struct {
 //
 // Only changes with a value count, because the committed log shows for certain whether they took
 // place. Nobody knows that of a second DELETE of the same key.
+//
+// The same holds for an answer that the outcome is unknown, although the member was the leader all the time, and had time
+// enough to learn it.
 //
 // There are two excuses. The client itself gave up, so there was nobody to answer. Or there was an
 // outage of the member during the operation. The result counts the operations without an answer
@@ -31,7 +39,7 @@ func checkUnanswered(r *Run, _ Limits) Result {
 		if o.Arg == "" || o.Outcome != Unknown || repeated[o.Arg] {
 			continue
 		}
-		if o.GaveUp || o.Status != 0 || o.ErrorCode != 0 || r.outageDuring(o) {
+		if o.GaveUp || o.Status != 0 || o.ErrorCode != 0 && !r.knewOutcome(o) || r.outageDuring(o) {
 			continue
 		}
 		c.operations++
@@ -41,6 +49,28 @@ func checkUnanswered(r *Run, _ Limits) Result {
 		}
 	}
 	return c.result()
+}
+
+// soon is a time in which no request of a leader times out, and around which none of its roles may change, so that it knows the
+// outcomes of its own entries.
+const soon = time.Second
+
+// knewOutcome reports whether a member answered that an outcome is unknown, although it must have known it.
+func (r *Run) knewOutcome(o *Operation) bool {
+	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(soon) {
+		return false
+	}
+	leads := false
+	for i := range r.Roles {
+		switch role := &r.Roles[i]; {
+		case role.Member != r.member(o.Member) || role.At > o.Return+int64(soon):
+		case role.At > o.Call-int64(soon):
+			return false
+		default:
+			leads = role.State == "leader"
+		}
+	}
+	return leads
 }
 
 // outageDuring reports whether an outage of the operation's member overlaps with it.

@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -32,6 +33,12 @@ func TestUnansweredTellsApart(t *testing.T) {
 			at := s.r.History[1].Call - ms
 			s.r.Outages[0] = Outage{"n1", at, at}
 		}, "got no answer (read answer: EOF), but it was carried out: event 4"},
+		{"the leader does not know what became of its entry", func(s *runBuilder) {
+			s.pass(2 * time.Second)
+			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
+			o.GaveUp, o.ErrorCode, o.Error = false, 300, "request timed out, outcome unknown"
+			s.pass(2 * time.Second)
+		}, "outcome unknown), but it was carried out"},
 		{"another member died", func(s *runBuilder) { s.r.Outages[0].Member = "n2" }, "got no answer"},
 	})
 }

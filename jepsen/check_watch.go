@@ -187,6 +187,10 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 			w.run.describe(o), o.WaitIndex, o.EtcdIndex, w.run.Ring, start(o.EtcdIndex), cleared)
 		return
 	}
+	if cleared && o.EtcdIndex != 0 && o.PrevModified != start(o.EtcdIndex) {
+		w.c.add(o.Key, o.Return, "%s was told that the ring begins at index %d; at index %d it begins at %d", w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
+		return
+	}
 	if t == nil {
 		return
 	}
@@ -217,7 +221,7 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 		return
 	}
 	applied, ok := t.reached(want.Index, o.Call, o.Return)
-	if !ok || w.fellBehind(o, t, from) || want.Action == actionRestore && (o.readsLate() || o.Conduct == InPieces) {
+	if !ok || w.fellBehind(o, t, from) || (o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostRight(o, want)) {
 		return // a client that reads late, or sends for long, also learns late that its watch has ended
 	}
 	due := applied
@@ -230,6 +234,13 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 	}
 	w.c.add(o.Key, o.Return, "%s (recursive: %v, waitIndex %d, begun at index %d) ended without event %d (%s), which that very member had applied at %s; it lived on, and %s was answered in between",
 		w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, sec(applied), w.run.describe(witness))
+}
+
+// lostRight reports whether a change of rights may have ended a watch before an event. The password of one that began while
+// authentication was off has not been checked, so it ends when that is switched on.
+func (w *watchCheck) lostRight(o *Operation, before *logged) bool {
+	list := newRightsLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
+	return slices.ContainsFunc(list, func(s accessState) bool { return !s.allows(o) || s.Is.Enabled && !list[0].Is.Enabled })
 }
 
 // fellBehind reports whether a watch may have ended because its client had not read it for so long

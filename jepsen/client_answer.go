@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,6 +88,13 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	}{{"X-Etcd-Index", &o.EtcdIndex}, {"X-Raft-Index", &o.RaftIndex}, {"X-Raft-Term", &o.RaftTerm}} {
 		*x.to, _ = strconv.ParseUint(string(h.Peek(x.name)), 10, 64)
 	}
+	switch kind := h.ContentType(); {
+	case o.EtcdIndex == 0 || saves(o.Op): // not from the keys API
+	case string(kind) != "application/json":
+		o.Odd = fmt.Sprintf("its type is %q", kind)
+	case len(h.Peek("X-Etcd-Cluster-Id")) == 0:
+		o.Odd = "it names no cluster"
+	}
 }
 
 // answer fills in o from a complete answer. An error means that the answer confirms nothing.
@@ -98,7 +106,7 @@ func (o *Operation) answer(status int, body []byte) error {
 	}
 	r.shorten()
 	o.ErrorCode = r.ErrorCode
-	if o.in(hidesNode) && r.ErrorCode == 0 && status < 300 {
+	if o.hides() && r.ErrorCode == 0 && status < 300 {
 		if o.hidden(&r, status); r.Node != nil || r.PrevNode != nil {
 			o.Odd = "it shows a node, and was not to"
 		}
@@ -113,11 +121,11 @@ func (o *Operation) answer(status int, body []byte) error {
 			o.Status = status
 			return fmt.Errorf("%w: status %d without a node", ErrAnswer, status)
 		}
-		o.Odd = r.odd(o, o.EtcdIndex)
+		o.Odd = cmp.Or(o.Odd, r.odd(o, o.EtcdIndex))
 		o.success(&r)
 		return nil
 	case r.ErrorCode != 0:
-		o.Odd = r.odd(o, o.EtcdIndex)
+		o.Odd = cmp.Or(o.Odd, r.odd(o, o.EtcdIndex))
 		if status >= 400 && status < 500 {
 			o.refusal(&r)
 			return nil
@@ -142,7 +150,7 @@ func (o *Operation) success(r *reply) {
 	}
 	switch {
 	case o.Op == List || o.Op == LocalList:
-		o.Result, o.Nodes, o.Unsorted = n.Value, n.flatten(nil), !n.sorted()
+		o.Result, o.Nodes, o.Unsorted = n.Value, n.flatten(nil), !o.in(sortsNot) && !n.sorted()
 		slices.SortFunc(o.Nodes, func(a, b Node) int { return strings.Compare(a.Key, b.Key) })
 	case o.Op.Reads():
 		o.Result, o.Nodes = n.Value, n.flatten(nil)
@@ -212,8 +220,15 @@ func (o *Operation) refusal(r *reply) {
 			o.Outcome, o.Error = OK, ""
 		}
 	}
-	if r.ErrorCode == codeTestFailed {
+	switch {
+	case r.ErrorCode == codeTestFailed:
 		o.met(r.Cause)
+	case r.ErrorCode == codeEventCleared:
+		_, first, _ := strings.Cut(r.Cause, "[")
+		first, _, _ = strings.Cut(first, "/")
+		o.PrevModified, _ = strconv.ParseUint(first, 10, 64) // zero, as if it were missing
+	case refusesByState(r.ErrorCode) && r.Cause != o.Key:
+		o.Node = r.Cause
 	}
 }
 

@@ -18,7 +18,8 @@ var errNothingSaved = errors.New("no snapshot was saved; set KeepArchive and do 
 
 // build appends the request for o to c.out.
 func (c *Client) build(o *Operation) error {
-	c.form = c.form[:0]
+	faulty, _ := o.invalidParameter()
+	c.form = append(c.form[:0], faulty...)
 	method, err := c.parameters(o)
 	if err != nil {
 		return fmt.Errorf("build request: %s: %w", o.Op, err)
@@ -112,7 +113,9 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 			c.set("prevValue", "another")
 		}
 	case Update, Refresh:
-		c.set("prevExist", "true")
+		if !o.in(setsAnew) {
+			c.set("prevExist", "true")
+		}
 		if o.compares() {
 			err = c.compare(o)
 		}
@@ -141,10 +144,8 @@ func (c *Client) readParameters(o *Operation) {
 	case List:
 		c.set("quorum", "true")
 		c.set("recursive", "true")
-		c.set("sorted", "true")
 	case LocalList:
 		c.set("recursive", "true")
-		c.set("sorted", "true")
 	case Save, StaleSave:
 		c.saveParameters(o)
 	case Watch, Stream:
@@ -158,6 +159,9 @@ func (c *Client) readParameters(o *Operation) {
 		if o.WaitIndex != 0 {
 			c.set("waitIndex", strconv.FormatUint(o.WaitIndex, 10))
 		}
+	}
+	if o.in(sorts) || (o.Op == List || o.Op == LocalList) && !o.in(sortsNot) {
+		c.set("sorted", "true")
 	}
 	if o.in(waitsNot) {
 		c.set("wait", "true")

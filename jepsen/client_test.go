@@ -176,7 +176,9 @@ func TestAnswers(t *testing.T) {
 		{"missing", 404, `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`, op{Op: jepsen.Refresh, TTL: 1},
 			op{Outcome: jepsen.Fail, Missing: true, ErrorCode: 100, Error: "Key not found", EtcdIndex: 9}},
 		{"history cleared", 400, `{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [5/2]","index":9}`, op{Op: jepsen.Watch, WaitIndex: 2},
-			op{Outcome: jepsen.Fail, ErrorCode: 401, Error: "The event in requested index is outdated and cleared", EtcdIndex: 9}},
+			op{Outcome: jepsen.Fail, ErrorCode: 401, Error: "The event in requested index is outdated and cleared", EtcdIndex: 9, PrevModified: 5}},
+		{"a directory is missing", 404, `{"errorCode":100,"message":"Key not found","cause":"/a","index":9}`, op{Op: jepsen.Read, Key: "/a/b"},
+			op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, Node: "/a", EtcdIndex: 9}},
 		{"polled", 200, `{"action":"set",` + node + prev + `}`, op{Op: jepsen.Watch, WaitIndex: 2},
 			op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
 				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Rest: both}}}},
@@ -193,6 +195,8 @@ func TestAnswers(t *testing.T) {
 					if header {
 						w.Header().Set("X-Etcd-Index", "9")
 					}
+					w.Header().Set("Content-Type", "application/json")
+					w.Header().Set("X-Etcd-Cluster-Id", "1")
 					w.WriteHeader(c.status)
 					_, _ = io.WriteString(w, c.body)
 				}))
@@ -355,7 +359,7 @@ func say(c net.Conn, text string) { _, _ = io.WriteString(c, text) }
 
 const (
 	found = `{"action":"get","node":{"key":"/k","value":"v","modifiedIndex":7,"createdIndex":7}}`
-	whole = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nContent-Length: 83\r\n\r\n" + found
+	whole = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nContent-Length: 83\r\n\r\n" + found
 )
 
 // One connection is used for all operations, and a second endpoint has its own.
@@ -431,7 +435,7 @@ func TestConnectionClose(t *testing.T) {
 	assert.EqualValues(t, 2, s.accepted.Load())
 }
 
-const head = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nTransfer-Encoding: chunked\r\n\r\n"
+const head = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 
 func chunk(body string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(body), body) }
 
@@ -460,10 +464,12 @@ func TestWatchEnds(t *testing.T) {
 		{"broken later", func(c net.Conn) { say(c, head+chunk(event(7))) }, jepsen.OK, 1, 9, true},
 		{"broken within an event", func(c net.Conn) { say(c, head+chunk(event(7))+chunk(event(8)[:20])) }, jepsen.OK, 1, 9, true},
 		{"a refusal cut short", func(c net.Conn) {
-			say(c, "HTTP/1.1 400 Bad Request\r\nX-Etcd-Index: 9\r\nContent-Length: 90\r\n\r\n{")
+			say(c, "HTTP/1.1 400 Bad Request\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nContent-Length: 90\r\n\r\n{")
 		}, jepsen.Fail, 0, 0, true},
 		{"not an event", func(c net.Conn) { say(c, head+chunk("{}")) }, jepsen.Fail, 0, 9, true},
-		{"not chunked", func(c net.Conn) { say(c, "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nConnection: close\r\n\r\n"+event(7)) }, jepsen.OK, 1, 9, false},
+		{"not chunked", func(c net.Conn) {
+			say(c, "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n"+event(7))
+		}, jepsen.OK, 1, 9, false},
 		{"without end", func(c net.Conn) {
 			say(c, head)
 			for i := 0; ; i++ {

@@ -13,7 +13,10 @@ const (
 	inQuery      = "query"            // the parameters of a PUT or POST are in the URL
 	expects      = "expect"           // Expect: 100-continue
 	closesAfter  = "close"            // Connection: close
-	hidesNode    = "noValueOnSuccess" // the answer has only the action
+	hidesNode    = "noValueOnSuccess" // the answer to a write has only the action
+	sorts        = "sorted"           // a read of one key with sorted=true, which shows no more
+	sortsNot     = "unsorted"         // a listing without sorted=true
+	setsAnew     = "set"              // a refresh without prevExist=true, which sets the key to its own value
 	waitsNot     = "wait"             // a quorum read with wait=true, which remains a read
 	mustExist    = "prevExist"        // a compare-and-swap with prevExist=true
 	comparesNot  = "prevValue"        // a creation with prevValue, which prevExist=false overrules
@@ -31,7 +34,10 @@ var ways = []struct {
 	}},
 	{expects, func(o *Operation, _ bool) bool { return hasForm(o.Op) }},
 	{closesAfter, func(o *Operation, _ bool) bool { return !restoring(o.Op) }},
-	{hidesNode, func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder }},
+	{hidesNode, func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder || takesAway(o.Op) }},
+	{sorts, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == LocalRead || o.Op == Head }},
+	{sortsNot, func(o *Operation, _ bool) bool { return o.Op == List || o.Op == LocalList }},
+	{setsAnew, func(o *Operation, _ bool) bool { return o.Op == Refresh && !o.compares() }},
 	{waitsNot, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == List }},
 	{mustExist, func(o *Operation, _ bool) bool { return o.Op == CAS }},
 	{comparesNot, func(o *Operation, _ bool) bool { return o.Op == Create }},
@@ -40,6 +46,42 @@ var ways = []struct {
 }
 
 const shortForm = 1000
+
+// invalid has parameters that the API refuses before it does anything, whatever else the request has, each with its code
+// (etcd's errorcode.md). They come first in a request, and of several values the first counts.
+var invalid = []struct {
+	parameter string
+	code      int
+}{
+	{"prevValue=", 201}, {"ttl=1s", 202}, {"prevIndex=-1", 203}, {"waitIndex=x", 203}, {"recursive=yes", codeInvalidField}, {"sorted=2", codeInvalidField},
+	{"prevExist=2", codeInvalidField}, {"refresh=no", codeInvalidField}, {"noValueOnSuccess=2", codeInvalidField},
+}
+
+// invalidOneIn is how often a request has one of them: one time in so many.
+const invalidOneIn = 60
+
+// takesInvalid reports whether an operation can have an invalid parameter.
+func (o *Operation) takesInvalid() bool {
+	switch o.Op {
+	case Read, LocalRead, Head, List, LocalList:
+		return true
+	}
+	return (hasForm(o.Op) || takesAway(o.Op)) && len(expanded(o.Arg))+len(expanded(o.Prev)) < shortForm
+}
+
+// invalidParameter returns the invalid parameter of a request, and the code with which it must be refused; "" and 0 if it
+// has none.
+func (o *Operation) invalidParameter() (parameter string, code int) {
+	for _, p := range invalid {
+		if o.in(p.parameter) {
+			return p.parameter, p.code
+		}
+	}
+	return "", 0
+}
+
+// takesAway reports whether operations of the type remove keys.
+func takesAway(k Kind) bool { return k == Delete || k == CAD || k == RemoveDir || k == RemoveAll }
 
 // hasForm reports whether the request for an operation on keys has a form in its body.
 func hasForm(k Kind) bool {
@@ -61,6 +103,9 @@ func drawWays(o *Operation, token bool, rng *rand.Rand) string {
 			list = append(list, w.name)
 		}
 	}
+	if rng.IntN(invalidOneIn) == 0 && o.takesInvalid() {
+		list = append(list, invalid[rng.IntN(len(invalid))].parameter)
+	}
 	return strings.Join(list, ",")
 }
 
@@ -73,6 +118,9 @@ func (o *Operation) in(way string) bool {
 	}
 	return false
 }
+
+// hides reports whether the answer to an operation must not show its node.
+func (o *Operation) hides() bool { return o.in(hidesNode) && writes(o.Op) }
 
 // hidden fills in o from an answer without a node, which was asked for. The status still says whether the key was there.
 func (o *Operation) hidden(r *reply, status int) {
@@ -91,10 +139,15 @@ func (o *Operation) head(status int) error {
 		o.Outcome, o.ErrorCode, o.Missing = OK, codeKeyNotFound, true
 	case fasthttp.StatusBadRequest:
 		o.Outcome, o.ErrorCode = Fail, codeNotDir
+		if _, code := o.invalidParameter(); code != 0 { // there is no body that says so
+			o.ErrorCode = code
+		}
 	case fasthttp.StatusUnauthorized:
 		o.Outcome, o.ErrorCode = Fail, codeUnauthorized
 	default:
-		o.ErrorCode = codeRaftInternal
+		if o.ErrorCode = codeRaftInternal; status < fasthttp.StatusInternalServerError {
+			o.Status = status
+		}
 		return denied(status, codeRaftInternal, "")
 	}
 	return nil

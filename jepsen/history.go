@@ -152,12 +152,13 @@ type Operation struct {
 	Error string `json:"error,omitempty"`
 
 	// Action is the action in the answer. Node is the key of its node, if it is not Key ("/" if
-	// there is none: only the root has none). Dir reports that the node is a directory.
+	// there is none: only the root has none). In a refusal it is the key that is in the way, or missing. Dir reports that the node is a directory.
 	Action string `json:"action,omitempty"`
 	Node   string `json:"node,omitempty"`
 	Dir    bool   `json:"dir,omitempty"`
 	// ModifiedIndex and CreatedIndex are those of the node in the answer. PrevModified is the
-	// modifiedIndex of its prevNode, 0 if there was none.
+	// modifiedIndex of its prevNode, 0 if there was none, and for a watch that was refused with code 401 the first index
+	// that it can have.
 	ModifiedIndex uint64 `json:"modified_index,omitempty"`
 	CreatedIndex  uint64 `json:"created_index,omitempty"`
 	PrevModified  uint64 `json:"prev_modified,omitempty"`

@@ -96,6 +96,19 @@ func (t *tree) walk(path string) (*leaf, int) {
 	return at, 0
 }
 
+// stop returns the path at which walk ends: that of the node, of the first name that is missing, or of a key above it.
+func (t *tree) stop(path string) string {
+	for i := 1; i < len(path); i++ {
+		if path[i] != '/' {
+			continue
+		}
+		if n := t.get(path[:i]); n == nil || !n.dir {
+			return path[:i]
+		}
+	}
+	return path
+}
+
 func (t *tree) get(path string) *leaf {
 	n, _ := t.walk(path)
 	return n
@@ -228,6 +241,10 @@ func answerChange(n *leaf, o *Operation) int {
 		return 0
 	}
 	switch o.Op {
+	case Refresh:
+		if n.dir && o.in(setsAnew) {
+			return codeNotFile
+		}
 	case Update:
 		if n.dir && o.Arg != "" {
 			return codeNotFile

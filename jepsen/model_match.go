@@ -43,8 +43,11 @@ func (o *Operation) compares() bool {
 
 // action returns the action of the event of an operation.
 func (o *Operation) action() string {
-	if o.Op == Refresh && o.compares() {
+	switch {
+	case o.Op == Refresh && o.compares():
 		return actionCAS
+	case o.in(setsAnew):
+		return actionSet
 	}
 	return actionOf[o.Op]
 }
@@ -97,7 +100,7 @@ func misquote(o *Operation, g *logged) string {
 	if key == "" {
 		key = o.Key
 	}
-	shows := !o.in(hidesNode)
+	shows := !o.hides()
 	switch {
 	case o.Action != e.Action:
 		return fmt.Sprintf("the answer says action %q", o.Action)

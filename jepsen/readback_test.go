@@ -44,6 +44,8 @@ func TestReadBackIsPatient(t *testing.T) {
 		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Get("wait") != "" {
 				if polls++; polls > 2 { // the first have no head
+					w.Header().Set("Content-Type", "application/json")
+					w.Header().Set("X-Etcd-Cluster-Id", "1")
 					w.Header().Set("X-Etcd-Index", "9")
 				}
 				_ = http.NewResponseController(w).Flush()
@@ -102,7 +104,10 @@ func TestReadBackIsPatient(t *testing.T) {
 				answered[h[i].Member] = append(answered[h[i].Member], string(h[i].Op)+" "+h[i].Key)
 			}
 		}
-		all := []string{"list /register", "read /register/0", "read /register/1", "list /dirs", "list /lock", "read /lock/0", "save /", "watch /"}
+		all := []string{
+			"list /register", "head /register", "read /register/0", "read /register/1", "list /dirs", "head /dirs",
+			"list /lock", "head /lock", "read /lock/0", "save /", "watch /",
+		}
 		first := append([]string{"write /final/0"}, all...) // once, through the first member that answers
 		busy := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == "save /" })
 		assert.Equal(t, map[string][]string{"http://slow:1": first, "http://late:1": all, "http://busy:1": busy}, answered)

@@ -117,13 +117,17 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 	return first
 }
 
-// matchRestore looks for the operation that caused a restore. There is one restore at a time, and each has
-// certainly happened before its confirmation. So of several candidates the first to return is the cause.
-func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
+// pairRestore gives a restore an operation that may have caused it, and reports whether there is one. There is one restore at a
+// time, and each has certainly happened before its confirmation. So of several candidates the first to return is the cause.
+//
+// But a client that got no answer to its backup does not know which state it restores, and may have been given the event of
+// another. So if no candidate is free, one is taken from an event that can have another cause. Parameter tried has those.
+func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
 	best, until := -1, int64(math.MaxInt64)
+	var taken []int
 	for i := range r.History {
 		o := &r.History[i]
-		if !o.caused(g.Event) || o.Outcome == Fail || m.event[i] != 0 || o.Call > g.At {
+		if !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At {
 			continue
 		}
 		if k := l.upTo(o.ArchiveEntry); o.Op == Restore && k != nil && k.Now != g.Commit.Now {
@@ -133,13 +137,30 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 		if o.Outcome == OK {
 			end = o.Return
 		}
-		if end >= g.At && (best < 0 || end < until) {
+		switch {
+		case end < g.At:
+		case m.event[i] != 0:
+			taken = append(taken, i)
+		case best < 0 || end < until:
 			best, until = i, end
+		}
+	}
+	for _, i := range taken {
+		if best < 0 && !tried[i] {
+			if tried[i] = true; m.pairRestore(r, l, l.at(m.event[i]), tried) {
+				best = i
+			}
 		}
 	}
 	if best >= 0 {
 		m.pair(best, g.Index)
-	} else if r.Whole {
+	}
+	return best >= 0
+}
+
+// matchRestore checks that a restore has a cause, and a backup of one moment.
+func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
+	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
 		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s; no client asked for it, or each of them has another event, or was refused",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
 	}

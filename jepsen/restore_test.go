@@ -36,7 +36,7 @@ func (s *runBuilder) restore(from archived) int {
 	s.now += 5 * ms
 	s.session.ArchiveRestores++
 	s.opened = s.now
-	s.commit(kernel.AppendOpening(nil, s.session, 1e18))
+	s.commit(kernel.AppendOpening(nil, s.session, epoch+s.now))
 	s.now += 10 * ms
 	o.Return = s.now
 	s.r.History = append(s.r.History, o)

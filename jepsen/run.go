@@ -32,12 +32,16 @@ type Run struct {
 	Tick time.Duration
 	// Election is the members' election timeout; 0: unknown.
 	Election time.Duration
+	// ShortRequests says that a leader sends only a few entries at a time. A member that is behind needs many round trips then.
+	ShortRequests bool
 	// Stalls has the times in which the monotonic clock of a member was stopped. Keys that exist
 	// then may live longer by these times.
 	Stalls []Stall
 	// Outages has the times in which a member may have lost connections to clients through no fault
 	// of its own.
 	Outages []Outage
+	// Epoch is what an exact wall clock shows at time 0, in Unix nanoseconds; 0: unknown, or some wall clock is far from it.
+	Epoch int64
 	// QuietAt is the start of the quiet period: from then on there are no faults. At End everything
 	// had stopped.
 	QuietAt, End int64

@@ -37,7 +37,7 @@ var memberNames = []string{"n1", "n2", "n3"}
 
 func newRunBuilder(t testing.TB) *runBuilder {
 	s := &runBuilder{t: t, k: kernel.New(), now: 100 * ms, life: map[string]int{"n1": 1, "n2": 1, "n3": 1}, r: &Run{
-		Ring: ringFor, Rho: 0.01, Tick: 500 * time.Millisecond, Whole: true, Addrs: map[string]string{},
+		Epoch: epoch, Ring: ringFor, Rho: 0.01, Tick: 500 * time.Millisecond, Whole: true, Addrs: map[string]string{},
 	}}
 	for i, m := range memberNames {
 		ip := "10.0.0." + string(rune('1'+i))
@@ -62,6 +62,9 @@ func (s *runBuilder) vote(member, candidate string, term uint64, readBack bool) 
 	s.now += ms
 }
 
+// epoch is the Unix time at the beginning of each run.
+const epoch = 1e18
+
 // elect makes a member the leader from a term on, and opens a clock session.
 func (s *runBuilder) elect(leader string, term uint64) {
 	s.role(leader, "candidate", term-1)
@@ -70,7 +73,7 @@ func (s *runBuilder) elect(leader string, term uint64) {
 	}
 	s.role(leader, "leader", term)
 	s.session.Term, s.opened = term, s.now
-	s.commit(kernel.AppendOpening(nil, s.session, 1e18))
+	s.commit(kernel.AppendOpening(nil, s.session, epoch+s.now))
 	s.now += 10 * ms
 }
 
@@ -128,8 +131,12 @@ func command(o *Operation) kernel.Command {
 	case SetDir:
 		c.Op, c.Dir = kernel.OpSet, true
 	case Refresh:
-		if c.Op, c.Refresh = kernel.OpUpdate, true; o.compares() {
+		c.Op, c.Refresh = kernel.OpUpdate, true
+		switch {
+		case o.compares():
 			c.Op = kernel.OpCompareAndSwap
+		case o.in(setsAnew):
+			c.Op = kernel.OpSet
 		}
 	case CAS:
 		c.Op = kernel.OpCompareAndSwap
@@ -151,10 +158,7 @@ func (s *runBuilder) effect(o *Operation) {
 	o.Outcome = OK
 	if res.Err != nil {
 		o.Outcome, o.ErrorCode, o.EtcdIndex = Fail, int(res.Err.Code), uint64(res.Err.Index)
-		o.Missing = o.ErrorCode == codeKeyNotFound
-		if o.ErrorCode == codeTestFailed {
-			o.met(res.Err.Cause)
-		}
+		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: res.Err.Cause})
 		return
 	}
 	e := s.last[0]
@@ -177,10 +181,8 @@ func (s *runBuilder) look(o *Operation) {
 	n, refused := v.Get(o.Key)
 	if refused != nil {
 		o.RaftIndex, o.RaftTerm = 0, 0 // such an answer does not have them
-		o.ErrorCode, o.Missing = int(refused.Code), refused.Code == kernel.CodeKeyNotFound
-		if !o.Missing {
-			o.Outcome = Fail
-		}
+		o.ErrorCode = int(refused.Code)
+		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: refused.Cause})
 		return
 	}
 	if o.Op == Head {
@@ -249,7 +251,7 @@ func (s *runBuilder) forgetAnswer(i int) *Operation { return forget(&s.r.History
 func forget(o *Operation) *Operation {
 	*o = Operation{
 		Process: o.Process, Call: o.Call, Return: o.Return, Op: o.Op, Key: o.Key, Arg: o.Arg, Prev: o.Prev, PrevIndex: o.PrevIndex,
-		TTL: o.TTL, Outcome: Unknown, GaveUp: true, Member: o.Member,
+		TTL: o.TTL, Ways: o.Ways, Outcome: Unknown, GaveUp: true, Member: o.Member,
 	}
 	return o
 }
@@ -296,7 +298,7 @@ func (s *runBuilder) poll(o Operation, while func()) int {
 	if o.Member == "" {
 		o.Member = "http://10.0.0.1:2379"
 	}
-	o.Outcome, o.Call, o.EtcdIndex = OK, s.now, uint64(s.k.Index())
+	o.Outcome, o.Call, o.EtcdIndex, o.RaftIndex, o.RaftTerm = OK, s.now, uint64(s.k.Index()), uint64(s.log), s.session.Term
 	s.now += 10 * ms
 	while()
 	o.Return = s.now

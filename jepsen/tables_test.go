@@ -154,3 +154,17 @@ func TestTableRestoreOfAnEventWithItsOwnTime(t *testing.T) {
 	}
 	require.Empty(t, findings(t, s.end(), "ttl"))
 }
+
+// A client that does not know the index of its backup leaves an event to another client, if only it can explain the next one.
+func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
+	r := &Run{History: History{
+		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},
+		{Op: RestoreTable, Table: "t", Outcome: OK, Return: 9},
+	}}
+	l, m := &eventLog{}, &causes{of: []int{-1, -1, -1}, event: make([]uint64, 2)}
+	for i, archive := range []uint64{25, 10, 25} {
+		l.events = append(l.events, logged{Event: &Event{Index: uint64(i + 1), Table: "t", Archive: archive}, Commit: &Commit{At: 5}})
+		require.Equal(t, i < 2, m.pairRestore(r, l, &l.events[i], map[int]bool{}), "two requests explain two events")
+	}
+	require.Equal(t, []int{0, 1, -1}, m.of)
+}

@@ -241,7 +241,7 @@ func ReadBack(ctx context.Context, work []Finished, env Env) error {
 		if err != nil {
 			return fmt.Errorf("read back: %w", err)
 		}
-		reads = append(reads, Operation{Op: List, Key: w.root()})
+		reads = append(reads, Operation{Op: List, Key: w.root()}, Operation{Op: Head, Key: w.root()})
 		for _, key := range w.names(f.Keys) {
 			reads = append(reads, Operation{Op: Read, Key: key})
 		}

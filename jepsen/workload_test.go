@@ -43,12 +43,16 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, `{"errorCode":%d,"message":"m","cause":%q,"index":%d}`, code, cause, s.index)
 	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Etcd-Cluster-Id", "1")
 	w.Header().Set("X-Etcd-Index", fmt.Sprint(s.index))
 	change := func() {
 		s.index++
 		w.Header().Set("X-Etcd-Index", fmt.Sprint(s.index))
 	}
 	switch {
+	case r.FormValue("prevValue") == "" && r.Form.Has("prevValue"): // else a compare-and-swap would be taken for a write
+		refuse(400, 201, "prevValue")
 	case r.Method == "GET" && exists:
 		fmt.Fprintf(w, `{"action":"get","node":{"value":%q,"modifiedIndex":%d}}`, value, s.at[key])
 	case r.Method == "PUT" && r.FormValue("prevValue") == "":
@@ -270,6 +274,8 @@ func TestWorkloadSkips(t *testing.T) {
 	asked := 0
 	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		asked++ // one client
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("X-Etcd-Cluster-Id", "1")
 		w.Header().Set("X-Etcd-Index", "1")
 		fmt.Fprint(w, `{"action":"get","node":{"value":"x","modifiedIndex":1}}`)
 	})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -60,7 +59,7 @@ func BuildGuest(ctx context.Context, b Build) error {
 	edits, sources := b.Edits, patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile}
 	if !b.PlainScheduler {
 		if b.Package == GuestPackage {
-			edits = slices.Concat(workingTrees, scheduler, syncing, edits)
+			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
 			sources.Rewrite = rewriteAll
 			sources.Folders, sources.Modules = slices.Concat(rewrite.Folders(), interrupt.Folders()), []string{interrupt.Raft}
 			slices.Sort(sources.Folders)
@@ -78,16 +77,9 @@ func BuildGuest(ctx context.Context, b Build) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBuild, err)
 	}
-	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out}
-	if flags.Overlay != "" {
-		args = append(args, "-overlay", flags.Overlay)
-	}
-	if flags.Modfile != "" {
-		args = append(args, "-modfile", flags.Modfile)
-	}
-	cmd := exec.CommandContext(ctx, "go", append(args, b.Package)...)
+	cmd := flags.Build(ctx, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, b.Package)
 	cmd.Dir = b.Dir
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=", "GOWORK=off")
+	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=")
 	var said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Run(); err != nil {

@@ -8,9 +8,14 @@ import (
 
 // interrupts lets a goroutine lose its turn between two statements, at the points that package interrupt has put into the
 // sources. A process has the points that the variable interruptVariable names: "salt/points/times" means one in so many
-// points, chosen by their number and the salt, and there one time in so many. Mostly the others only get a turn.
+// points, chosen by their number and the salt, and there the others get a turn one time in so many.
 // Sometimes the goroutine sleeps, as if its thread had lost the processor, and what arrives from outside overtakes it.
 var interrupts = []patch.Edit{
+	{
+		Module: patch.GOROOT, File: "runtime/time_nofake.go",
+		Old: "	return nanotime1()\n",
+		New: "	interruptNow = nanotime1()\n	return interruptNow\n",
+	},
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
 		Old: `	readLateness(gogetenv("` + lateVariable + `"))
@@ -34,23 +39,24 @@ func Interrupt(point uint32) {
 func interrupt(point uint32) {
 	x := (point ^ interruptSalt) * 0x85ebca6b
 	x = (x ^ x>>13) * 0xc2b2ae35
-	if (x^x>>16)%interruptPoints != 0 || cheaprandn(interruptTimes) != 0 {
+	if (x^x>>16)%interruptPoints != 0 {
 		return
 	}
-	if cheaprandn(interruptSleeps) == 0 {
-		lasts := int64(cheaprandn(1 << (14 + cheaprandn(12))))
-		if (interruptSlept+lasts)*16 < nanotime()-runtimeInitTime {
-			interruptSlept += lasts
-			timeSleep(lasts)
-			return
-		}
+	if next := &interruptNext[point%uint32(len(interruptNext))]; *next <= interruptNow && cheaprandn(interruptSleeps) == 0 {
+		lasts := int64(cheaprandn(1 << (18 + cheaprandn(8))))
+		*next = interruptNow + lasts*int64(max(16, 512/interruptPoints))
+		timeSleep(lasts)
+	} else if cheaprandn(interruptTimes) == 0 {
+		Gosched()
 	}
-	Gosched()
 }
 
-// interruptSlept is for how long goroutines have slept here, in nanoseconds. That is at most a sixteenth of the time: a
-// process whose goroutines sleep at each chunk of a snapshot would get nothing done.
-var interruptSlept int64
+// interruptNext has the time from which a goroutine may sleep at a point again. So each point gets the same small share
+// of the time: those that are passed often neither take all of it, nor keep the process from its work.
+var interruptNext [4096]int64
+
+// interruptNow is the last reading of the clock. Another one would be a host call.
+var interruptNow int64
 
 // readInterrupts reads "salt/points/times".
 func readInterrupts(text string) {
@@ -69,7 +75,7 @@ func readInterrupts(text string) {
 		}
 		*one.into = uint32(n)
 	}
-	interruptSleeps = max(2, 8/(interruptPoints*interruptTimes))
+	interruptSleeps = max(2, 8/interruptPoints)
 }
 
 // lateOneIn says that`,

@@ -27,6 +27,7 @@ const million = 1_000_000
 type clock struct {
 	bootNanos int64 // the monotonic clock at virtual time 0
 	wallNanos int64 // how far the wall clock is ahead of the true time, without the rate error; may be negative
+	stepped   bool  // the wall clock has been set
 
 	course line
 	limit  line // meaningful if stalled
@@ -133,6 +134,7 @@ func (m *machine) stallClock(nanos int64) {
 
 // stepWall sets the wall clock of the machine forward now, or back if delta is negative.
 func (m *machine) stepWall(delta int64) {
+	m.clock.stepped = true
 	m.clock.wallNanos += delta
 	m.clockChanged()
 }

@@ -63,11 +63,10 @@
 //
 // The simulator cannot show data races or preemption between plain statements. Goroutines of the
 // guest switch where they block. A change to their runtime also makes them switch, in an order
-// drawn from the seed, where they read the clock, sync a file, or make a goroutine of higher
+// drawn from the seed, where they use a lock or an atomic, read the clock, sync a file, or make a goroutine of higher
 // priority ready. Nor does it show the TCP of a real kernel, real fsync, or the cost of computing.
 //
-// A disk hangs for the whole process, not for one thread. A full disk answers EIO. A rename is
-// atomic. Disks are destroyed only as long as the rest of the cluster can recover. A guest that
+// A rename is atomic. Disks are destroyed only as long as the rest of the cluster can recover. A guest that
 // computes without a host call cannot be interrupted; the run then ends without it.
 // docs/simulator.md has the whole list.
 //

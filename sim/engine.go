@@ -33,7 +33,7 @@ func (r *readyModule) ready(ctx context.Context, runtime wazero.Runtime, module 
 	r.hash = ModuleHash(module)
 	code, image := splitImage(module)
 	r.memory.image = image
-	r.compiled, err = runtime.CompileModule(ctx, code)
+	r.compiled, err = runtime.CompileModule(ctx, directJumps(code))
 	return err
 }
 
@@ -79,7 +79,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		return nil // the lost process still runs the code that Close would free
 	}
 	ctx = context.WithoutCancel(ctx)
-	err := e.runtime.Close(ctx)
+	err := errors.Join(e.runtime.Close(ctx), e.module.memory.close(), e.before.memory.close())
 	if e.cache != nil {
 		err = errors.Join(err, e.cache.Close(ctx))
 	}

@@ -127,6 +127,8 @@ var kinds = []kind{
 	{name: "backup-trouble", about: "what happens to the member, and when", weight: 40, shortest: 200 * time.Millisecond, longest: 2 * time.Second, hi: troublesOfBackups * 60,
 		strike: (*nemesis).backupTrouble, downs: true, armed: true, share: changeShare, needsBackups: true},
 	{name: "hung-leader", weight: 1, shortest: 5 * time.Second, longest: 7 * time.Second, strike: (*nemesis).hungLeader},
+	{name: "write-error", about: "even: twice the syncs until one fails; odd: the same for writes, which find no space", weight: 14, shortest: 500 * time.Millisecond, longest: 2 * time.Second, hi: 8,
+		strike: (*nemesis).writeError, downs: true, armed: true, share: oftenShare, exclusive: perMember},
 }
 
 // FaultKinds lists the names of all kinds of faults.
@@ -177,11 +179,8 @@ func Schedule(o Options, p *Plan) []Fault {
 	for _, m := range mix {
 		total += m.weight
 	}
-	pace := d.between(forFaults, 0, 0, 450_000_000, 2_100_000_000)
-	if o.Pace > 0 {
-		pace = int64(o.Pace)
-	}
 	for at, n := int64(firstFault), uint64(1); total > 0; n++ {
+		pace := cmp.Or(int64(o.Pace), drawPace(d, n))
 		at += d.between(forFaults, n, 0, pace/4, pace*7/4)
 		if at >= last {
 			break
@@ -194,10 +193,23 @@ func Schedule(o Options, p *Plan) []Fault {
 			}
 			which -= m.weight
 		}
+		if n == 1 && p.Spares > 0 && o.Faults == nil && d.at(forFaults, n, 7)%4 == 0 {
+			k = faultKind("unsafe-removal") // it strikes only while nothing else is broken, which is rare later on
+		}
 		out = append(out, drawFault(d, k, n, at, p))
 	}
 	slices.SortStableFunc(out, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return out
+}
+
+// drawPace returns the mean time before the n-th fault. After fifty at the pace of the run come twenty at the slowest one.
+// A cluster that never recovers answers little, and only answers can be wrong.
+func drawPace(d draws, n uint64) int64 {
+	const fastest, slowest = 450_000_000, 2_100_000_000
+	if n%70 >= 50 {
+		return slowest
+	}
+	return d.between(forFaults, 0, 0, fastest, slowest)
 }
 
 // withClosing adds the closing fault. It shows something only if the cluster can still afford to be

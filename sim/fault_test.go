@@ -80,3 +80,12 @@ func TestScheduleIsAPrefix(t *testing.T) {
 		assert.Equal(t, short[i], long[i])
 	}
 }
+
+// No run has faults at the fastest pace all the time, which would be two a second.
+func TestLongRunsRecover(t *testing.T) {
+	for seed := range uint64(100) {
+		o := Options{Seed: seed, Nodes: 3, Duration: 10 * time.Minute}
+		p := Derive(o)
+		assert.Less(t, len(Schedule(o, &p)), 750, "seed %d", seed)
+	}
+}

@@ -11,11 +11,12 @@ import (
 // health is the effect of faults on a machine, except those on its network and clocks. The zero
 // value is a healthy machine.
 type health struct {
-	pausedUntil int64 // its process gets no turn before this time
-	lagNanos    int64 // delay of each turn
-	syncFactor  int64 // factor for the duration of an fsync; 0: 1
-	hungUntil   int64 // an fsync that begins before this time ends then
-	failAfter   int64 // disk operations until one fails; meaningful if failing
+	pausedUntil int64   // its process gets no turn before this time
+	lagNanos    int64   // delay of each turn
+	syncFactor  int64   // factor for the duration of an fsync; 0: 1
+	hungUntil   int64   // an fsync that begins before this time ends then
+	failAfter   int64   // disk operations until one fails; meaningful if failing
+	failOp      disk.Op // only these count; anyOp: all
 	failing     bool
 	chance      disk.Chance // decides which part of the failing operation is done
 	failure     *Fault      // the fault that caused it
@@ -80,6 +81,9 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	if !c.failing || op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink || op == disk.OpOpen && path == rootPath {
 		return disk.Fault{}
 	}
+	if c.failOp != anyOp && op != c.failOp {
+		return disk.Fault{}
+	}
 	if c.failAfter--; c.failAfter >= 0 {
 		return disk.Fault{}
 	}
@@ -87,8 +91,12 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	c.excuseFor("a disk error", m.w.now)
 	m.w.counts.DiskErrors++
 	m.w.hit(c.failure)
-	m.w.log(m.name, "EIO", (opDisk + opcode(op)).String())
-	return disk.Fault{Errno: sys.EIO, Chance: c.chance}
+	errno, name := sys.EIO, "EIO"
+	if c.failOp == disk.OpWrite {
+		errno, name = disk.NoSpace, "ENOSPC"
+	}
+	m.w.log(m.name, name, (opDisk + opcode(op)).String())
+	return disk.Fault{Errno: errno, Chance: c.chance}
 }
 
 // rootPath is what wazero itself opens when a process first asks for its directories. An error

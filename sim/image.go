@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 )
@@ -21,18 +20,8 @@ func splitImage(module []byte) (rest, image []byte) {
 	return slices.Concat(module[:from], module[to:]), image
 }
 
-// The sections of a module that are read here, and the instructions in them.
-const (
-	moduleHeaderBytes = 8
-	sectionMemory     = 5
-	sectionData       = 11
-	sectionDataCount  = 12 // present if instructions load data later
-	opI32Const        = 0x41
-	opEnd             = 0x0b
-)
-
-// errNoImage says that there is no data, or that it cannot be laid out in advance.
-var errNoImage = errors.New("no image")
+// maxImageBytes is more than the memory with which a guest starts.
+const maxImageBytes = 64 << 20
 
 // readImage returns the image, and the range of its section in the module.
 func readImage(module []byte) (image []byte, from, to int, err error) {
@@ -47,77 +36,31 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 		case sectionMemory:
 			least = section.memoryBytes()
 		case sectionDataCount:
-			return nil, 0, 0, errNoImage
+			return nil, 0, 0, errOtherForm
 		case sectionData:
 			image, from, to = section.data(least), at, len(module)-len(r.rest)
 		}
 		r.err = errors.Join(r.err, section.err)
 	}
 	if r.err == nil && image == nil {
-		r.err = errNoImage
+		r.err = errOtherForm
 	}
 	return image, from, to, r.err
-}
-
-// wasmReader reads parts of a module. After its first error it returns zero values only.
-type wasmReader struct {
-	rest []byte
-	err  error
-}
-
-func (r *wasmReader) take(n uint64) []byte {
-	if r.err != nil || n > uint64(len(r.rest)) {
-		r.err = errNoImage
-		return make([]byte, min(n, moduleHeaderBytes))
-	}
-	b := r.rest[:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *wasmReader) byte() byte { return r.take(1)[0] }
-
-// uint reads an unsigned LEB128 number.
-func (r *wasmReader) uint() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.err = errNoImage
-		return 0
-	}
-	r.take(uint64(n))
-	return v
-}
-
-// int reads a signed LEB128 number of 32 bits.
-func (r *wasmReader) int() int64 {
-	v := int64(0)
-	for shift := 0; shift < 35; shift += 7 {
-		b := r.byte()
-		v |= int64(b&0x7f) << shift
-		if b < 0x80 {
-			if b&0x40 != 0 {
-				v |= -1 << (shift + 7)
-			}
-			return v
-		}
-	}
-	r.err = errNoImage
-	return 0
 }
 
 // memoryBytes reads the memory section and returns the minimum size of the single memory.
 func (r *wasmReader) memoryBytes() uint64 {
 	if count, flags := r.uint(), r.byte(); count != 1 || flags > 1 {
-		r.err = errNoImage
+		r.err = errOtherForm
 	}
 	return r.uint() << 16
 }
 
 // data reads the data section. Parameter least is the minimum size of the memory; data beyond it is
-// an error of the module. A memory that starts larger than usualBytes gets no image.
+// an error of the module. A memory that starts larger than maxImageBytes gets no image.
 func (r *wasmReader) data(least uint64) []byte {
-	if least > usualBytes {
-		r.err = errNoImage
+	if least > maxImageBytes {
+		r.err = errOtherForm
 		return nil
 	}
 	image := make([]byte, 0, len(r.rest)) // about the size of the image
@@ -126,7 +69,7 @@ func (r *wasmReader) data(least uint64) []byte {
 		at, end := r.int(), r.byte()
 		piece := r.take(r.uint())
 		if kind != 0 || op != opI32Const || end != opEnd || at < 0 || uint64(at)+uint64(len(piece)) > least {
-			r.err = errNoImage
+			r.err = errOtherForm
 			return nil
 		}
 		if missing := int(at) + len(piece) - len(image); missing > 0 {

@@ -96,6 +96,6 @@ func FuzzSplitImage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, module []byte) {
 		rest, image := splitImage(module)
 		assert.LessOrEqual(t, len(rest), len(module))
-		assert.LessOrEqual(t, len(image), usualBytes)
+		assert.LessOrEqual(t, len(image), maxImageBytes)
 	})
 }

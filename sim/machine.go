@@ -84,7 +84,9 @@ type process struct {
 	subs        []byte // copy of the subscriptions of poll_oneoff
 	readings    uint64 // number of clock readings so far
 	storing     int64  // when it last began to store entries of the log
+	term        uint64 // the Raft term that it has reported last
 	slept       int    // fsyncs for which a goroutine has already waited, see syncing
+	logFailure  string // the write or sync of its log that has failed; empty: none
 }
 
 // start starts a new process on the machine.
@@ -103,16 +105,25 @@ func (m *machine) start() {
 
 func (p *process) run() {
 	if !p.killed {
-		e := p.m.w.engine
-		module := e.moduleOf(p.earlier)
-		ctx := module.memory.within(p.m.w.ctx)
-		mod, err := e.runtime.InstantiateModule(ctx, module.compiled, p.config())
-		if mod != nil {
-			err = errors.Join(err, mod.Close(ctx))
-		}
-		p.err = err
+		p.err = p.instantiate()
 	}
 	p.done = true
+}
+
+// instantiate runs the guest until it ends.
+func (p *process) instantiate() error {
+	w := p.m.w
+	module := w.engine.moduleOf(p.earlier)
+	memory, err := module.memory.take()
+	if err != nil {
+		w.failed = err
+		return err
+	}
+	mod, err := w.engine.runtime.InstantiateModule(memory.within(w.ctx), module.compiled, p.config())
+	if mod != nil {
+		err = errors.Join(err, mod.Close(w.ctx))
+	}
+	return err
 }
 
 func (p *process) config() wazero.ModuleConfig {
@@ -344,8 +355,8 @@ func (m *machine) rot(chance disk.Chance) bool {
 // rotTail flips bits at one place of the newest log segment. It reports whether there was one.
 func (m *machine) rotTail(chance disk.Chance) bool {
 	last := ""
-	for _, path := range m.disk.Files(m.name + ".data/raft/log") { // sorted: the name of a segment is its first index, in 20 digits
-		if name := path[strings.LastIndexByte(path, '/')+1:]; strings.Trim(name, "0123456789") == "" {
+	for _, path := range m.disk.Files(m.name + ".data/raft/log") { // sorted
+		if isSegment(path) {
 			last = path
 		}
 	}
@@ -378,8 +389,9 @@ func (h diskHooks) After(op disk.Op, path string, a, b int64, data []byte, errno
 	if data == nil {
 		data = []byte(path)
 	}
-	if m := h.p.m; errno == sys.EIO && m.cond.full {
+	if m := h.p.m; errno == disk.NoSpace && m.cond.full {
 		m.cond.excuseFor("a full disk", h.p.local)
 	}
+	h.p.checkLogFailure(op, path, errno)
 	h.p.step(opDisk+opcode(op), uint64(a), uint64(b), uint64(errno), data)
 }

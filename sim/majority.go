@@ -1,9 +1,22 @@
 package sim
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
 
 // logEntry identifies an entry of the Raft log.
 type logEntry struct{ index, term uint64 }
+
+// termMatch has, by the index of each machine, the last entry of a term that it had to store during that term.
+// The leader of the term cannot have known of more.
+type termMatch struct {
+	term uint64
+	last [64]uint64
+}
+
+func (m termMatch) compare(term uint64) int { return cmp.Compare(m.term, term) }
 
 // notedStoring records that a member is about to store entries.
 func (w *world) notedStoring(p *process, text string) error {
@@ -19,6 +32,14 @@ func (w *world) notedStoring(p *process, text string) error {
 	for index := first; index <= last; index++ {
 		w.holders[logEntry{index, term}] |= 1 << p.m.index
 	}
+	if p.term <= term {
+		at, found := slices.BinarySearchFunc(w.matches, term, termMatch.compare)
+		if !found {
+			w.matches = slices.Insert(w.matches, at, termMatch{term: term})
+		}
+		known := &w.matches[at].last[p.m.index]
+		*known = max(*known, last)
+	}
 	return nil
 }
 
@@ -27,8 +48,30 @@ func (w *world) notedStoring(p *process, text string) error {
 // entry back. But this is so rare that checkers of the clients' history would hardly ever see it. Members
 // of an earlier version may not report what they store.
 func (w *world) checkMajority(p *process, e logEntry) {
-	if ok, had := w.configurations.stored(w, w.holders[e]); !ok && len(w.plan.Upgrades) == 0 {
+	switch ok, had := w.configurations.stored(w, w.holders[e]); {
+	case len(w.plan.Upgrades) > 0:
+	case !ok:
 		w.violate("%s: it applies entry %d of term %d, which %s had to store", p.m.name, e.index, e.term, had)
+	case !w.committedInSomeTerm(e):
+		w.violate("%s: it applies entry %d of term %d, which reached a majority only in a later term, before any entry of that term did", p.m.name, e.index, e.term)
 	}
 	delete(w.holders, e)
+}
+
+// committedInSomeTerm reports whether some leader has brought an entry of its own term to a majority, e itself or a
+// later one. Only that commits e (section 5.4.2 and figure 8 of the Raft paper).
+func (w *world) committedInSomeTerm(e logEntry) bool {
+	from, _ := slices.BinarySearchFunc(w.matches, e.term, termMatch.compare)
+	for _, m := range w.matches[from:] {
+		var holders uint64
+		for i, last := range m.last {
+			if last >= e.index {
+				holders |= 1 << i
+			}
+		}
+		if ok, _ := w.configurations.stored(w, holders); ok {
+			return true
+		}
+	}
+	return false
 }

@@ -30,3 +30,24 @@ func TestMajority(t *testing.T) {
 	w.checkMajority(members[0], logEntry{5, 2})
 	assert.Len(t, w.violations, 1, "an earlier version may say nothing")
 }
+
+// Figure 8 of the Raft paper: an entry of an earlier term is not committed by reaching a majority.
+func TestMajorityInALaterTerm(t *testing.T) {
+	r := newReporting(t, 3)
+	store := func(member int, inTerm uint64, text string) {
+		r.members[member].term = inTerm
+		require.NoError(t, r.notedStoring(r.members[member], text))
+	}
+	store(0, 2, "2 4 2")
+	store(1, 2, "2 2 2")
+	store(0, 4, "5 5 4")
+	store(1, 4, "3 4 2")
+	r.checkMajority(r.members[0], logEntry{2, 2})
+	require.Empty(t, r.violations, "it was committed in its own term")
+	r.checkMajority(r.members[0], logEntry{3, 2})
+	require.Len(t, r.violations, 1)
+	assert.Contains(t, r.violations[0], "entry 3 of term 2, which reached a majority only in a later term")
+	store(1, 4, "5 5 4")
+	r.checkMajority(r.members[0], logEntry{4, 2})
+	assert.Len(t, r.violations, 1, "entry 5 has committed it")
+}

@@ -22,6 +22,8 @@ type membership struct {
 	ran bool
 	// left is when its member was removed; meaningful if outside.
 	left int64
+	// closed is when its process closed the client port, with which a stop begins; 0: the port is open.
+	closed int64
 	// together reports, of the machine of an operator, that another one has been at work at the same time.
 	together bool
 	// joins counts the new members that it got while the cluster ran.
@@ -99,7 +101,7 @@ func (s *scenario) added(m *machine, id string) {
 	own.joins++
 	after := s.w.draws.between(forMembers, uint64(m.index), uint64(own.joins), joinShortest, joinLongest)
 	s.w.log(m.name, "added", fmt.Sprintf("to the table of members, id %s; it starts %v later", id, time.Duration(after).Round(time.Microsecond)))
-	at, waited := s.w.now, !own.ran
+	at, waited := s.w.now, m.blank()
 	s.w.at(at+after, func() {
 		switch {
 		case own.id != id:
@@ -111,6 +113,11 @@ func (s *scenario) added(m *machine, id string) {
 			s.join(m)
 		}
 	})
+}
+
+// blank reports whether a machine can still become any member. One that died while it started may have stored its id.
+func (m *machine) blank() bool {
+	return !m.membership.ran && len(m.disk.Files(m.name+".data/raft/id")) == 0
 }
 
 // join starts the process of a new member of the running cluster with an empty disk.

@@ -2,59 +2,62 @@ package sim
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// memories is a pool of linear memories. A process grows its memory in many small steps, and each
-// would copy all of it. A run starts dozens of processes. So each gets more than it is likely to
-// need at once, and the next one reuses it.
+// memories is a pool of linear memories. A run starts dozens of processes, and pages that are used again cost less than new ones.
 type memories struct {
-	image []byte   // initial content, see splitImage
-	idle  [][]byte // zero after the image; each at least usualBytes long
+	image []byte    // initial content, see splitImage
+	idle  []*memory // zero after the image
 }
 
-// usualBytes is more than a process usually needs. Pages that are not touched cost only addresses.
-const usualBytes = 64 << 20
-
-// within returns a context in which started processes get their memory from the pool.
-func (ms *memories) within(ctx context.Context) context.Context {
-	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(ms.allocate))
-}
-
-// allocate returns a memory that has the image and is otherwise zero. It can grow to any size.
-func (ms *memories) allocate(_, _ uint64) experimental.LinearMemory {
+// take returns a memory that has the image and is otherwise zero.
+func (ms *memories) take() (*memory, error) {
 	m := &memory{from: ms}
 	if last := len(ms.idle) - 1; last >= 0 {
-		m.bytes, ms.idle = ms.idle[last][:0], ms.idle[:last]
-	} else {
-		m.bytes = make([]byte, 0, usualBytes)
+		m, ms.idle = ms.idle[last], ms.idle[:last]
 	}
-	copy(m.bytes[:len(ms.image)], ms.image)
-	return m
+	if err := m.resize(len(ms.image)); err != nil {
+		return nil, errors.Join(fmt.Errorf("memory of a process: %w", err), m.release())
+	}
+	copy(m.bytes, ms.image)
+	return m, nil
+}
+
+// close gives the idle memories back to the system.
+func (ms *memories) close() (err error) {
+	for _, m := range ms.idle {
+		err = errors.Join(err, m.release())
+	}
+	ms.idle = nil
+	return err
 }
 
 // memory is the memory of one process. The event loop and the processes never run at the same time,
 // so no lock is needed.
 type memory struct {
 	from  *memories
-	bytes []byte
+	bytes []byte // all that the process can write
 }
 
-// Reallocate implements experimental.LinearMemory; it never fails.
+// within returns a context in which a started process gets this memory.
+func (m *memory) within(ctx context.Context) context.Context {
+	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(func(_, _ uint64) experimental.LinearMemory { return m }))
+}
+
+// Reallocate implements experimental.LinearMemory. If the system has no more memory the process learns that, and ends.
 func (m *memory) Reallocate(size uint64) []byte {
-	if size > uint64(cap(m.bytes)) {
-		larger := make([]byte, size, max(size, 2*uint64(cap(m.bytes))))
-		copy(larger, m.bytes)
-		m.bytes = larger
+	if size > uint64(len(m.bytes)) && m.resize(int(size)) != nil {
+		return nil
 	}
-	m.bytes = m.bytes[:size]
-	return m.bytes
+	return m.bytes[:size]
 }
 
 // Free implements experimental.LinearMemory.
 func (m *memory) Free() {
-	clear(m.bytes[min(len(m.bytes), len(m.from.image)):])
-	m.from.idle = append(m.from.idle, m.bytes)
-	m.bytes = nil
+	clear(m.bytes[len(m.from.image):])
+	m.from.idle = append(m.from.idle, m)
 }

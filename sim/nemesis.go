@@ -378,27 +378,3 @@ func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 
 // healedBefore is the time that the members have for an election before the disk of the leader hangs.
 const healedBefore = int64(1500 * time.Millisecond)
-
-// diskError makes one disk operation fail. The member may exit then, but must not ignore the error.
-func (n *nemesis) diskError(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.failing, m.cond.failAfter, m.cond.chance, m.cond.failure = true, f.N, n.chance(f), f
-	return fmt.Sprintf("disk operation %d from now fails", f.N), func() { m.cond.failing = false }
-}
-
-func (n *nemesis) fullDisk(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.full = true
-	on := m.disk // the machine may have another disk when this ends
-	on.SetCapacity(on.Used() + f.N)
-	return fmt.Sprintf("%d bytes left", f.N), func() {
-		m.cond.full = false
-		on.SetCapacity(disk.MaxBytes)
-	}
-}

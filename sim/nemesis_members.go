@@ -48,7 +48,9 @@ func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 	f.Member = m.name
 	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], mend: func() {}}
 	n.changes = append(n.changes, c)
-	return text + c.String(), func() {
+	text += c.String()
+	n.membersStep(stepAsked, nil)
+	return text, func() {
 		n.changes = slices.DeleteFunc(n.changes, func(one *memberChange) bool { return one == c })
 		c.mend()
 	}

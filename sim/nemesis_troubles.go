@@ -12,8 +12,10 @@ import (
 type memberStep int
 
 const (
+	// stepAsked: an operator is about to ask for the change.
+	stepAsked memberStep = iota + 1
 	// stepTable: a member has applied a change of the table.
-	stepTable memberStep = iota + 1
+	stepTable
 	// stepStored: a leader is about to store a new configuration.
 	stepStored
 	// stepApplied: a member has applied a new configuration.
@@ -50,6 +52,7 @@ var allTroubles = [...]trouble{
 	{stepStored, true, killed}, {stepStored, true, withoutPower}, {stepStored, true, cutOff}, {stepStored, true, cutOff},
 	{stepStored, false, killed}, {stepStored, false, cutOff},
 	{stepApplied, true, killed}, {stepApplied, false, killed}, {stepApplied, false, cutOff},
+	{stepAsked, true, cutOff}, {stepAsked, true, cutOff}, {stepAsked, true, cutOff},
 }
 
 const troubles = int64(len(allTroubles))
@@ -64,7 +67,10 @@ func (t trouble) String() string {
 		who = "that member"
 	}
 	how := map[way]string{killed: "is killed", withoutPower: "loses its power", cutOff: "is cut off"}[t.way]
-	when := map[memberStep]string{stepTable: "when the table has changed", stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed"}[t.at]
+	when := map[memberStep]string{
+		stepAsked: "when the operator asks", stepTable: "when the table has changed",
+		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
+	}[t.at]
 	return fmt.Sprintf("; %s %s %s", who, how, when)
 }
 

@@ -48,6 +48,9 @@ func (n *network) listen(p *process, addr string) (*socket, int32) {
 		return nil, errTooManyFiles
 	}
 	p.sockets.listeners = append(p.sockets.listeners, l)
+	if port == clientPort {
+		p.m.membership.closed = 0
+	}
 	return l, 0
 }
 

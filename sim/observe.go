@@ -52,7 +52,7 @@ func (w *world) notedRole(p *process, text string) error {
 		return err
 	}
 	w.roles = append(w.roles, r)
-	p.m.membership.ran = true
+	p.term, p.m.membership.ran = r.Term, true
 	p.m.configurations.leads = 0
 	if r.State == "leader" {
 		p.m.configurations.leads = r.Term

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 
 	"holdfast/httpd"
@@ -19,18 +20,19 @@ func (w *world) outage(m *machine, from int64) (over func()) {
 // end a process without an answer to its clients; then the outage is that moment. A member that was
 // asked to stop answers everything first. It may cut off only what takes longer than
 // httpd.ShutdownTimeout, by its own clock, which is faster than the true time by rhoPPM at most.
+//
+// To be removed is no fault, but a stop that the member begins by itself. It closes its port a moment after that.
 func (w *world) outageAtEnd(m *machine, e end) {
-	if m.membership.outside && e.exited { // to be removed is no fault: it answers what it has read, however it stops
-		return
-	}
 	from := w.now
-	if m.cond.stopAsked > 0 && e.exited && e.code == 0 {
+	switch {
+	case m.membership.outside && e.exited && !m.cond.excuses(e, w.now):
+		from = cmp.Or(m.membership.closed, w.now) + int64(httpd.ShutdownTimeout)*9/10
+	case m.cond.stopAsked > 0 && e.exited && e.code == 0:
 		from = m.cond.stopAsked + int64(httpd.ShutdownTimeout)*million/(million+rhoPPM)
-		if from > w.now {
-			return
-		}
 	}
-	w.outage(m, from)()
+	if from <= w.now {
+		w.outage(m, from)()
+	}
 }
 
 // countStopProbes counts the changes that a member had not answered yet when it was asked to stop.

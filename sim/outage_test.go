@@ -36,6 +36,25 @@ func TestOutageAtEnd(t *testing.T) {
 	}
 }
 
+// A member that was removed has an outage only if it has waited for requests as long as it may, or its disk has failed.
+func TestOutageOfARemovedMember(t *testing.T) {
+	w := &world{now: 5e9}
+	m := w.add(&machine{name: "m1"})
+	m.membership.outside = true
+	w.outageAtEnd(m, end{exited: true, code: 1})
+	assert.Empty(t, w.outages)
+	m.membership.closed = 4e9
+	w.outageAtEnd(m, end{exited: true, code: 1})
+	assert.Empty(t, w.outages)
+	m.membership.closed = 3e9
+	w.outageAtEnd(m, end{exited: true, code: 1})
+	assert.Equal(t, []jepsen.Outage{{Member: "m1", From: 4.8e9, To: 5e9}}, w.outages)
+	m.membership.closed = 0
+	m.cond.excuseFor("a disk error", w.now)
+	w.outageAtEnd(m, end{exited: true, code: 1})
+	assert.Len(t, w.outages, 2)
+}
+
 // While clients are cut off from a member they may lose its answers.
 func TestOutageOfClients(t *testing.T) {
 	n := testNemesis()

@@ -7,9 +7,12 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/kernel"
+	"holdfast/kernel/replica"
 	"holdfast/sim/client"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
+	"holdfast/wal"
 )
 
 // Plan has all numbers that the options of a run decide before it starts, except for the faults
@@ -18,7 +21,7 @@ import (
 type Plan struct {
 	Nodes int `json:"nodes"`
 	// Spares is the number of machines without a member at the start. Runs that have some change the
-	// members of their cluster: one run in ten, see costlyOneIn, unless it has an earlier version.
+	// members of their cluster: one run in six, see costlyOneIn, unless it has an earlier version.
 	Spares int `json:"spares,omitempty"`
 	// Latency of a segment: evenly between Min and Max, times a factor of its link. TailPerMille of
 	// them take up to TailMax longer.
@@ -46,7 +49,7 @@ type Plan struct {
 	// LongestValues makes a few values as long as the store allows, or one byte longer.
 	LongestValues bool `json:"longest_values,omitempty"`
 
-	// Restores makes clients restore snapshots that they have saved. It is drawn for one run in ten, see costlyOneIn.
+	// Restores makes clients restore snapshots that they have saved. It is drawn for one run in six, see costlyOneIn.
 	// Runs with an earlier version have none, because it may not know restores.
 	Restores bool `json:"restores,omitempty"`
 
@@ -103,8 +106,17 @@ func (p *Plan) quickReturns() bool {
 	})
 }
 
-// trackedPeers is the limit that says of how many peers a member remembers how they answer.
-const trackedPeers = "transport/raftrpc.maxTrackedPeers"
+// shortRequests reports whether a member that is behind needs a round trip for every few entries, where production needs one.
+func (p *Plan) shortRequests() bool {
+	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool { return v.Limit == appendBytes || v.Limit == appendEntries })
+}
+
+// The limits that say of how many peers a member remembers how they answer, and how much one AppendEntries has.
+const (
+	trackedPeers  = "transport/raftrpc.maxTrackedPeers"
+	appendBytes   = "transport/raftrpc.appendSoftBytes"
+	appendEntries = "transport/raftrpc.maxEntries"
+)
 
 // Work is one workload of a run and the number of clients that run it at the same time.
 type Work struct {
@@ -139,6 +151,7 @@ const (
 	drawRestores
 	drawBackups
 	drawRights
+	drawDaemonKnobs
 	drawClients  = 100 // and above: one per workload
 	drawFaultMix = 200 // and above: two per kind
 )
@@ -148,7 +161,7 @@ func workloadNames() []string { return jepsen.Workloads() }
 
 // costlyOneIn is how rarely a run has changes of members, restores, backups, or users: each in one of so many. Such a run
 // costs a fifth to a third more than others.
-const costlyOneIn = 10
+const costlyOneIn = 6
 
 // maxSpares is the highest number of spare machines that is drawn.
 const maxSpares = 2
@@ -164,12 +177,23 @@ const longestTimeout = 1_500_000_000
 // megabytes after each entry would cost ten times as much as the rest of the run.
 const longestSnapshotEntries = 20
 
+// longestRing is the highest number of events in the ring with the longest values. Each snapshot has all of them, and
+// the clients, who save snapshots, share the memory of one process.
+const longestRing = 100
+
 // paidTrailingBytes is how much log is left behind a snapshot at least, if work takes time: what clients
 // write in some seconds.
 const paidTrailingBytes = 64 << 10
 
 // longestQuiet is the longest quiet period, which long runs have.
 const longestQuiet = 60_000_000_000
+
+// daemonKnobs are the timings and sizes of a daemon without flags.
+var daemonKnobs = note.Knobs{
+	HistoryEvents: kernel.DefaultHistoryEvents, ElectionTimeout: replica.DefaultElectionTimeout, Tick: replica.DefaultTick,
+	SnapshotEntries: replica.DefaultSnapshotEntries, SnapshotBytes: replica.DefaultSnapshotBytes, TrailingBytes: replica.DefaultTrailingBytes,
+	SnapshotCheck: replica.DefaultSnapshotCheck, SegmentBytes: wal.DefaultSegmentBytes,
+}
 
 // Derive draws the plan of a run. It depends only on Seed, Nodes, Duration, Workloads, OpsPerSecond
 // and Schedule, and on whether there is a guest Before.
@@ -234,6 +258,10 @@ func Derive(o Options) Plan {
 			p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck = 1000, 100*time.Millisecond
 		}
 	}
+	// In one run of twenty, which takes no snapshot then.
+	if !silent && d.at(forOptions, drawDaemonKnobs, 0)%12 == 0 {
+		p.Knobs = daemonKnobs
+	}
 	if o.OpsPerSecond > 0 {
 		p.OpsPerSecond = o.OpsPerSecond
 	}
@@ -268,6 +296,7 @@ func Derive(o Options) Plan {
 	if p.LongestValues = !p.WorkTakesTime && p.ClientWindow == 0 && d.at(forOptions, drawLongest, 0)%30 == 0; p.LongestValues {
 		p.TimeoutNanos = max(p.TimeoutNanos, longestTimeout)
 		p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, longestSnapshotEntries)
+		p.Knobs.HistoryEvents = min(p.Knobs.HistoryEvents, longestRing)
 	}
 	if len(o.Before) > 0 {
 		p.Upgrades = drawUpgrades(d, &p)
@@ -278,6 +307,10 @@ func Derive(o Options) Plan {
 		if p.WorkTakesTime {
 			// A leader that reads all entries from its disk again for each request sends fewer than clients write.
 			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "wal.DefaultCacheBytes" })
+		}
+		if p.RoundNanos > 0 {
+			// A leader disconnects a member whose answers do not fit. With room for less than one, each burst would end so.
+			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "kernel/replica.maxUnsentBytes" })
 		}
 		asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
 		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0

@@ -122,6 +122,7 @@ func TestQuickReturns(t *testing.T) {
 	}{
 		{Plan{Nodes: 5}, true},
 		{Plan{Nodes: 5, WorkTakesTime: true}, false},
+		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}, true},
 		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: trackedPeers, Value: 3}}}, false},
 		{Plan{Nodes: 3, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, true},
 		{Plan{Nodes: 3, Spares: 1, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, false},
@@ -129,5 +130,9 @@ func TestQuickReturns(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, c.plan.quickReturns(), "%+v", c.plan)
 	}
-	assert.GreaterOrEqual(t, limits.ByName(trackedPeers), 0, "the limit still exists")
+	assert.True(t, (&Plan{Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}).shortRequests())
+	assert.False(t, new(Plan).shortRequests())
+	for _, name := range []string{trackedPeers, appendBytes, appendEntries} {
+		assert.GreaterOrEqual(t, limits.ByName(name), 0, "the limit still exists")
+	}
 }

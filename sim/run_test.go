@@ -19,6 +19,7 @@ func toyOptions(seed uint64, mode string) Options {
 	d := decide(&Options{
 		Seed: seed, Nodes: 3, Duration: 12 * time.Second, Workloads: []string{"register"}, Faults: []string{},
 	})
+	d.Plan.Restores, d.Plan.Backups = false, false // the toy store has neither
 	d.Faults = []Fault{
 		{ID: 1, Kind: "isolate", At: 3e9, For: 1_500_000_000, Member: "m1"},
 		{ID: 2, Kind: "kill", At: 6e9, For: 1e9, Member: "m1", N: 20},

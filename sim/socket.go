@@ -213,6 +213,9 @@ func (s *socket) fail(errno int32) {
 func (s *socket) close(at int64) {
 	was := s.state
 	unread := len(s.inbox) > 0
+	if was == listening && s.port == clientPort {
+		s.m.membership.closed = at
+	}
 	s.p.sockets.remove(s)
 	for _, c := range s.waiting {
 		s.p.sockets.remove(c) // the process cannot close connections that it has not accepted

@@ -104,10 +104,13 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		History: keys, AccessChanges: access, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(rhoPPM) / 1e6, Tick: w.plan.Knobs.Tick,
 		QuietAt: w.plan.QuietAtNanos, End: w.now, Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
-		SmallLimits: len(w.plan.Limits) > 0,
+		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
 	if len(w.plan.Upgrades) == 0 { // an earlier version does not report them
 		run.Configurations, run.Tables = w.reported, w.tables
+	}
+	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.clock.stepped }) {
+		run.Epoch = epochNanos
 	}
 	if w.plan.quickReturns() {
 		run.Election = w.plan.Knobs.ElectionTimeout
@@ -144,7 +147,7 @@ func accountable(history jepsen.History, finished bool) jepsen.History {
 		case o.Call <= until && !o.Op.Reads() && o.Outcome != jepsen.Fail:
 			out = append(out, jepsen.Operation{
 				Process: o.Process, Call: o.Call, Return: o.Return, Op: o.Op, User: o.User, Key: o.Key, Arg: o.Arg, Prev: o.Prev,
-				PrevIndex: o.PrevIndex, TTL: o.TTL, Outcome: jepsen.Unknown, GaveUp: true, Member: o.Member,
+				PrevIndex: o.PrevIndex, TTL: o.TTL, Ways: o.Ways, Outcome: jepsen.Unknown, GaveUp: true, Member: o.Member,
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ type applyWatch struct {
 // world is the state of one run: the machines, the network between them, virtual time and the
 // planned events. Either the event loop or one process runs, so there are no locks.
 type world struct {
+	failed    error // the host could not do its part; no fault of the cluster
 	ctx       context.Context
 	draws     draws
 	plan      Plan
@@ -36,6 +38,7 @@ type world struct {
 	applying  []applyWatch // in the order in which they were added
 	// holders has the members that were about to store an entry, as bits by machine; read by key only.
 	holders map[logEntry]uint64
+	matches []termMatch // ordered by term
 
 	commits []jepsen.Commit // what the members reported; sorted by time, except that a process can be slightly ahead in its turn
 	roles   []jepsen.Role
@@ -179,7 +182,7 @@ func (w *world) loop(limit int64, stop func() bool) error {
 		}
 		w.now = max(w.now, e.at)
 		e.do()
-		if err := context.Cause(w.ctx); err != nil {
+		if err := cmp.Or(w.failed, context.Cause(w.ctx)); err != nil {
 			return err
 		}
 	}

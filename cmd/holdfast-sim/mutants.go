@@ -24,7 +24,7 @@ const mutantsFrom = "0xca7c4000"
 func mutantFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "budget", Value: mutant.DefaultBudget, Usage: "CPU time after which a campaign starts no new seed"},
-		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns against each mutant, each on seeds of its own"},
+		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns against each mutant, each on seeds of its own; at least half must catch it"},
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to hunt, such as M01,M05 (default: all)"},
 		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "the first seed, a `NUMBER`; choose one that was not used before"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "mutants at a time"},
@@ -176,7 +176,7 @@ func (h *hunt) run(ctx context.Context, list []mutant.Mutant, page *mutant.Repor
 		func() {
 			h.bar.show(fmt.Sprintf("%d of %d mutants hunted, %d caught, %d runs", len(page.Rows), len(list), page.Caught(), h.runs.Load()))
 		})
-	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
 	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
 		return false, err
 	}

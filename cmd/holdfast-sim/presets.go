@@ -24,8 +24,8 @@ var presets = []preset{
 	{"mixed", "twenty seeds in which members of an earlier version are upgraded; .ci/guest-before builds it", map[string]string{
 		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 	}},
-	{"corpus", "300 seeds for the command corpus to choose from", map[string]string{
-		"from": "0xca7c4000", "seeds": "300", "duration": "20s", "resume": "bin/corpus.ledger",
+	{"corpus", "600 seeds for the command corpus to choose from", map[string]string{
+		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger",
 	}},
 }
 

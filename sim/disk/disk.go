@@ -9,10 +9,14 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
+// NoSpace is the error of a full disk. It stands for ENOSPC, which wazero cannot pass on. No operation on a file has
+// another use for ERANGE.
+const NoSpace = sys.ERANGE
+
 // Limits of one disk.
 const (
 	// MaxBytes is the size of a disk, unless SetCapacity makes it smaller. Writes beyond it fail
-	// with EIO.
+	// with NoSpace.
 	MaxBytes = 1 << 30
 	// MaxNameBytes is the maximum length of one name in a path.
 	MaxNameBytes = 255
@@ -68,7 +72,7 @@ func (d *Disk) copied(n *inode) *inode {
 }
 
 // SetCapacity sets the size of the disk, at most MaxBytes. A write beyond it writes as much as fits
-// and then fails with EIO. Existing data stays, even if it is more.
+// and then fails with NoSpace. Existing data stays, even if it is more.
 func (d *Disk) SetCapacity(bytes int64) { d.capacity = min(bytes, MaxBytes) }
 
 // Used returns the number of bytes in all files that have a name.

@@ -190,7 +190,7 @@ func TestErrors(t *testing.T) {
 		"unlink a dir":            {sys.EISDIR, m.Unlink("d")},
 		"rename into itself":      {sys.EINVAL, m.Rename("d", "d/e")},
 		"rename file over dir":    {sys.EISDIR, m.Rename("d/f", "d")},
-		"write beyond the disk":   {sys.EIO, func() sys.Errno { _, e := h.Pwrite([]byte("x"), MaxBytes); return e }()},
+		"write beyond the disk":   {NoSpace, func() sys.Errno { _, e := h.Pwrite([]byte("x"), MaxBytes); return e }()},
 		"truncate below zero":     {sys.EINVAL, h.Truncate(-1)},
 	} {
 		assert.Equal(t, c.want, c.got, what)

@@ -33,8 +33,7 @@
 // durable. The rest may count as clean from then on, so that a later successful sync does not save
 // it. Several kernels behave like that. Bytes that are written again are saved again.
 //
-// A full disk answers EIO. WASI has an error number for it (51, nospc), but wazero's sys.Errno does
-// not, and wazero turns unknown errors into EIO.
+// A full disk answers NoSpace.
 //
 // There are no links. Permissions are recorded but not enforced. Modes and times are always
 // durable. Only one process at a time can use a disk.

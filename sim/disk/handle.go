@@ -135,7 +135,7 @@ func (h *handle) room(off, bytes int64) (int, sys.Errno) {
 		free := min(h.m.d.capacity-h.m.d.used, MaxBytes-size)
 		bytes -= max(more-max(free, 0), 0)
 		if bytes <= 0 {
-			return 0, sys.EIO
+			return 0, NoSpace
 		}
 	}
 	return int(bytes), 0
@@ -159,7 +159,7 @@ func (h *handle) truncate(size int64) sys.Errno {
 	if fits, errno := h.room(int64(before), max(more, 0)); errno != 0 {
 		return errno
 	} else if int64(fits) < more {
-		return sys.EIO
+		return NoSpace
 	}
 	h.node.file.truncate(int(size))
 	h.m.d.resized(h.node, before)

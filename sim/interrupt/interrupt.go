@@ -6,7 +6,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"hash/fnv"
+	"strings"
 
 	"holdfast/sim/patch"
 )
@@ -17,9 +19,12 @@ var ErrSource = errors.New("insert interrupts")
 // Raft is the module whose sources get interrupts, too.
 const Raft = "github.com/hashicorp/raft"
 
-// Folders returns the folders of the packages of a member that have goroutines.
+// Folders returns the folders of the packages of a member that have locks or atomics.
 func Folders() []string {
-	return []string{"kernel/replica", "kernel/cluster", "wal", "transport", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials"}
+	return []string{
+		"kernel/replica", "kernel/replica/logs", "kernel/cluster", "kernel/archive/backup", "kernel/archive/keystore", "wal",
+		"transport", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials", "httpd/redis",
+	}
 }
 
 // File returns a source file of the package in a folder with its interrupts. Lines keep their numbers. The number of a
@@ -75,7 +80,7 @@ func (in *inserter) visit(n ast.Node) bool {
 	case *ast.CommClause:
 		in.list(n.Body)
 	case *ast.IfStmt:
-		if readsAtomic(n.Cond) {
+		if readsAtomic(n.Cond) || n.Init != nil && readsAtomic(n.Init) {
 			in.add(n.Body.Lbrace+1, " ", "; ")
 		}
 	}
@@ -84,26 +89,46 @@ func (in *inserter) visit(n ast.Node) bool {
 
 func (in *inserter) list(statements []ast.Stmt) {
 	for _, s := range statements {
-		e, ok := s.(*ast.ExprStmt)
-		if !ok {
-			continue
-		}
-		switch method(e.X) {
-		case "Lock", "RLock":
-			in.add(s.Pos(), "", "; ")
-		case "Unlock", "RUnlock", "Store", "Add", "Swap", "CompareAndSwap":
-			in.add(s.End(), "; ", "")
+		switch s := s.(type) {
+		case *ast.ExprStmt:
+			if name := method(s.X); name == "Lock" || name == "RLock" {
+				in.add(s.Pos(), "", "; ")
+			} else if publishes(s.X) {
+				in.add(s.End(), "; ", "")
+			}
+		case *ast.DeferStmt:
+			if publishes(s.Call) {
+				in.add(s.Pos(), "defer ", "; ") // what is deferred first runs last
+			}
+		case *ast.AssignStmt:
+			if readsAtomic(s) {
+				in.add(s.End(), "; ", "")
+			}
 		}
 	}
 }
 
-// readsAtomic reports whether a condition reads an atomic.
-func readsAtomic(condition ast.Expr) (reads bool) {
-	ast.Inspect(condition, func(n ast.Node) bool {
-		if e, ok := n.(ast.Expr); ok {
-			switch method(e) {
+// publishes reports whether an expression releases a lock or writes an atomic.
+func publishes(e ast.Expr) bool {
+	switch method(e) {
+	case "Unlock", "RUnlock", "Store", "Add", "Swap", "CompareAndSwap":
+		return true
+	}
+	return false
+}
+
+// readsAtomic reports whether a condition or an assignment uses the value of an atomic.
+func readsAtomic(code ast.Node) (reads bool) {
+	ast.Inspect(code, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncLit: // it has points of its own
+			return false
+		case *ast.CallExpr:
+			switch method(n) {
 			case "Load", "Swap", "CompareAndSwap":
 				reads = true
+			case "Add": // times have this method, too
+				reads = reads || len(n.Args) == 1 && strings.TrimPrefix(types.ExprString(n.Args[0]), "-") == "1"
 			}
 		}
 		return !reads

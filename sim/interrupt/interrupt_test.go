@@ -1,7 +1,11 @@
 package interrupt
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -20,6 +24,9 @@ func (t *T) move() {
 		return
 	}
 	defer t.mu.Unlock()
+	id := t.last.Add(1)
+	due := now.Add(time.Second)
+	if v := t.view.Load(); v != nil {}
 	t.mu.Lock()
 	switch t.done.Store(true); {
 	case n > 0:
@@ -41,7 +48,10 @@ func (t *T) move() {
 	if t.done.Load() { interrupts.Interrupt(N); 
 		return
 	}
-	defer t.mu.Unlock()
+	defer interrupts.Interrupt(N); defer t.mu.Unlock()
+	id := t.last.Add(1); interrupts.Interrupt(N)
+	due := now.Add(time.Second)
+	if v := t.view.Load(); v != nil { interrupts.Interrupt(N); }
 	interrupts.Interrupt(N); t.mu.Lock()
 	switch t.done.Store(true); {
 	case n > 0:
@@ -63,10 +73,33 @@ func TestFile(t *testing.T) {
 	for _, m := range number.FindAllStringSubmatch(got, -1) {
 		seen[m[1]] = true
 	}
-	assert.Len(t, seen, 5)
+	assert.Len(t, seen, 8)
 	same, err := File("x", "package a\n\nfunc plain() {}\n")
 	require.NoError(t, err)
 	assert.Equal(t, "package a\n\nfunc plain() {}\n", same)
 	_, err = File("x", "package")
 	require.ErrorIs(t, err, ErrSource)
+}
+
+// A package of a member that gets its first lock or atomic fails here until it is listed.
+func TestFoldersAreComplete(t *testing.T) {
+	packages, err := exec.Command("go", "list", "-deps", "holdfast/httpd/agent").Output()
+	require.NoError(t, err)
+	require.Contains(t, string(packages), "holdfast/wal")
+	shares := regexp.MustCompile(`sync\.(RW)?Mutex|"sync/atomic"`)
+	for path := range strings.FieldsSeq(string(packages)) {
+		folder, ours := strings.CutPrefix(path, "holdfast/")
+		if !ours {
+			continue
+		}
+		names, err := filepath.Glob(filepath.Join("../..", folder, "*.go"))
+		require.NoError(t, err)
+		for _, name := range names {
+			source, err := os.ReadFile(name)
+			require.NoError(t, err)
+			if !strings.HasSuffix(name, "_test.go") && shares.Match(source) {
+				assert.Contains(t, Folders(), folder, name)
+			}
+		}
+	}
 }

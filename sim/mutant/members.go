@@ -69,6 +69,10 @@ var members = []Mutant{
 			File: "kernel/replica/memberchecks.go",
 			Old:  "	case c.Op == kernel.OpMemberRemove && answering < quorum:\n",
 			New:  "	case c.Op == kernel.OpMemberRemove && answering < 0:\n",
+		}, { // otherwise the member keeps its vote until the cluster can do without it
+			File: "kernel/replica/configuration.go",
+			Old:  "s.Suffrage == raft.Voter && !canSpare(s.ID):",
+			New:  "false:",
 		}},
 	},
 	{

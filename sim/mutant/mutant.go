@@ -32,9 +32,12 @@ type Mutant struct {
 // All returns the mutants ordered by ID.
 func All() []Mutant {
 	all := slices.Concat(reads, votes, replication, snapshots, expiry, disk, watches, foreign, work, stops, clients, limits, members, restores, tables, rights, unseen)
-	slices.SortFunc(all, func(a, b Mutant) int { return cmp.Or(len(a.ID)-len(b.ID), strings.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, Compare)
 	return all
 }
+
+// Compare orders mutants by the numbers in their IDs.
+func Compare(a, b Mutant) int { return cmp.Or(len(a.ID)-len(b.ID), strings.Compare(a.ID, b.ID)) }
 
 // ByID returns the mutant with an ID.
 func ByID(id string) (Mutant, bool) {

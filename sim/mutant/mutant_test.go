@@ -3,8 +3,6 @@
 package mutant
 
 import (
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,7 +31,7 @@ func TestAll(t *testing.T) {
 		"M31", "M34", "M35", "M37", "M39", "M41", "M42", "M43", "M50", "M51", "M52", "M53", "M54", "M55", "M56", "M57", "M58", "M59", "M60", "M61", "M62",
 		"M63", "M64", "M65", "M66", "M67", "M68", "M69", "M70", "M71", "M72", "M73", "M74", "M75", "M76", "M77", "M78", "M79", "M80",
 		"M85", "M86", "M87", "M88", "M89", "M91", "M92", "M93", "M94", "M95", "M96", "M97", "M98", "M99", "M100", "M101", "M102", "M103", "M104",
-		"M105", "M106", "M107", "M108", "M109",
+		"M105", "M106", "M107", "M108", "M109", "M110", "M111", "M112",
 	}, ids)
 	_, ok := ByID("M00")
 	assert.False(t, ok)
@@ -70,13 +68,9 @@ func TestMutantsCompile(t *testing.T) {
 		t.Run(strings.Join(ids, " "), func(t *testing.T) {
 			flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{}, edits)
 			require.NoError(t, err)
-			args := []string{"build", "-trimpath", "-overlay", flags.Overlay}
-			if flags.Modfile != "" {
-				args = append(args, "-modfile", flags.Modfile)
-			}
 			// No programs, because linking them takes longer than all the rest.
-			cmd := exec.CommandContext(t.Context(), "go", append(args, "holdfast/kernel/cluster", "holdfast/httpd")...)
-			cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
+			cmd := flags.Build(t.Context(), "-trimpath", "holdfast/kernel/cluster", "holdfast/httpd")
+			cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
 			said, err := cmd.CombinedOutput()
 			require.NoError(t, err, string(said))
 		})

@@ -90,6 +90,10 @@ var reads = []Mutant{
 			File: "kernel/replica/read.go",
 			Old:  "id == \"\" || !r.caughtUp() {\n",
 			New:  "id == \"\" {\n",
+		}, { // the linearizable read at the start would hide the fault
+			File: "kernel/replica/replica.go",
+			Old:  "r.proxied.count.Store(1)",
+			New:  "r.proxied.count.Store(0)",
 		}},
 	},
 	{

@@ -7,9 +7,8 @@ var replication = []Mutant{
 		ID:    "M09",
 		Fault: "a leader commits an entry of an earlier term as soon as a majority has it, before one of its own term",
 		Known: "the Raft paper's figure 8, LogCabin#44, canonical/raft 524f735",
-		Hard: "This needs two leaders with entries that no other member has, and a third leader that commits the older of " +
-			"these and is deposed before an entry of its own term has reached another member. The fault short-leaderships " +
-			"causes such sequences. More seeds would help.",
+		Hard: "A new leader must have entries that no majority has, and apply one of them before an entry of its own term " +
+			"has reached another member. The fault short-leaderships causes such sequences. More seeds would help.",
 		Edits: []patch.Edit{
 			{
 				Module: moduleRaft, File: "commitment.go",

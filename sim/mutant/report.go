@@ -133,18 +133,18 @@ func (r *Report) cpu() measured {
 	return median(list)
 }
 
-// Caught counts the mutants that some campaign caught.
+// Caught counts the mutants that at least half of the campaigns caught: one of one, two of three.
 func (r *Report) Caught() int {
 	n := 0
 	for i := range r.Rows {
-		if r.Rows[i].Caught() > 0 {
+		if row := &r.Rows[i]; 2*row.Caught() >= len(row.Scores) {
 			n++
 		}
 	}
 	return n
 }
 
-// Missed counts the mutants that no campaign caught.
+// Missed counts the other mutants.
 func (r *Report) Missed() int { return len(r.Rows) - r.Caught() }
 
 // missedSomewhere lists the mutants that not every campaign caught.

@@ -64,10 +64,10 @@ func TestWriteTableOfSeveralCampaigns(t *testing.T) {
 	assert.Contains(t, text, "| 2 of 3 | watch ×1, order ×1 | 8 | 20.0 s | `0x9` |\n")
 	assert.Contains(t, text, "| 1 of 3 | ttl ×1 | > 90 | > 180.0 s | `0x5` |\n")
 	assert.Contains(t, text, "| 3 of 3 | ttl ×2, order ×1 | 3 | 3.0 s | `0x3` |\n")
-	assert.Contains(t, text, "Caught: 3 of 3. The median mutant takes 20.0 s of CPU time.")
+	assert.Contains(t, text, "Caught: 2 of 3. Missed: 1; each of them is a gap in the simulator. The median mutant takes 20.0 s of CPU time.")
 	assert.Contains(t, text, "- **M01**, in 1 of 3 campaigns: It is rare.\n- **M02**, in 2 of 3 campaigns:")
 	assert.NotContains(t, text, "**M03**")
-	assert.Zero(t, r.Missed())
+	assert.Equal(t, 1, r.Missed(), "one campaign of three is not enough")
 }
 
 func TestMedian(t *testing.T) {

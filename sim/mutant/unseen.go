@@ -115,4 +115,51 @@ var unseen = []Mutant{
 			New:  "	if err := t.cfg.CheckAppend(); err != nil && class == ClassAppend {\n",
 		}},
 	},
+	{
+		ID:    "M110",
+		Fault: "a view is kept for later readers after the deferred release of its lock, when it may be old already",
+		Known: "our own, against a switch between two statements",
+		Edits: []patch.Edit{{
+			File: "kernel/replica/state.go",
+			Old:  "	s.mu.Lock()\n	defer s.mu.Unlock()\n	v := s.cachedView.Load()\n	if v == nil {\n		v = s.kernel.View()\n		s.cachedView.Store(v)\n	}\n",
+			New: `	v := func() *kernel.View {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.kernel.View()
+	}()
+	s.cachedView.Store(v)
+`,
+		}},
+	},
+	{
+		ID:    "M111",
+		Fault: "a full disk is not fatal: entries that did not fit count as stored",
+		Known: "our own, against error paths that differed under WebAssembly",
+		Edits: []patch.Edit{{
+			Module: "github.com/tidwall/wal", File: "wal.go",
+			Old: "func (l *Log) writeBatch(b *Batch) error {\n",
+			New: `func (l *Log) writeBatch(b *Batch) error {
+	err := l.writeAll(b)
+	if err != nil && strings.HasSuffix(err.Error(), "space left on device") {
+		l.lastIndex = b.entries[len(b.entries)-1].index
+		b.Clear()
+		return nil
+	}
+	return err
+}
+
+func (l *Log) writeAll(b *Batch) error {
+`,
+		}},
+	},
+	{
+		ID:    "M112",
+		Fault: "a failed fdatasync is repeated, and then counts as done",
+		Known: "PostgreSQL until 2018; against error paths that differed under WebAssembly",
+		Edits: []patch.Edit{{
+			File: "wal/sync.go",
+			Old:  "!errors.Is(failed, syscall.EINTR) {",
+			New:  "!errors.Is(failed, syscall.EINTR) && !errors.Is(failed, syscall.EIO) {",
+		}},
+	},
 }

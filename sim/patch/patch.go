@@ -35,11 +35,23 @@ type Sources struct {
 // Flags has the files for the flags of the go command with the same names; empty: not needed.
 type Flags struct {
 	Overlay, Modfile string
+	goroot           string // another path of GOROOT, by which the overlay names its files
 }
 
-// virtualDir is the directory of the main module in which replaced modules seem to be. Nothing is
+// Build returns the command go build with the flags, followed by args. Its Env is set and can be added to.
+func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
+	name, env := "go", append(os.Environ(), "GOWORK=off") // a workspace allows no -modfile
+	if f.goroot != "" {
+		name, env = filepath.Join(f.goroot, "bin", "go"), append(env, "GOROOT="+f.goroot, "GOTOOLCHAIN=local")
+	}
+	cmd := exec.CommandContext(ctx, name, append([]string{"build", "-overlay=" + f.Overlay, "-modfile=" + f.Modfile}, args...)...)
+	cmd.Env = env
+	return cmd
+}
+
+// virtualDir is the directory of the main module in which replaced modules seem to be. No file is
 // ever written there.
-const virtualDir = ".patched"
+const virtualDir = ".cache/patched"
 
 // Write writes the files that a build with the edits needs to the directory into, which must exist
 // until the build ends. Errors wrap ErrStale, ErrConflict, or the error of the go command or the
@@ -70,11 +82,12 @@ func Check(ctx context.Context, s Sources, edits []Edit) error {
 
 // patched is the result of the edits in memory.
 type patched struct {
-	main    string // root of the main module
-	gomod   string // its go.mod, or the given one
-	replace map[string]string
-	changed map[string]string // new content, by the path that it replaces
-	moved   []module          // modules with a changed file, by path
+	main         string // root of the main module
+	gomod        string // its go.mod, or the given one
+	cachedGOROOT string // GOROOT if it is in the module cache, where the go command puts a toolchain that it downloads
+	replace      map[string]string
+	changed      map[string]string // new content, by the path that it replaces
+	moved        []module          // modules with a changed file, by path
 }
 
 // module is a module or GOROOT, and its directory.
@@ -200,11 +213,15 @@ func (s Sources) given() (map[string]string, error) {
 
 // locate asks the go command for the directories of the modules to edit.
 func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[string]module, error) {
-	out, err := s.run(ctx, "env", "GOROOT", "GOMOD")
+	out, err := s.run(ctx, "env", "GOROOT", "GOMODCACHE", "GOMOD")
 	if err != nil {
 		return nil, err
 	}
-	goroot, gomod, _ := strings.Cut(strings.TrimSpace(out), "\n")
+	goroot, rest, _ := strings.Cut(strings.TrimSpace(out), "\n")
+	cache, gomod, _ := strings.Cut(rest, "\n")
+	if strings.HasPrefix(goroot, cache+string(filepath.Separator)) {
+		p.cachedGOROOT = goroot
+	}
 	if gomod == "" || gomod == os.DevNull {
 		return nil, fmt.Errorf("%s: no go.mod here or above", cmp.Or(s.Dir, "."))
 	}
@@ -257,10 +274,19 @@ func (s Sources) run(ctx context.Context, args ...string) (string, error) {
 
 func (p *patched) write(into string, s Sources) (Flags, error) {
 	var flags Flags
+	if p.cachedGOROOT != "" {
+		flags.goroot = filepath.Join(into, "goroot")
+		if err := os.Symlink(p.cachedGOROOT, flags.goroot); err != nil {
+			return Flags{}, err
+		}
+	}
 	for i, path := range slices.Sorted(maps.Keys(p.changed)) {
 		to := filepath.Join(into, fmt.Sprintf("%03d-%s", i, filepath.Base(path)))
 		if err := os.WriteFile(to, []byte(p.changed[path]), 0o600); err != nil {
 			return Flags{}, err
+		}
+		if rel, ok := strings.CutPrefix(path, p.cachedGOROOT); ok {
+			path = flags.goroot + rel
 		}
 		p.replace[path] = to
 	}
@@ -309,7 +335,11 @@ func (p *patched) move(m module) error {
 			by = path
 		}
 		delete(p.replace, path) // the go command refuses it: the path is in the module cache
-		p.replace[filepath.Join(p.main, filepath.FromSlash(m.virtual()), rel)] = by
+		virtual := filepath.Join(p.main, filepath.FromSlash(m.virtual()), rel)
+		p.replace[virtual] = by
+		if filepath.Ext(path) == ".s" { // the assembler runs in the directory of its package
+			return os.MkdirAll(filepath.Dir(virtual), 0o755)
+		}
 		return nil
 	})
 }

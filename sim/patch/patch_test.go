@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,13 +64,9 @@ func build(t *testing.T, dir string, s Sources, edits []Edit) string {
 	flags, err := Write(t.Context(), t.TempDir(), s, edits)
 	require.NoError(t, err)
 	out := filepath.Join(t.TempDir(), "program")
-	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-buildid=", "-tags=purego", "-o", out, "-overlay", flags.Overlay}
-	if flags.Modfile != "" {
-		args = append(args, "-modfile", flags.Modfile)
-	}
-	cmd := exec.Command("go", append(args, ".")...)
+	cmd := flags.Build(t.Context(), "-trimpath", "-buildvcs=false", "-ldflags=-buildid=", "-tags=purego", "-o", out, ".")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOFLAGS=", "GOWORK=off")
+	cmd.Env = append(cmd.Env, "GOFLAGS=")
 	said, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(said))
 	return out
@@ -92,6 +89,24 @@ func TestWrite(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, string(first) == string(second), "two builds differ")
 	assert.NotContains(t, string(first), os.TempDir())
+}
+
+// Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has downloaded.
+func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
+	goroot, err := Sources{}.run(t.Context(), "env", "GOROOT")
+	require.NoError(t, err)
+	cache, dir := t.TempDir(), t.TempDir()
+	toolchain := filepath.Join(cache, "toolchain")
+	require.NoError(t, os.Symlink(strings.TrimSpace(goroot), toolchain))
+	t.Setenv("GOMODCACHE", cache)
+	t.Setenv("GOROOT", toolchain)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main; import "strconv"; func main() { print(strconv.Itoa(7)) }`), 0o600))
+
+	edits := slices.DeleteFunc(slices.Clone(everywhere), func(e Edit) bool { return e.Module != GOROOT })
+	said, err := exec.Command(build(t, dir, Sources{}, edits)).CombinedOutput()
+	require.NoError(t, err)
+	assert.Equal(t, "8", string(said))
 }
 
 // A given overlay is kept, with its relative paths, unless it has a file that an edit changes.

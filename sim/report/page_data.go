@@ -45,7 +45,7 @@ func ends(f *sim.Struck, rec *sim.Recording) int64 {
 	switch f.Kind {
 	case "reset", "clock-step":
 		return f.At
-	case "disk-error":
+	case "disk-error", "write-error":
 		if len(f.Hits) > 0 {
 			return f.Hits[0]
 		}

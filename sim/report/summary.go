@@ -201,7 +201,7 @@ func (t *summarizer) acts() {
 			if strings.HasPrefix(a.Detail, "{") { // otherwise it is the fault itself, which has its own line
 				t.add(a.At, "process", "bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
 			}
-		case "EIO":
+		case "EIO", "ENOSPC":
 			t.add(a.At, "process", "%s's %s fails.", a.Who, a.Detail)
 		case "exit":
 			if slices.Contains(t.src.Recording.Members, a.Who) {

@@ -85,7 +85,10 @@ func member(args []string) error {
 		}
 	}
 	if mode == "crash" && m.home == "" {
-		time.AfterFunc(3*time.Second, func() { os.Exit(1) })
+		time.AfterFunc(3*time.Second, func() {
+			recovered()
+			os.Exit(1)
+		})
 	}
 	if mode == "stoppable" {
 		signals, err := transport.Sim().Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
@@ -223,4 +226,10 @@ func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 		return 200, map[string]any{}
 	}
 	return 200, map[string]any{"node": node(next)}
+}
+
+// recovered goes on after a panic. Go resumes it at a place of its own, see directJumps in package sim.
+func recovered() {
+	defer func() { _ = recover() }()
+	panic("planted")
 }

@@ -1,0 +1,50 @@
+package jepsen
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A burst does not fill the history with requests to a member that is down or silent. It goes on with one that comes back.
+func TestBurstEndsWithoutAnswers(t *testing.T) {
+	for name, c := range map[string]struct {
+		down       time.Duration
+		operations int
+		stays      bool
+	}{
+		"silent":     {0, burstFailures, true},
+		"comes back": {restartTime / 2, burstFailures, true},
+		"stays down": {time.Hour, 1, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out bytes.Buffer
+			start := time.Now()
+			s := newSession(t.Context(), &workload{name: "w"}, &Env{
+				Endpoints: []string{"http://a:1", "http://b:1"}, Timeout: time.Second, Recorder: NewRecorder(&out),
+				Now: func() int64 { return int64(time.Since(start)) },
+				Dial: func(context.Context, string) (net.Conn, error) {
+					if time.Since(start) < c.down {
+						return nil, errors.New("refused")
+					}
+					conn, _ := net.Pipe()
+					return conn, nil
+				},
+			}, 0)
+			defer s.client.Close()
+			first := s.client.Endpoint
+			s.burst()
+			h, err := ReadHistory(&out)
+			require.NoError(t, err)
+			assert.Len(t, h, c.operations, name)
+			assert.Equal(t, c.stays, s.client.Endpoint == first, name)
+		})
+	}
+}

@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/tetratelabs/wazero/experimental/sys"
+
+	"holdfast/sim/disk"
+	"holdfast/sim/patch"
+)
+
+// noSpace makes a guest see disk.NoSpace as ENOSPC, so that code which tells a full disk from a broken one runs as in production.
+var noSpace = []patch.Edit{{
+	Module: patch.GOROOT, File: "syscall/tables_wasip1.go",
+	Old: "	case EAGAIN:\n",
+	New: "	case ERANGE:\n		return ENOSPC\n	case EAGAIN:\n",
+}}
+
+// isSegment reports whether a file is a segment of a log. Its name is its first index, in 20 digits.
+func isSegment(file string) bool {
+	dir, name := path.Split(file)
+	return strings.HasSuffix(dir, "/raft/log/") && strings.Trim(name, "0123456789") == ""
+}
+
+// checkLogFailure checks that a failed write or sync is fatal to the log. Otherwise only a power cut would show what it has
+// lost, and few runs have one in time.
+func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
+	switch {
+	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
+	case p.logFailure != "":
+		p.m.w.violate("%s: it goes on with its log after %s has failed", p.m.name, p.logFailure)
+		p.logFailure = ""
+	default:
+		p.logFailure = (opDisk + opcode(op)).String() + " of " + file
+	}
+}
+
+// diskError makes one disk operation fail. The member may exit then, but must not ignore the error.
+func (n *nemesis) diskError(f *Fault) (string, func()) {
+	return n.failOne(f, anyOp, "disk operation", f.N)
+}
+
+// writeError is diskError for the operations on which durability depends. They are few among all.
+func (n *nemesis) writeError(f *Fault) (string, func()) {
+	if f.N%2 == 0 {
+		return n.failOne(f, disk.OpSync, "sync", f.N/2)
+	}
+	return n.failOne(f, disk.OpWrite, "write", f.N/2)
+}
+
+func (n *nemesis) failOne(f *Fault, op disk.Op, name string, after int64) (string, func()) {
+	m := n.member(f)
+	if m == nil {
+		return "", nil
+	}
+	m.cond.failing, m.cond.failOp, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, after, n.chance(f), f
+	return fmt.Sprintf("%s %d from now fails", name, after), func() {
+		if m.cond.failure == f { // and not a later fault of either kind
+			m.cond.failing = false
+		}
+	}
+}
+
+func (n *nemesis) fullDisk(f *Fault) (string, func()) {
+	m := n.member(f)
+	if m == nil {
+		return "", nil
+	}
+	m.cond.full = true
+	on := m.disk // the machine may have another disk when this ends
+	on.SetCapacity(on.Used() + f.N)
+	return fmt.Sprintf("%d bytes left", f.N), func() {
+		m.cond.full = false
+		on.SetCapacity(disk.MaxBytes)
+	}
+}

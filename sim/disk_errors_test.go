@@ -1,0 +1,52 @@
+//go:build gate
+
+package sim
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/tetratelabs/wazero/experimental/sys"
+
+	"holdfast/sim/disk"
+)
+
+// After a failed write or sync of a segment a process may still read its log, and write other files.
+func TestLogFailureIsFatal(t *testing.T) {
+	const segment, other = "m1.data/raft/log/00000000000000000001", "m1.data/raft/snapshots/1"
+	type call struct {
+		op    disk.Op
+		file  string
+		errno sys.Errno
+	}
+	for name, c := range map[string]struct {
+		first, second call
+		violations    int
+	}{
+		"a sync is repeated":        {call{disk.OpSync, segment, sys.EIO}, call{disk.OpSync, segment, 0}, 1},
+		"a write after a full disk": {call{disk.OpWrite, segment, disk.NoSpace}, call{disk.OpWrite, segment, 0}, 1},
+		"no failure":                {call{disk.OpWrite, segment, 0}, call{disk.OpSync, segment, 0}, 0},
+		"a read afterwards":         {call{disk.OpSync, segment, sys.EIO}, call{disk.OpRead, segment, 0}, 0},
+		"another file afterwards":   {call{disk.OpSync, segment, sys.EIO}, call{disk.OpWrite, other, 0}, 0},
+		"another file has failed":   {call{disk.OpSync, other, sys.EIO}, call{disk.OpWrite, segment, 0}, 0},
+	} {
+		w := &world{timeline: &timeline{}}
+		p := &process{m: &machine{w: w, name: "m1"}}
+		p.checkLogFailure(c.first.op, c.first.file, c.first.errno)
+		p.checkLogFailure(c.second.op, c.second.file, c.second.errno)
+		assert.Len(t, w.violations, c.violations, name)
+	}
+}
+
+// A write-error waits for a write, also beyond the end of an earlier disk-error.
+func TestWriteError(t *testing.T) {
+	n := testNemesis()
+	f := &Fault{ID: 2, Kind: "write-error", Member: "m1", N: 1}
+	_, undo := n.diskError(&Fault{ID: 1, Kind: "disk-error", Member: "m1"})
+	n.writeError(f)
+	undo()
+	m := n.member(f)
+	assert.Zero(t, m.diskFault(disk.OpSync, "f").Errno)
+	assert.Equal(t, disk.NoSpace, m.diskFault(disk.OpWrite, "f").Errno)
+	assert.Zero(t, m.diskFault(disk.OpWrite, "f").Errno)
+}
