@@ -15,7 +15,7 @@ var onePlace = []struct {
 	found  *regexp.Regexp
 	folder string
 }{
-	{"reads what a process uses", regexp.MustCompile(`/proc/%d/(stat|status|fd|io)\b`), "jepsen/process/"},
+	{"reads /proc", regexp.MustCompile(`"/proc/`), "jepsen/process/"},
 	{"reads metrics", regexp.MustCompile(`\+ *"/metrics"`), "jepsen/process/"},
 	{"draws a chart", regexp.MustCompile(`<svg`), "jepsen/figures/"},
 	{"prints a table", regexp.MustCompile(`"text/tabwriter"|\| ---`), "jepsen/figures/"},
@@ -25,7 +25,7 @@ var onePlace = []struct {
 
 // checkPlaces finds code of the tools that does what another folder is for.
 func checkPlaces(name, content string) (faults []string) {
-	tools := []string{"jepsen/", "cmd/holdfast-", "cmd/internal/"}
+	tools := []string{"jepsen/", "sim/", "cmd/holdfast-", "cmd/internal/"}
 	if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") ||
 		!slices.ContainsFunc(tools, func(folder string) bool { return strings.HasPrefix(name, folder) }) {
 		return nil

@@ -75,24 +75,14 @@ func Walk(ctx context.Context, cfg Config, name string) (Axis, error) {
 	if along == nil {
 		return Axis{}, fmt.Errorf("curves: %q is no axis: %s", name, strings.Join(Names, ", "))
 	}
-	before := loadAverage()
+	before := process.LoadAverage()
 	begun := time.Now()
 	if err := along(ctx); err != nil {
 		return Axis{}, fmt.Errorf("curves: %s: %w", name, err)
 	}
 	w.axis.Machine = fmt.Sprintf("%d cores, load average %s before and %s after %v",
-		runtime.NumCPU(), before, loadAverage(), time.Since(begun).Round(time.Second))
+		runtime.NumCPU(), before, process.LoadAverage(), time.Since(begun).Round(time.Second))
 	return w.axis, nil
-}
-
-// loadAverage returns the load average of the last minute.
-func loadAverage() string {
-	text, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return "unknown"
-	}
-	first, _, _ := strings.Cut(string(text), " ")
-	return first
 }
 
 // add adds curves and returns them to be filled.

@@ -182,7 +182,7 @@ func (n *node) end() error {
 		return errors.Join(err, fmt.Errorf("end the PostgreSQL of %s: %w", n.Name, bad))
 	}
 	// Another process may have this number by now.
-	if at, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); at != filepath.Join(n.dir, "data") {
+	if !process.RunsIn(pid, filepath.Join(n.dir, "data")) {
 		return err
 	}
 	return errors.Join(err, syscall.Kill(pid, syscall.SIGQUIT))

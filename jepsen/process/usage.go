@@ -63,6 +63,22 @@ func Descriptors(pid int) (int, error) {
 	return len(open), nil
 }
 
+// RunsIn reports whether a process exists and has this working directory. It needs Linux.
+func RunsIn(pid int, dir string) bool {
+	at, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
+	return err == nil && at == dir
+}
+
+// LoadAverage returns the machine's load average of the last minute, or "unknown".
+func LoadAverage() string {
+	text, err := os.ReadFile("/proc/loadavg")
+	if err != nil {
+		return "unknown"
+	}
+	first, _, _ := strings.Cut(string(text), " ")
+	return first
+}
+
 // Usage returns what the member's process uses.
 func (m *Member) Usage() (Usage, error) {
 	u, err := UsageOf(m.PID())

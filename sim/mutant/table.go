@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/figures"
 )
 
 // WriteTable writes the page in Markdown. The same report gives the same bytes.
@@ -20,16 +22,19 @@ func WriteTable(w io.Writer, r *Report) error {
 		fmt.Fprintf(&b, " Missed: %d; each of them is a gap in the simulator.", n)
 	}
 	fmt.Fprintf(&b, " The median mutant takes %s of CPU time.", r.cpu().text("%.1f s"))
-	fmt.Fprintf(&b, "\n\n| mutant | fault | known from | caught | checkers | seeds | CPU | seed |\n")
-	fmt.Fprintf(&b, "| --- | --- | --- | --- | --- | ---: | ---: | --- |\n")
+	b.WriteString("\n\n")
+	table := figures.Table{Heads: []string{"mutant", "fault", "known from", "caught", "checkers", "seeds", "CPU", "seed"}}
 	for i := range r.Rows {
 		row := &r.Rows[i]
 		seed := ""
 		if s := row.first(); s != nil {
 			seed = fmt.Sprintf("`0x%x`", s.Seed)
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %d of %d | %s | %s | %s | %s |\n", row.ID, cell(row.Fault), cell(row.Known), row.Caught(), len(row.Scores),
-			cell(row.fired()), row.seeds().text("%g"), row.cpu().text("%.1f s"), seed)
+		table.Add(row.ID, oneLine(row.Fault), oneLine(row.Known), fmt.Sprintf("%d of %d", row.Caught(), len(row.Scores)),
+			row.fired(), row.seeds().text("%g"), row.cpu().text("%.1f s"), seed)
+	}
+	if err := table.WriteMarkdown(&b); err != nil {
+		return err
 	}
 	fmt.Fprintf(&b, "\nSeeds is the number of runs including the failed one, CPU their CPU time, both the median of the campaigns. With `>`\n")
 	fmt.Fprintf(&b, "most campaigns spent that much and caught nothing. The last column is the seed of a failed run.\n")
@@ -74,7 +79,4 @@ func (r *Report) writeSurvivors(b *strings.Builder) {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
 
-// cell escapes text for a cell of a table.
-func cell(text string) string {
-	return strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "|", `\|`)
-}
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
