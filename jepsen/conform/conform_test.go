@@ -59,7 +59,7 @@ func TestCorpus(t *testing.T) {
 	})
 	t.Run("follower of three", func(t *testing.T) {
 		t.Parallel()
-		c := process.TestCluster(t, program, 3)
+		c := process.TestCluster(t, program, 3, "--election-timeout", "2000") // the roles must stay on a busy machine
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		f, err := c.Follower(ctx)

@@ -96,13 +96,21 @@ func TestNeverReady(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "daemon")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho $$ >"+dir+"/pid\nexec sleep 600\n"), 0o755))
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := process.StartSingle(ctx, process.Holdfast(script), t.TempDir())
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-	pid, err := os.ReadFile(filepath.Join(dir, "pid"))
-	require.NoError(t, err)
-	_, err = os.Stat("/proc/" + strings.TrimSpace(string(pid)))
+	ended := make(chan error, 1)
+	go func() {
+		_, err := process.StartSingle(ctx, process.Holdfast(script), t.TempDir())
+		ended <- err
+	}()
+	var pid []byte
+	require.Eventually(t, func() bool {
+		pid, _ = os.ReadFile(filepath.Join(dir, "pid")) // not there at first
+		return len(pid) > 0
+	}, time.Minute, 5*time.Millisecond)
+	cancel()
+	require.ErrorIs(t, <-ended, context.Canceled)
+	_, err := os.Stat("/proc/" + strings.TrimSpace(string(pid)))
 	assert.True(t, errors.Is(err, os.ErrNotExist), "the process is gone")
 }
 

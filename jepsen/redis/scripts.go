@@ -35,7 +35,7 @@ func terraform(ctx context.Context, n, first *node) error {
 	body["cluster"].(object)["rack_aware"] = n == first
 	body["node"].(object)["identity"] = object{"rack_id": "rack-" + n.host[len(n.host)-1:], "external_addr": []string{n.host}}
 	last := status{}
-	for range 20 {
+	for tries := 0; tries < 20; {
 		if code, answer, err := n.call(ctx, http.MethodPost, path, "", body); err != nil {
 			if !pause(ctx, pollPause) {
 				return err
@@ -44,6 +44,7 @@ func terraform(ctx context.Context, n, first *node) error {
 		} else if code != http.StatusOK && code != http.StatusConflict {
 			return fmt.Errorf("POST %s: %d %s", path, code, answer)
 		}
+		tries++
 		var err error
 		if last, err = n.await(ctx, "", "completed", "error"); err != nil || last.Bootstrap.State == "completed" {
 			return err

@@ -5,9 +5,11 @@ package restore
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
@@ -38,8 +40,12 @@ func TestPartsOfTwoStatesAreFound(t *testing.T) {
 		require.Equal(t, jepsen.OK, o.Outcome)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	time.AfterFunc(500*time.Millisecond, stop)
-	l.read(ctx, 0)
+	var reading sync.WaitGroup
+	reading.Go(func() { l.read(ctx, 0) })
+	assert.Eventually(t, func() bool { return l.reads.Load() > 0 }, time.Minute, 5*time.Millisecond)
+	stop()
+	reading.Wait()
+	require.NotEmpty(t, l.wrong)
 	require.Contains(t, l.wrong[0], "a part of two states: /data/0 = \"0\", /data/1 = \"1\"")
 	require.ErrorIs(t, (&Report{Wrong: l.wrong}).Err(), ErrWrong)
 }

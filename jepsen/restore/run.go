@@ -110,7 +110,11 @@ func (r *run) write(ctx context.Context, c *process.Cluster, value func(i int) s
 			client := (&load{endpoints: c.URLs(), began: time.Now()}).client(w)
 			defer client.Close()
 			for i := w; i < r.Keys; i += writers {
-				o := client.Do(ctx, jepsen.Operation{Op: jepsen.Write, Key: fmt.Sprintf("%s/%06d", dataDir, i), Arg: value(i)})
+				write := jepsen.Operation{Op: jepsen.Write, Key: fmt.Sprintf("%s/%06d", dataDir, i), Arg: value(i)}
+				o := client.Do(ctx, write)
+				for try := 0; try < 3 && o.Outcome != jepsen.OK; try++ { // a busy machine has elections
+					o = client.Do(ctx, write)
+				}
 				if o.Outcome != jepsen.OK {
 					failed <- fmt.Errorf("fill the store: %s", o.Error)
 					return

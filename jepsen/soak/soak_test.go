@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,13 +47,18 @@ func TestSmallSoak(t *testing.T) {
 			Program: program, Dir: t.TempDir(), For: 8 * time.Second, Load: 0.5, Seed: 1, Progress: testWriter{t},
 			rate: 200, beside: beside,
 		}
-		r, err := Run(t.Context(), cfg)
-		require.NoError(t, err)
-		var shown bytes.Buffer
-		r.Show(&shown)
-		t.Log(shown.String())
-		assert.Empty(t, r.Wrong)
-		return r
+		for ; ; cfg.For, cfg.Dir = 2*cfg.For, t.TempDir() { // a busy machine takes longer for the samples that a verdict needs
+			r, err := Run(t.Context(), cfg)
+			require.NoError(t, err)
+			var shown bytes.Buffer
+			r.Show(&shown)
+			t.Log(shown.String())
+			assert.Empty(t, r.Wrong)
+			if !slices.ContainsFunc(r.Verdicts, func(v Verdict) bool { return v.Member == "n1" && strings.Contains(v.Wrong, "too few") }) {
+				return r
+			}
+			require.Less(t, cfg.For, time.Minute, "too few samples of n1")
+		}
 	}
 	grows := func(r *Report) (which []string) {
 		for _, v := range r.Verdicts {

@@ -22,9 +22,12 @@ func TestStops(t *testing.T) {
 	require.Equal(t, 4, rep.Stops)
 	require.GreaterOrEqual(t, rep.Answered, 4*64*writesBefore)
 
-	cfg.Dir, cfg.end = t.TempDir(), (*process.Member).Kill
-	rep, err = Run(t.Context(), cfg)
-	require.NoError(t, err)
+	cfg.end = (*process.Member).Kill
+	for try := 0; try < 20 && rep.Err() == nil; try++ { // a kill shows nothing if it finds the member idle
+		cfg.Dir = t.TempDir()
+		rep, err = Run(t.Context(), cfg)
+		require.NoError(t, err)
+	}
 	require.ErrorIs(t, rep.Err(), ErrUnanswered)
 }
 

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -27,6 +29,15 @@ func TestLeaveUnderLoad(t *testing.T) {
 		servers = append(servers, startNode(t, program, dir, name, "--server", "--join", first.peer))
 	}
 	agent := startNode(t, program, dir, "client", "--client", "--join", first.peer)
+
+	allVote := func(asked *consulNode) {
+		require.Eventually(t, func() bool {
+			c, err := asked.Operator().RaftGetConfiguration(nil)
+			return err == nil && len(c.Servers) == len(servers) && !slices.ContainsFunc(c.Servers, func(s *api.RaftServer) bool { return !s.Voter }) &&
+				asked.WaitReady(t.Context()) == nil
+		}, consulTime, 10*time.Millisecond)
+	}
+	allVote(first)
 
 	var stop atomic.Bool
 	written := make(chan int)
@@ -48,10 +59,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 		require.Zero(t, code)
 		s.Extra = []string{"--server", "--join", servers[(i+1)%len(servers)].peer}
 		require.NoError(t, s.Start())
-		require.Eventually(t, func() bool {
-			peers, err := s.Status().Peers()
-			return err == nil && len(peers) == len(servers) && s.WaitReady(t.Context()) == nil
-		}, consulTime, 10*time.Millisecond)
+		allVote(s)
 	}
 	stop.Store(true)
 	count := <-written

@@ -23,7 +23,7 @@ import (
 // next leader, and readers see the old table or the new one.
 func TestRestoreAcrossLeaders(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
-	cluster := process.TestCluster(t, process.TestProgram(t), 3, "--backup-dirs", dir)
+	cluster := process.TestCluster(t, process.TestProgram(t), 3, "--backup-dirs", dir, "--election-timeout", "2000") // the roles must stay on a busy machine
 	follower, err := cluster.Follower(ctx)
 	require.NoError(t, err)
 	transport := &http.Transport{}
