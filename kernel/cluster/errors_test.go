@@ -139,6 +139,7 @@ func TestExistingWithoutPeers(t *testing.T) {
 	require.ErrorIs(t, err, ErrNotMember)
 	require.ErrorContains(t, err, "n1:2380")
 	require.ErrorContains(t, err, "n2:2380")
+	require.ErrorContains(t, err, "start the other members first")
 	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
 	cfg.Initial = c.initial[2:]
@@ -158,7 +159,7 @@ func TestExisting(t *testing.T) {
 	cfg.Initial = []InitialMember{{"default", "http://n1:2380"}, {"n2", "http://n2:2380"}}
 	err := startError(t, cfg)
 	require.ErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "n1:2380 does not know http://n2:2380")
+	require.ErrorContains(t, err, "n1:2380 does not know http://n2:2380; add it first")
 
 	added := &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
 	require.NoError(t, first.propose(context.Background(), added))

@@ -363,7 +363,7 @@ func (m *Member) identifyExisting(ctx context.Context) (memberIdentity, error) {
 // askExisting asks the members of an existing cluster for the id under which this member was added. A
 // peer must be up to date: another one may not have applied yet that this member ran before, and voted.
 func (m *Member) askExisting(ctx context.Context) (id memberIdentity, err error) {
-	cause := ErrNotMember
+	cause, advice := ErrNotMember, "start the other members first, or correct their peer URLs in --initial-cluster"
 	var failures []string
 	for _, i := range m.cfg.Initial {
 		addr, err := hostPort(i.PeerURL)
@@ -390,13 +390,13 @@ func (m *Member) askExisting(ctx context.Context) (id memberIdentity, err error)
 		case own >= 0:
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
 		default:
+			advice = "add it first, with the peer URL it advertises"
 			failures = append(failures, fmt.Sprintf("%s does not know %s", addr, m.cfg.PeerURL))
 		}
 	}
 	if len(failures) == 0 {
 		failures = []string{"--initial-cluster names no other member to ask"}
 	}
-	advice := "add it first, with the peer URL it advertises"
 	if errors.Is(cause, ErrUnsure) {
 		advice = "start a majority of the other members first"
 	}
