@@ -17,6 +17,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
 	"holdfast/kernel/replica/logs"
+	"holdfast/transport/raftrpc"
 )
 
 // growing is a cluster that begins with one member. Its members are numbered from 1.
@@ -247,6 +248,17 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	start(t, cfg)
 	require.Nil(t, change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 3}))
 	removed(t, c)
+}
+
+// A new member tells the leader that it has started, although no configuration names that yet. Otherwise it would wait until
+// the leader's last attempt to reach it has timed out.
+func TestNewMemberAnnouncesItsStart(t *testing.T) {
+	c, first := newGrowing(t)
+	c.join(first, 2)
+	eventually(t, "the announcement", func() bool {
+		return first.Replica().TransportStats().Traffic[raftrpc.ClassVote].ReceivedRequests > 0
+	})
+	require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
 }
 
 // What would cost the quorum is refused with the reason.

@@ -154,12 +154,23 @@ func (r *Replica) startRaft() error {
 	go r.runLeadership(rf, notify)
 	go r.trackLeader(rf, seen)
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers that have one refuse a member without
-		r.transport.AnnounceStart(rf.GetConfiguration().Configuration().Servers)
+		r.transport.AnnounceStart(r.knownPeers(rf))
 	}
 	if err := r.electSoleVoter(rf.Raft); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
 	}
 	return nil
+}
+
+// knownPeers returns the servers of the configuration. A new member has none yet, and knows only addresses.
+func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
+	servers := rf.GetConfiguration().Configuration().Servers
+	if len(servers) == 0 {
+		for _, addr := range r.cfg.Peers {
+			servers = append(servers, raft.Server{Address: raft.ServerAddress(addr)})
+		}
+	}
+	return servers
 }
 
 // commitIndex returns raft's commit index.

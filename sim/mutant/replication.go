@@ -151,7 +151,7 @@ func (s *Server) sendEvent(`,
 			},
 			{
 				File: "kernel/replica/raft.go",
-				Old:  "		r.transport.AnnounceStart(rf.GetConfiguration().Configuration().Servers)\n",
+				Old:  "		r.transport.AnnounceStart(r.knownPeers(rf))\n",
 				New:  "",
 			},
 		},

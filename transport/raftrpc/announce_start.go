@@ -9,7 +9,7 @@ import (
 // AnnounceStart tells peers that this server has started. A leader among them then sends the requests
 // that it delayed for this server (see [delayedRequest]). So this server hears from its leader at
 // once, and does not start an election. Call it as soon as raft handles requests. It returns at once.
-// A leader that misses the announcement sends heartbeats anyway.
+// A leader that misses the announcement sends heartbeats anyway. A peer whose ID is not known has an empty one.
 //
 // The announcement is a RequestPreVote for term 0. There is no such term: every version of raft
 // rejects the request and does nothing else. This version answers it without asking raft.

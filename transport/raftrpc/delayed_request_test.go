@@ -71,6 +71,9 @@ func TestAppendToAnUnresponsivePeerIsDelayed(t *testing.T) {
 		"announces its start": func(_ *testing.T, p *unresponsivePair) {
 			p.called.AnnounceStart([]raft.Server{{ID: "s1", Address: "s1:2380"}, {ID: "s2", Address: "s2:2380"}})
 		},
+		"announces its start to an address": func(_ *testing.T, p *unresponsivePair) {
+			p.called.AnnounceStart([]raft.Server{{Address: "s1:2380"}})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -75,7 +75,7 @@
 //	its answer       nothing more
 //
 // The request called start announces that its sender has started ([Transport.AnnounceStart]). Every
-// version of raft rejects a pre-vote for term 0 and does nothing else.
+// version of raft rejects a pre-vote for term 0 and does nothing else. It is the only request that needs no target.
 //
 // # Connections
 //

@@ -92,13 +92,14 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		return err
 	}
 	t.counters.received(rpc.class, f.bytes())
-	if rpc.to.target != t.cfg.LocalID {
+	peer, started := startedPeer(rpc.command)
+	if toAny := started && rpc.to.target == ""; !toAny && rpc.to.target != t.cfg.LocalID {
 		return t.answerError(rc, f, t.wrongServer(rpc.to))
 	}
 	if err := t.cfg.Admit(rc.conn, rpc.class, rpc.command.(raft.WithRPCHeader).GetRPCHeader()); err != nil {
 		return t.reject(rc, f, err)
 	}
-	if peer, ok := startedPeer(rpc.command); ok {
+	if started {
 		t.onPeerStarted(peer)
 		return t.answer(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
 	}
