@@ -79,7 +79,7 @@ type Config struct {
 	HadLog     []uint64
 	SaveHadLog func([]uint64) error
 	// Fatal is called once if this member must stop: its log failed, or it cannot read an entry. It should
-	// end the process.
+	// end the process. Apart from that it is called once with ErrRemoved, after which an orderly stop will do.
 	Fatal func(error)
 	// Observer is told what this member does. Default: none.
 	Observer Observer

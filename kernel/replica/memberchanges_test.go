@@ -110,6 +110,28 @@ func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
 	}), stopped
 }
 
+// A removed member goes on until it has answered its clients. If its disk fails meanwhile, that is still fatal. Otherwise
+// raft would panic.
+func TestFailureAfterRemovalIsFatal(t *testing.T) {
+	t.Parallel()
+	reported := make(chan error, 2)
+	c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
+	leader := c.leader()
+	removed := c.live[(leader+1)%3]
+	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: removed.cfg.ID}})
+	require.NoError(t, err)
+	c.eventually("the removal is reported", func() bool {
+		_, _ = c.live[leader].Propose(t.Context(), command) // refused until all have answered, and after it is done
+		return len(reported) > 0
+	})
+	require.ErrorIs(t, <-reported, ErrRemoved)
+
+	failure := errors.New("the disk has failed")
+	removed.fatal(failure)
+	require.Len(t, reported, 1)
+	require.Equal(t, failure, <-reported)
+}
+
 // A member is removed from the table, and then another one fails, before the leader has taken the vote of the first. The
 // two that are left still need it. It goes when the failed one is back.
 func TestRemovedMemberVotesWhileNeeded(t *testing.T) {

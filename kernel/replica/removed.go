@@ -50,7 +50,8 @@ func (r *Replica) stopIfRemoved(leaderless int) bool {
 		if removed, err := AskRemoved(ctx, r.cfg.Network, addr, r.cfg.Mux.Identity(), r.cfg.ID); err == nil && removed == Removed {
 			r.serving.Store(false) // others answer for this member until it has ended
 			close(r.state.removed)
-			r.fatal(fmt.Errorf("member %x: %w", r.cfg.ID, ErrRemoved))
+			// Not by fatal: the process may go on for a while, and a failure in that time must still be reported.
+			r.cfg.Fatal(fmt.Errorf("member %x: %w", r.cfg.ID, ErrRemoved))
 			return true
 		}
 	}

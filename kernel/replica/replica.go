@@ -296,12 +296,10 @@ func (r *Replica) Close() error {
 	return nil
 }
 
-// fatal reports, once, that this member must stop.
+// fatal reports the first failure after which this member must stop.
 func (r *Replica) fatal(err error) {
 	r.fatalOnce.Do(func() {
-		if !errors.Is(err, ErrRemoved) { // not a failure
-			r.cfg.Log.Errorf("fatal: %v", err)
-		}
+		r.cfg.Log.Errorf("fatal: %v", err)
 		r.cfg.Fatal(err)
 	})
 }
