@@ -51,6 +51,7 @@ func cloned(s *stage) {
 		}
 		s.ready(leader)
 		if leader == n3 {
+			s.votes(n3) // it has no vote while it takes its place back, and two voters cannot spare the next leader
 			s.start(clone)
 		}
 	}

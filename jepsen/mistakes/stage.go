@@ -2,6 +2,7 @@ package mistakes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -83,6 +84,30 @@ func (s *stage) ready(members ...*process.Member) {
 	for _, m := range members {
 		s.step(func() error { return m.WaitReady(s.ctx) })
 	}
+}
+
+// votes waits until a member is a voter at its own address.
+func (s *stage) votes(m *process.Member) {
+	type server struct {
+		Address string
+		Voter   bool
+	}
+	s.step(func() error {
+		for {
+			var configuration struct{ Servers []server }
+			body, _, err := process.Fetch(s.ctx, m.ClientURL+"/v1/operator/raft/configuration")
+			if err == nil {
+				err = json.Unmarshal(body, &configuration)
+			}
+			if slices.Contains(configuration.Servers, server{strings.TrimPrefix(m.PeerURL, "http://"), true}) {
+				return nil
+			}
+			if s.ctx.Err() != nil {
+				return fmt.Errorf("wait until %s votes: %w: %s", m.Name, errors.Join(err, s.ctx.Err()), body)
+			}
+			time.Sleep(writePause)
+		}
+	})
 }
 
 // listens waits until other members can connect to a member.
