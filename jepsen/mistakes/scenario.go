@@ -26,7 +26,7 @@ var (
 	otherCluster = []string{"belongs to another cluster", "start all members with the same two"}
 	foreign      = []string{"belong to different clusters", "keep the members whose data you want, and add the others anew"}
 	otherMember  = []string{"another member's directory", "give --data-dir this member's own directory"}
-	otherAddress = []string{"runs at another address than the cluster knows", "if it is a copy of a member's directory, stop it"}
+	otherAddress = []string{"peer URL: the cluster has this member at", ", not at http://"}
 	notStanding  = []string{"election: not standing", "start the members that have them"}
 	forgotten    = []string{"old copy of its directory", "see docs/recovery.md"}
 )
