@@ -55,6 +55,8 @@ var members = []Mutant{
 		ID:    "M85",
 		Fault: "a change of members without a known outcome is answered as done",
 		Known: "our own, against the answers of the members API",
+		Hard: "An operator must ask a leader that is deposed before any other member has the change. Only one run in six changes members. " +
+			"With `--faults add-member,remove-member,replace-member,stale-leader` the second seed from 0x26900000 caught it.",
 		Edits: []patch.Edit{{
 			File: "httpd/member_changes.go",
 			Old:  "	case err != nil:\n		sendChangeError(ctx, err)\n	case answer.Err == nil && c.Op == kernel.OpMemberAdd:\n",
