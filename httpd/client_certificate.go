@@ -13,14 +13,25 @@ import (
 
 // certifiedUser returns the user whom the certificate of a client names, "" for none.
 func (s *Server) certifiedUser(c net.Conn) string {
+	if !s.certificateUsers {
+		return ""
+	}
+	return transport.PeerName(acceptedConn(c))
+}
+
+// acceptedConn returns the listener's connection without this package's wrappers.
+func acceptedConn(c net.Conn) net.Conn {
 	if f, ok := c.(*fasthttpConn); ok {
 		c = f.serverConn
 	}
-	if conn, ok := c.(*serverConn); ok && s.certificateUsers {
-		return transport.PeerName(conn.Conn)
+	if conn, ok := c.(*serverConn); ok {
+		return conn.Conn
 	}
-	return ""
+	return c
 }
+
+// overTLS reports whether a request arrived over TLS.
+func overTLS(ctx *fasthttp.RequestCtx) bool { return transport.IsTLS(acceptedConn(ctx.Conn())) }
 
 // setProxiedClient sets the user of a request that another node has passed on. The certificate is that of this node, and
 // never stands for a user.

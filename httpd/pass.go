@@ -50,7 +50,7 @@ func takesLong(ctx *fasthttp.RequestCtx) bool {
 
 // passURI is passOn for a request with a short answer. It asks the servers for uri.
 func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte) {
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender}
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx)}
 	work := context.Background()
 	if takesLong(ctx) {
 		var stop func()
@@ -73,6 +73,9 @@ func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte)
 		case !errors.Is(err, proxy.ErrNoMember):
 			refuseOutside(ctx, replica.ErrUnknown.Error())
 			ctx.SetStatusCode(fasthttp.StatusInternalServerError)
+			return
+		case errors.Is(err, proxy.ErrClearText):
+			refuseOutside(ctx, err.Error())
 			return
 		case len(urls) == 0:
 			refuseOutside(ctx, a.Lacks())

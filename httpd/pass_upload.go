@@ -15,17 +15,18 @@ import (
 // passUpload sends an upload to the first server that can be reached, as it comes, and its answer to the
 // client.
 func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
-	server, err := s.dialServer(servers)
-	if err != nil {
-		refuseOutside(ctx, err.Error())
-		return
-	}
 	framing := string(ctx.Request.Header.Peek(headerUpload))
 	header := "Content-Length: " + framing
 	if framing == chunkedUpload {
 		header = "Transfer-Encoding: chunked"
 	}
-	head := (&proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header}).Head()
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header, OverTLS: overTLS(ctx)}
+	server, err := s.dialServer(r, servers)
+	if err != nil {
+		refuseOutside(ctx, err.Error())
+		return
+	}
+	head := r.Head()
 	s.hijack(ctx, func(c *hijackedConn) (again bool) {
 		defer server.Close()
 		if _, err := server.Write(head); err != nil {
@@ -40,10 +41,14 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 	}, func() { _ = server.Close() })
 }
 
-func (s *Server) dialServer(servers []string) (net.Conn, error) {
+func (s *Server) dialServer(r *proxy.Request, servers []string) (net.Conn, error) {
+	servers, err := r.Targets(servers)
+	if err != nil {
+		return nil, err
+	}
 	limited, cancel := context.WithTimeout(context.Background(), passTime)
 	defer cancel()
-	err := proxy.ErrNoMember
+	err = proxy.ErrNoMember
 	for _, server := range servers {
 		c, failed := s.networks.Dial(limited, server)
 		if failed == nil {

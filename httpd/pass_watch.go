@@ -58,7 +58,7 @@ func (s *Server) passedWatchOf(ctx *fasthttp.RequestCtx, a *cluster.Agent) *pass
 	h.CopyTo(kept)
 	return &passedWatch{
 		server: s, agent: a, stream: x.request.stream, next: x.request.waitIndex,
-		request: proxy.Request{Header: kept, URI: kept.RequestURI(), Sender: proxy.AgentSender},
+		request: proxy.Request{Header: kept, URI: kept.RequestURI(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx)},
 	}
 }
 
@@ -99,7 +99,10 @@ func (w *passedWatch) open() (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), passTime)
 	defer cancel()
 	for {
-		urls := w.agent.ServerURLs()
+		urls, err := w.request.Targets(w.agent.ServerURLs())
+		if err != nil {
+			return nil, err
+		}
 		for _, member := range urls {
 			resp, conn, err := w.request.Open(ctx, w.server.networks, member)
 			if err == nil && w.use(conn, member) {

@@ -106,7 +106,7 @@ func (s *Server) proxy(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (a
 func (s *Server) sendToOthers(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (*http.Response, error) {
 	limited, cancel := context.WithTimeout(context.Background(), s.replica.RequestTimeout())
 	defer cancel()
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(s.replica.Identity())}
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(s.replica.Identity()), OverTLS: overTLS(ctx)}
 	if x.certified != "" && len(authorizationOf(&ctx.Request.Header, x)) == 0 {
 		var done func()
 		r.Voucher, done = s.replica.Vouch(x.certified)

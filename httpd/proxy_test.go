@@ -30,6 +30,8 @@ type trio struct {
 	initial []cluster.InitialMember
 	members [4]*one // the first is members[1]
 	agent   *Server // a client agent, if there is one
+	// With these networks member i also serves TLS, at server:i.
+	tlsServer, tlsClients transport.Network
 }
 
 type one struct {
@@ -38,8 +40,11 @@ type one struct {
 	served chan error
 }
 
-func newTrio(t *testing.T) *trio {
+func newTrio(t *testing.T, options ...func(*trio)) *trio {
 	c := &trio{t: t, network: transport.NewMemory(), dir: t.TempDir()}
+	for _, option := range options {
+		option(c)
+	}
 	for i := 1; i <= 3; i++ {
 		c.initial = append(c.initial, cluster.InitialMember{Name: fmt.Sprintf("n%d", i), PeerURL: fmt.Sprintf("http://n%d:2380", i)})
 	}
@@ -73,6 +78,9 @@ func (c *trio) start(i int) {
 		PeerURL: "http://" + name + ":2380", ClientURLs: []string{"http://" + addr}, Initial: c.initial, Token: "t",
 		Fatal: func(err error) { panic(err) },
 	}
+	if c.tlsServer != nil {
+		cfg.ClientURLs = append(cfg.ClientURLs, fmt.Sprintf("https://server:%d", i))
+	}
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	a, err := cluster.StartAgent(context.Background(), cfg)
 	require.NoError(c.t, err)
@@ -80,9 +88,12 @@ func (c *trio) start(i int) {
 	http := c.network.Host(fmt.Sprintf("h%d", i))
 	ln, err := http.Listen(addr)
 	require.NoError(c.t, err)
-	o := &one{Member: m, server: New(Config{Replica: m.Replica(), Network: http}), served: make(chan error, 1)}
+	o := &one{Member: m, server: New(Config{Replica: m.Replica(), Network: http, TLSNetwork: c.tlsClients}), served: make(chan error, 1)}
 	o.server.SetAgent(a)
 	go func() { o.served <- o.server.Serve(ln) }()
+	if c.tlsServer != nil {
+		c.serveTLS(o.server, i)
+	}
 	c.members[i] = o
 }
 

@@ -84,7 +84,7 @@ func TestCertificateUsers(t *testing.T) {
 
 // While other members answer for one that leaves, or has not caught up, a client is still the user of its certificate.
 func TestCertificateUserOfAnotherMember(t *testing.T) {
-	c := newTrio(t)
+	c := newTrio(t, (*trio).useTLS)
 	change := func(target, body string) {
 		resp, text := c.ask(1, "PUT", "/v2/auth/"+target, body, as("root"))
 		require.Less(t, resp.StatusCode, 300, text)
@@ -95,17 +95,10 @@ func TestCertificateUserOfAnotherMember(t *testing.T) {
 	change("users/holdfast", `{"user":"holdfast","password":"p"}`)
 	change("users/holdfast", `{"user":"holdfast","grant":["dev"]}`)
 	change("enable", "")
-	server, clients := withTLS(t, c.network)
-	ln, err := server.Listen("server:1")
-	require.NoError(t, err)
 	member := c.members[3].server
 	member.certificateUsers = true
-	go func() { _ = member.Serve(ln) }()
 	ask := func(method, target string, headers ...string) int {
-		nc, err := clients.Dial(t.Context(), "server:1")
-		require.NoError(t, err)
-		defer nc.Close()
-		resp, _ := (&conn{nc, t, bufio.NewReader(nc)}).ask(method, target, "", headers...)
+		resp, _ := c.dialTLS(3).ask(method, target, "", headers...)
 		return resp.StatusCode
 	}
 	c.members[3].Replica().StopServing()
@@ -115,4 +108,37 @@ func TestCertificateUserOfAnotherMember(t *testing.T) {
 	voucher, done := c.members[2].Replica().Vouch("root")
 	defer done()
 	assert.Equal(t, 401, ask("GET", "/v2/auth/users", "X-Holdfast-Voucher: "+voucher), "that of a client is not passed on")
+}
+
+func (c *trio) useTLS() { c.tlsServer, c.tlsClients = withTLS(c.t, c.network) }
+
+func (c *trio) serveTLS(s *Server, port int) {
+	ln, err := c.tlsServer.Listen(fmt.Sprintf("server:%d", port))
+	require.NoError(c.t, err)
+	go func() { _ = s.Serve(ln) }()
+}
+
+func (c *trio) dialTLS(port int) *conn {
+	nc, err := c.tlsClients.Dial(c.t.Context(), fmt.Sprintf("server:%d", port))
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { _ = nc.Close() })
+	return &conn{nc, c.t, bufio.NewReader(nc)}
+}
+
+// A client agent whose servers have only http:// URLs forwards nothing that arrived over TLS.
+func TestClientAgentDoesNotDowngrade(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1, 2, 3)
+	c.useTLS()
+	c.serveTLS(c.agent, 4)
+	for _, r := range [][2]string{
+		{"PUT", "/v2/keys/a?value=1"}, {"GET", "/v2/keys/a"}, {"GET", "/v2/keys/a?wait=true"}, {"PUT", "/v1/snapshot"},
+		{"GET", "/v1/agent/members"}, {"PUT", "/v1/agent/force-leave/n3"}, {"GET", "/api/v1/backups"},
+	} {
+		resp, body := c.dialTLS(4).ask(r[0], r[1], "")
+		assert.Equal(t, 503, resp.StatusCode, r)
+		assert.Contains(t, body, "not forwarded in clear text", r)
+	}
+	resp, _ := c.ask(4, "PUT", "/v2/keys/a?prevExist=false", "")
+	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is forwarded")
 }

@@ -60,6 +60,12 @@ func PeerName(c net.Conn) string {
 	return ""
 }
 
+// IsTLS reports whether a connection comes from a network of [TLS] and has completed its handshake.
+func IsTLS(c net.Conn) bool {
+	t, ok := c.(*tlsConn)
+	return ok && t.state.Load() == tlsShaken
+}
+
 // shake makes the handshake.
 func (c *tlsConn) shake(ctx context.Context) error {
 	if err := c.HandshakeContext(ctx); err != nil {

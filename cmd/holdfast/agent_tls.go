@@ -167,6 +167,10 @@ func warnPlain(o *agentOptions, log *logs.Logger) {
 	if o.PeerTLSUse == "" {
 		urls = slices.Concat(urls, o.ListenPeerURLs)
 	}
+	if o.PeerTLSUse != peerTLSRequire && o.Mode != cluster.Client && slices.ContainsFunc(o.ListenClientURLs, isHTTPS) {
+		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values can be replicated in clear text; " +
+			"use --peer-auto-tls with --encrypt, or peer certificates: see docs/tls.md")
+	}
 	for _, u := range urls {
 		ip := net.ParseIP(urlHost(u))
 		if isHTTPS(u) || ip == nil || ip.IsLoopback() {

@@ -16,6 +16,9 @@ var (
 	// ErrNoMember means that no member has accepted the request: nothing was done, and it may be
 	// sent again.
 	ErrNoMember = errors.New("no member can answer: nothing was done")
+	// ErrClearText is an ErrNoMember for a request that arrived over TLS when no member serves TLS.
+	ErrClearText = fmt.Errorf("%w: the request arrived over TLS and is not forwarded in clear text; "+
+		"add an https:// URL to the members' --advertise-client-urls", ErrNoMember)
 	// ErrNoResponse means that a member has received the request, but its response is not known. Only
 	// a read may be sent again.
 	ErrNoResponse = errors.New("no response from the member that got the request")
@@ -82,6 +85,10 @@ func (p *Client) Close() {
 //
 // Do returns ErrNoMember after it has tried each member once, and ErrNoResponse.
 func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Response, error) {
+	members, err := r.Targets(members)
+	if err != nil {
+		return nil, err
+	}
 	select {
 	case p.slots <- struct{}{}:
 	case <-ctx.Done():

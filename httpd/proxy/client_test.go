@@ -208,3 +208,22 @@ func TestMemberWithTLS(t *testing.T) {
 	require.Equal(t, []int{1, 0}, []int{len(a.asked), len(b.asked)})
 	require.Equal(t, "other", strings.Split((<-a.conns).RemoteAddr().String(), ":")[0], "not the network without TLS")
 }
+
+// A request that arrived over TLS skips http:// members, even one that responded last and has an idle connection.
+func TestNoDowngrade(t *testing.T) {
+	network := transport.NewMemory()
+	plain, secure := newMember(t, network, "a", answers), newMember(t, network, "b", answers)
+	members := []string{plain.url, "https://b:1"}
+	client := newClient(t, network)
+	client.cfg.Networks.HTTPS = network.Host("other")
+	r := newRequest("GET", "")
+	for _, r.OverTLS = range []bool{false, true} {
+		resp, err := client.Do(t.Context(), members, r)
+		require.NoError(t, err)
+		_, err = io.ReadAll(resp.Body)
+		require.NoError(t, errors.Join(err, resp.Body.Close()))
+	}
+	_, err := client.Do(t.Context(), members[:1], r)
+	assert.ErrorIs(t, err, ErrClearText)
+	assert.Equal(t, []int{1, 1}, []int{len(plain.asked), len(secure.asked)})
+}

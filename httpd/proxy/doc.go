@@ -8,6 +8,7 @@
 //     previous one certainly has not received all of it, or has refused it.
 //   - A proxied request is marked, and no member proxies a marked request again.
 //     A member that cannot answer it refuses it.
+//   - A request that arrived over TLS is sent only to https:// URLs: see Request.Targets.
 //   - The number of inflight requests and of idle connections is limited. After a
 //     refusal only one waiting request at a time tries that member again.
 //

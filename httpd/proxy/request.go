@@ -36,6 +36,8 @@ type Request struct {
 	Sender string
 	// Voucher is that of replica.Vouch, or empty.
 	Voucher string
+	// OverTLS is set if the request arrived over TLS. It is then never forwarded in clear text.
+	OverTLS bool
 	// KeepWaiting replaces Config.ResponseHeaderTimeout for a request that may take any time, and is nil for all others. It is
 	// called with the client URL of the member while that does not answer. If it returns false the request ends with ErrNoResponse.
 	KeepWaiting func(member string) bool
@@ -62,6 +64,19 @@ func Refuse(ctx *fasthttp.RequestCtx, why string) {
 	ctx.Response.Header.Set(MarkHeader, "refused")
 	ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
 	ctx.Response.SetBodyString(why + "\n")
+}
+
+// Targets returns the client URLs among members to which the request may be sent. It returns ErrClearText if that
+// excludes all of them.
+func (r *Request) Targets(members []string) ([]string, error) {
+	if !r.OverTLS || len(members) == 0 {
+		return members, nil
+	}
+	members = slices.DeleteFunc(slices.Clone(members), func(url string) bool { return !strings.HasPrefix(url, "https://") })
+	if len(members) == 0 {
+		return nil, ErrClearText
+	}
+	return members, nil
 }
 
 // reads reports whether a request changes nothing, so that it may be sent twice.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -164,10 +165,18 @@ func (c *Client) getOne(ctx context.Context, endpoint, path string, query url.Va
 	return c.exchange(request, endpoint)
 }
 
-// GetFrom reads a path from one endpoint, given as a base URL.
+// GetFrom reads a path from one endpoint, given as a base URL. It is the only call for URLs that a server reports. A
+// client with an https:// endpoint does not follow such a URL to http://, which would expose its credentials.
 func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Answer, error) {
-	return c.getOne(ctx, strings.TrimRight(endpoint, "/"), path, nil, c.timeout)
+	endpoint = strings.TrimRight(endpoint, "/")
+	isHTTPS := func(url string) bool { return strings.HasPrefix(url, "https://") }
+	if !isHTTPS(endpoint) && !slices.Contains(c.endpoints, endpoint) && slices.ContainsFunc(c.endpoints, isHTTPS) {
+		return Answer{}, errClearText
+	}
+	return c.getOne(ctx, endpoint, path, nil, c.timeout)
 }
+
+var errClearText = errors.New("not requested, because --endpoints uses TLS and this URL does not; add it to --endpoints to allow clear text")
 
 // Write sends a request that changes the store. It tries the next endpoint only if no
 // connection was made, or if the store answers 503. After the request was sent, a missing response or

@@ -160,3 +160,28 @@ func TestWatchLeavesRefusingServer(t *testing.T) {
 	require.ErrorAs(t, err, &unreachable)
 	assert.ErrorContains(t, err, "bad gateway")
 }
+
+// A client that uses TLS follows neither a member's URL nor a redirect to clear text, unless the user listed that URL.
+func TestNoDowngradeToClearText(t *testing.T) {
+	var requests atomic.Int32
+	plain := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
+	defer plain.Close()
+	secure := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusTemporaryRedirect))
+	defer secure.Close()
+	connect := func(endpoints ...string) *Client {
+		c, err := New(endpoints, time.Minute)
+		require.NoError(t, err)
+		c.UseTLS(secure.Client().Transport.(*http.Transport).TLSClientConfig)
+		c.Authenticate("root", "secret")
+		t.Cleanup(c.Close)
+		return c
+	}
+	c := connect(secure.URL)
+	_, err := c.Health(t.Context(), plain.URL)
+	assert.ErrorIs(t, err, errClearText)
+	_, err = c.Get(t.Context(), "/v2/keys", nil)
+	assert.ErrorContains(t, err, "307")
+	assert.Zero(t, requests.Load())
+	_, err = connect(secure.URL, plain.URL).GetFrom(t.Context(), plain.URL, "/health")
+	assert.NoError(t, err)
+}
