@@ -8,7 +8,9 @@ import (
 	"holdfast/httpd/credentials"
 	"holdfast/httpd/proxy"
 	"holdfast/kernel"
+	"holdfast/kernel/replica"
 	"holdfast/transport"
+	"holdfast/transport/fair"
 )
 
 // certifiedUser returns the user whom the certificate of a client names, "" for none.
@@ -33,6 +35,10 @@ func acceptedConn(c net.Conn) net.Conn {
 // overTLS reports whether a request arrived over TLS.
 func overTLS(ctx *fasthttp.RequestCtx) bool { return transport.IsTLS(acceptedConn(ctx.Conn())) }
 
+func newVoucherQueue() *fair.Queue {
+	return &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied}
+}
+
 // setProxiedClient sets the user of a request that another node has passed on. The certificate is that of this node, and
 // never stands for a user.
 func (s *Server) setProxiedClient(x *requestState, h *fasthttp.RequestHeader) (err error) {
@@ -41,6 +47,10 @@ func (s *Server) setProxiedClient(x *requestState, h *fasthttp.RequestHeader) (e
 	}
 	x.certified = ""
 	if voucher := proxy.VoucherOf(h); len(voucher) > 0 {
+		if !s.vouchers.Acquire(x.client) {
+			return replica.ErrBusy
+		}
+		defer s.vouchers.Release()
 		x.certified, err = s.replica.VouchedUser(string(voucher))
 	}
 	return err

@@ -1,28 +1,30 @@
 package httpd
 
 import (
-	"container/list"
+	"iter"
 	"sync"
 	"time"
 
 	"holdfast/kernel/replica"
+	"holdfast/transport/fair"
 )
 
 // clientMemory limits the memory that slow clients occupy: a large request from its first bytes until
-// it is answered, a large response until the client has read it. Over the limit it closes the
-// connections that have been idle longest. So clients that stopped sending or reading cannot keep
+// it is answered, a large response until the client has read it. Over the limit it closes
+// connections of the client that occupies the most, the longest idle first. So no client can keep
 // others from being served.
 //
 // A connection whose request is being carried out stays open: closing it would free nothing, and the
-// client could not know whether its change was made. If nothing else can be closed, what is closed is
-// the connection that was about to send more.
+// client could not know whether its change was made. If the largest client has only such requests,
+// the others may exceed the limit by a quarter. Beyond that any connection that was about to send more
+// is closed.
 type clientMemory struct {
 	limit uint64
 
 	mu     sync.Mutex
 	total  uint64
-	byConn map[*serverConn]*list.Element
-	order  list.List // of *memoryUse, the connection that was idle longest first
+	byConn map[*serverConn]*memoryUse
+	uses   fair.Shares[*memoryUse] // weighted by what each added to total
 	shared map[*byte]*sharedMemory
 	closed uint64 // connections that were closed because total was over the limit
 }
@@ -31,6 +33,7 @@ type clientMemory struct {
 // such as an event that is sent to many watches.
 type memoryUse struct {
 	conn   *serverConn
+	share  *fair.Share[*memoryUse]
 	bytes  uint64
 	shared *sharedMemory
 	keep   time.Time // the connection is not closed before
@@ -43,7 +46,7 @@ type sharedMemory struct {
 }
 
 func newClientMemory(limit uint64) *clientMemory {
-	return &clientMemory{limit: limit, byConn: map[*serverConn]*list.Element{}, shared: map[*byte]*sharedMemory{}}
+	return &clientMemory{limit: limit, byConn: map[*serverConn]*memoryUse{}, shared: map[*byte]*sharedMemory{}}
 }
 
 // set replaces what is counted for a connection. If the memory can be shared with other connections,
@@ -59,11 +62,15 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, keep time.Tim
 		m.add(&memoryUse{conn: c, bytes: uint64(bytes), keep: keep}, shared)
 	}
 	for m.total > m.limit {
-		e := m.longestIdle()
+		largest, _ := m.uses.Largest(c.client)
+		e := longestIdle(largest)
+		if e == nil && m.total > m.limit+m.limit/4 {
+			e = longestIdle(m.uses.All())
+		}
 		if e == nil {
 			break
 		}
-		idle := e.Value.(*memoryUse).conn
+		idle := e.conn
 		idle.untracked = true
 		closing = append(closing, idle)
 		m.drop(e)
@@ -88,7 +95,9 @@ func (m *clientMemory) forget(c *serverConn) {
 }
 
 func (m *clientMemory) add(use *memoryUse, shared *byte) {
-	m.byConn[use.conn] = m.order.PushBack(use)
+	m.byConn[use.conn] = use
+	before := m.total
+	defer func() { use.share = m.uses.Add(use.conn.client, use, int(m.total-before)) }()
 	if shared == nil {
 		m.total += use.bytes
 		return
@@ -101,8 +110,8 @@ func (m *clientMemory) add(use *memoryUse, shared *byte) {
 	use.shared.users++
 }
 
-func (m *clientMemory) drop(e *list.Element) {
-	use := m.order.Remove(e).(*memoryUse)
+func (m *clientMemory) drop(use *memoryUse) {
+	m.uses.Remove(use.share)
 	delete(m.byConn, use.conn)
 	if use.shared == nil {
 		m.total -= use.bytes
@@ -115,16 +124,15 @@ func (m *clientMemory) drop(e *list.Element) {
 // longestIdle finds the connection to close next. Closing one of many watches that share an event
 // frees nothing, so connections with a small part of shared memory are skipped if there are others.
 // The result is nil if all have to be kept.
-func (m *clientMemory) longestIdle() (first *list.Element) {
+func longestIdle(uses iter.Seq[*memoryUse]) (first *memoryUse) {
 	now := time.Now()
-	for e := m.order.Front(); e != nil; e = e.Next() {
-		use := e.Value.(*memoryUse)
+	for use := range uses {
 		switch {
 		case use.keep.After(now):
 		case use.shared == nil || use.shared.bytes/use.shared.users >= minTrackedBytes:
-			return e
+			return use
 		case first == nil:
-			first = e
+			first = use
 		}
 	}
 	return first

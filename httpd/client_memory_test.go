@@ -26,7 +26,7 @@ func TestClientMemoryLimit(t *testing.T) {
 		return numbers
 	}
 	for i := range conns {
-		conns[i] = &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server, count: new(int)}
+		conns[i] = &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
 	}
 	h, event := server.clientMemory, make([]byte, size)
 	for _, c := range conns[:4] {
@@ -59,7 +59,7 @@ func TestClientMemoryLimit(t *testing.T) {
 func TestClientMemoryKeepsChangesInProgress(t *testing.T) {
 	server := &Server{clientMemory: newClientMemory(2 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(keep time.Time) bool {
-		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server, count: new(int)}
+		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
 		return server.clientMemory.set(c, minTrackedBytes, nil, keep)
 	}
 	later := time.Now().Add(time.Hour)

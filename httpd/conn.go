@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"holdfast/transport/fair"
 )
 
 // serverConn is an accepted connection. fasthttp serves it through a fasthttpConn. During a watch
@@ -19,8 +21,16 @@ type serverConn struct {
 	net.Conn
 	server *Server
 	number uint64 // in the order of accepts
-	count  *int   // open connections of the same port, guarded by Server.mu
-	closed sync.Once
+	port   *port
+	share  *fair.Share[*serverConn] // in port.conns, guarded by Server.mu
+	// client is who sent the last request. Only the goroutine that reads the connection changes it.
+	client fair.Client
+	// displaced is the client whose watch or running request was evicted for this connection, or nil.
+	displaced *fair.Client
+	// idleSince is Server.lastNumber when the connection began to wait for its client, or notIdle. It orders
+	// connections without reading the clock.
+	idleSince atomic.Uint64
+	closed    sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
 	untracked bool
 	// active is set while fasthttp reads or serves a request.
@@ -68,6 +78,7 @@ func (c *serverConn) drain() {
 		timeout = stopDrainTime
 	}
 	c.draining.Store(true)
+	c.setIdle()
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok && w.CloseWrite() != nil {
 		return
 	}
@@ -162,6 +173,7 @@ const (
 // beginRequest is called when a request was read completely. It reports whether it may be carried
 // out: not if the connection was closed meanwhile.
 func (c *fasthttpConn) beginRequest() bool {
+	c.idleSince.Store(notIdle)
 	if c.received < minTrackedBytes {
 		return true
 	}
@@ -209,6 +221,9 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
 	}
 	c.received = 0
+	if c.idleSince.Load() != notIdle {
+		c.setIdle() // a client that reads a long response makes progress
+	}
 	return c.serverConn.Write(p)
 }
 
@@ -264,10 +279,7 @@ func (c *fasthttpConn) Close() error {
 type listener struct {
 	net.Listener
 	server *Server
-	limit  int
-	count  *int
-	// refused counts the connections beyond the limit, guarded by Server.mu.
-	refused *uint64
+	port   *port
 }
 
 // Accept implements net.Listener. It returns an error only when the listener is closed. After
@@ -287,8 +299,8 @@ func (ln *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		pause = acceptPauseMin
-		conn := &serverConn{Conn: c, server: ln.server, count: ln.count}
-		if ln.server.addConn(conn, ln.limit, ln.refused) {
+		conn := &serverConn{Conn: c, server: ln.server, port: ln.port, client: fair.ClientAt(c.RemoteAddr())}
+		if ln.server.addConn(conn) {
 			return &fasthttpConn{serverConn: conn}, nil
 		}
 		ln.server.refusedConns.add(c)

@@ -24,7 +24,7 @@ type PortStats struct {
 	// Requests counts the responses since the start. A watch is counted when its head is sent.
 	Requests RequestCounts
 	// Conns is the number of open connections, at most ConnsLimit. ConnsRefused counts the
-	// connections that were refused because of the limit.
+	// connections that were rejected or evicted because of the limit.
 	Conns, ConnsLimit int
 	ConnsRefused      uint64
 }
@@ -64,8 +64,8 @@ func (s *Server) Stats() Stats {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Client.Conns, out.Client.ConnsRefused = s.clientConns, s.clientRefused
-	out.Ops.Conns, out.Ops.ConnsRefused = s.opsConns, s.opsRefused
+	out.Client.Conns, out.Client.ConnsRefused = s.clientPort.conns.Total(), s.clientPort.refused
+	out.Ops.Conns, out.Ops.ConnsRefused = s.opsPort.conns.Total(), s.opsPort.refused
 	out.LongPolls, out.Streams = int(s.longPolls.Load()), int(s.streams.Load())
 	return out
 }

@@ -79,6 +79,7 @@ func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 		_ = c.closeAnswered()
 		return
 	}
+	c.setIdle()
 	// The error is about the client's connection, which is closed in any case.
 	_ = s.http.ServeConn(&fasthttpConn{
 		serverConn: c.serverConn, buffered: c.buffered, readDeadline: c.readDeadline, writeDeadline: c.writeDeadline,

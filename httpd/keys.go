@@ -3,7 +3,6 @@ package httpd
 import (
 	"context"
 	"math"
-	"net"
 	"slices"
 	"sync"
 
@@ -12,6 +11,7 @@ import (
 	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
+	"holdfast/transport/fair"
 )
 
 // requestState is the state of one request. It is reused for later ones.
@@ -19,7 +19,7 @@ type requestState struct {
 	route     *route
 	path      []byte // unescaped
 	query     []byte // of the URI, as it came
-	client    net.Addr
+	client    fair.Client
 	certified string // the user whom the client's certificate names, "" for none
 	foreign   error  // why a request that another cluster's member proxies is refused
 	refused   bool   // the sender lacks the right to manage the cluster, or it could not be checked
@@ -31,7 +31,7 @@ type requestState struct {
 var requestStates = sync.Pool{New: func() any { return new(requestState) }}
 
 func (x *requestState) release() {
-	x.route, x.query, x.client, x.certified, x.foreign, x.refused, x.request = nil, nil, nil, "", nil, false, keysRequest{}
+	x.route, x.query, x.client, x.certified, x.foreign, x.refused, x.request = nil, nil, fair.Client{}, "", nil, false, keysRequest{}
 	x.params.reset(0)
 	if cap(x.out) > maxPooled {
 		x.out = nil

@@ -15,17 +15,24 @@ const (
 	// percent-encoded, and for another one that is not encoded.
 	MaxBodyBytes = 4 << 20
 
-	// DefaultMaxConns limits the open client connections, including those with a watch. Further
-	// ones are answered with 503 and closed.
+	// DefaultMaxConns limits the open client connections, including those with a watch. On a full
+	// port a new connection evicts another (see port.victim), or is answered with 503 and closed.
 	DefaultMaxConns = 16384
 	// DefaultMaxClientMemory limits the memory for large requests that are not answered yet, and for
-	// large responses that clients have not read yet. Over the limit the connection that has been
-	// idle longest is closed. Requests and responses smaller than minTrackedBytes are not counted.
+	// large responses that clients have not read yet. Over the limit connections are closed: see
+	// clientMemory. Requests and responses smaller than minTrackedBytes are not counted.
 	DefaultMaxClientMemory = 256 << 20
 	minTrackedBytes        = 64 << 10
 	// MaxOpsConns limits the connections of the ops port. It is separate, so that clients cannot
 	// lock out operators.
 	MaxOpsConns = 64
+	// maxQueued limits the requests that wait for /metrics, for the state hash, or for the check of a voucher.
+	// maxQueuedPerClient limits the requests of one client for the first two, and leaves it connections for
+	// health checks.
+	maxQueued          = 1024
+	maxQueuedPerClient = MaxOpsConns / 4
+	// maxVoucherChecks limits the vouchers that are checked concurrently. Any client can send a forged one.
+	maxVoucherChecks = 8
 	// DefaultHeadTimeout limits the time for a request's head, from its first byte, or on a new
 	// connection from the accept. It includes a body that is not longer than a head may be.
 	// DefaultBodyTimeout limits the time for a longer body after that. Both are answered with 408.

@@ -1,31 +1,110 @@
 package httpd
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/transport/fair"
+)
 
 // This file registers the open connections, the waiting watches and the hijacked connections. A shutdown
 // ends them.
 
-// addConn registers a connection. If its port has limit open connections already, it returns false and
-// counts the connection as refused.
-func (s *Server) addConn(c *serverConn, limit int, refused *uint64) bool {
+// port holds the open connections of the client port or the ops port. It is guarded by Server.mu.
+type port struct {
+	limit   int
+	conns   fair.Shares[*serverConn]
+	refused uint64 // connections that were rejected or evicted because of the limit
+}
+
+// addConn registers a connection. If its port is full, it evicts another one, or returns false.
+func (s *Server) addConn(c *serverConn) bool {
+	p := c.port
+	var evicted *serverConn
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if *c.count >= limit {
-		*refused++
-		return false
+	if p.conns.Total() >= p.limit {
+		p.refused++
+		if evicted = p.victim(c.client); evicted == nil {
+			s.mu.Unlock()
+			return false
+		}
+		p.conns.Remove(evicted.share)
+		if loser := evicted.client; evicted.idleSince.Load() == notIdle {
+			c.displaced = &loser
+		}
 	}
-	*c.count++
-	s.lastNumber++
-	c.number = s.lastNumber
+	c.number = s.lastNumber.Add(1)
+	c.setIdle()
+	c.share = p.conns.Add(c.client, c, 1)
 	s.conns[c] = struct{}{}
+	s.mu.Unlock()
+	if evicted != nil {
+		_ = evicted.Close()
+	}
 	return true
+}
+
+// victim returns the connection to close for a new one from a client, or nil. It belongs to the client with
+// the most connections, and is the one that has been idle longest. A watch or a running request is only
+// sacrificed for a client that has fewer connections.
+func (p *port) victim(client fair.Client) (victim *serverConn) {
+	conns, lead := p.conns.Largest(client)
+	longest := uint64(notIdle)
+	for c := range conns {
+		if since := c.idleSince.Load(); since < longest || lead > 1 && since == longest && longest == notIdle {
+			victim, longest = c, since
+		}
+		if longest <= c.number { // the remaining connections were accepted later
+			break
+		}
+	}
+	return victim
+}
+
+// notIdle is serverConn.idleSince during a request or a watch.
+const notIdle = math.MaxUint64
+
+// setIdle records that the connection now waits for its client to send or to read.
+func (c *serverConn) setIdle() { c.idleSince.Store(c.server.lastNumber.Load()) }
+
+// setOrigin attributes a connection to the client on whose behalf a proxy sends the current request. It returns
+// false if the connection has displaced another one although that client already has the most. Otherwise a
+// client agent, which reopens evicted watches, would evict them in an endless cycle.
+func (c *serverConn) setOrigin(origin []byte) bool {
+	if string(origin) == c.client.Origin {
+		return true
+	}
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+	conns, displaced := &c.port.conns, c.displaced
+	c.client.Origin, c.displaced = string(origin), nil
+	if !conns.Remove(c.share) {
+		return false // evicted in the meantime
+	}
+	allowed := true
+	if displaced != nil {
+		_, lead := conns.Largest(c.client)
+		allowed = c.client != *displaced && lead > 0
+	}
+	c.share = conns.Add(c.client, c, 1)
+	return allowed
+}
+
+// clientOf returns the client to which a request counts in shared limits.
+func clientOf(ctx *fasthttp.RequestCtx) fair.Client {
+	if c, ok := ctx.Conn().(*fasthttpConn); ok {
+		return c.client
+	}
+	return fair.ClientAt(ctx.RemoteAddr())
 }
 
 func (s *Server) removeConn(c *serverConn) {
 	s.clientMemory.forget(c)
 	s.mu.Lock()
 	if _, known := s.conns[c]; known {
-		*c.count--
+		c.port.conns.Remove(c.share)
 		delete(s.conns, c)
 	}
 	s.mu.Unlock()

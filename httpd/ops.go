@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
+	"holdfast/transport/fair"
 )
 
 // HandleMetrics sets the handler of /metrics on the ops port (package httpd/metrics). Without it
@@ -29,13 +30,28 @@ func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	}
 }
 
+// newOpsQueue returns the queue of an expensive request that needs no credentials. It occupies one CPU at most.
+func newOpsQueue() *fair.Queue {
+	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
+}
+
+// awaitTurn acquires a turn in q, or responds with 503 and returns false.
+func awaitTurn(ctx *fasthttp.RequestCtx, q *fair.Queue) bool {
+	ok := q.Acquire(clientOf(ctx))
+	if !ok {
+		plainError(ctx, fasthttp.StatusServiceUnavailable, "too many concurrent requests for this path; try again later")
+	}
+	return ok
+}
+
 func (s *Server) serveMetrics(ctx *fasthttp.RequestCtx, _ *requestState) {
 	switch {
 	case s.metrics == nil:
 		notFound(ctx)
 	case !ctx.IsGet() && !ctx.IsHead():
 		methodNotAllowed(ctx, "GET,HEAD")
-	default:
+	case awaitTurn(ctx, s.scrapes):
+		defer s.scrapes.Release()
 		s.metrics(ctx)
 	}
 }
@@ -70,6 +86,10 @@ func (s *Server) serveKernel(ctx *fasthttp.RequestCtx, _ *requestState) {
 }
 
 func (s *Server) sendCurrentHashes(ctx *fasthttp.RequestCtx, applied kernel.LogIndex) {
+	if !awaitTurn(ctx, s.stateHashes) {
+		return
+	}
+	defer s.stateHashes.Release()
 	state, at := s.replica.StateHash()
 	hashes, ok := s.replica.HistoryHashAt(at)
 	if !ok {

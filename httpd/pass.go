@@ -21,7 +21,7 @@ const passTime = 7 * time.Second
 // newPassClient returns the client with which a client agent asks the servers.
 func (s *Server) newPassClient() *proxy.Client {
 	return proxy.New(proxy.Config{
-		Networks: s.networks, MaxRequests: s.maxProxied(), PieceTimeout: s.limits.WriteTimeout, ResponseHeaderTimeout: passTime + time.Second,
+		Networks: s.networks, MaxRequests: s.limits.MaxConns, PieceTimeout: s.limits.WriteTimeout, ResponseHeaderTimeout: passTime + time.Second,
 	})
 }
 
@@ -50,7 +50,7 @@ func takesLong(ctx *fasthttp.RequestCtx) bool {
 
 // passURI is passOn for a request with a short answer. It asks the servers for uri.
 func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte) {
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx)}
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
 	work := context.Background()
 	if takesLong(ctx) {
 		var stop func()

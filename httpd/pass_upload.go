@@ -20,7 +20,7 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 	if framing == chunkedUpload {
 		header = "Transfer-Encoding: chunked"
 	}
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header, OverTLS: overTLS(ctx)}
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
 	server, err := s.dialServer(r, servers)
 	if err != nil {
 		refuseOutside(ctx, err.Error())
@@ -33,7 +33,12 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 			return false
 		}
 		var sending sync.WaitGroup
-		sending.Go(func() { _, _ = io.Copy(server, &uploadReader{c, s.limits.BodyTimeout}) })
+		sending.Go(func() {
+			// The connection to the server must not outlive an evicted client connection, which no longer counts.
+			if _, err := io.Copy(server, &uploadReader{c, s.limits.BodyTimeout}); err != nil && c.ended.Load() {
+				_ = server.Close()
+			}
+		})
 		_, _ = io.Copy(c.serverConn, server) // the server closes the connection after its answer
 		c.wakeReader()
 		sending.Wait()

@@ -58,7 +58,7 @@ func (s *Server) passedWatchOf(ctx *fasthttp.RequestCtx, a *cluster.Agent) *pass
 	h.CopyTo(kept)
 	return &passedWatch{
 		server: s, agent: a, stream: x.request.stream, next: x.request.waitIndex,
-		request: proxy.Request{Header: kept, URI: kept.RequestURI(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx)},
+		request: proxy.Request{Header: kept, URI: kept.RequestURI(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host},
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 // either.
 
 const (
-	// MaxProxied limits the requests that are proxied at the same time. Further ones wait.
+	// MaxProxied limits the requests that a member proxies at the same time. Further ones wait.
 	MaxProxied = 256
 	// proxyRetryPause is the pause before a request that no member has accepted is tried again.
 	proxyRetryPause = 20 * time.Millisecond
@@ -47,8 +47,14 @@ func (s *Server) newProxyClient() *proxy.Client {
 	return client
 }
 
-// maxProxied is MaxProxied, or less if the process may open only few files.
-func (s *Server) maxProxied() int { return min(s.limits.MaxConns/8+1, MaxProxied) }
+// maxProxied is MaxProxied, or less if the process may open only few files. A client agent has a file descriptor
+// for one proxied request per connection. A lower limit would let slow requests of one client block all others.
+func (s *Server) maxProxied() int {
+	if s.clientAgent() != nil {
+		return s.limits.MaxConns
+	}
+	return min(s.limits.MaxConns/8+1, MaxProxied)
+}
 
 // mustProxy reports whether this member has not caught up, and others should answer for it.
 func (s *Server) mustProxy() bool { return s.proxyClient != nil && s.replica.NeedsProxy() }
@@ -106,7 +112,7 @@ func (s *Server) proxy(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (a
 func (s *Server) sendToOthers(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (*http.Response, error) {
 	limited, cancel := context.WithTimeout(context.Background(), s.replica.RequestTimeout())
 	defer cancel()
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(s.replica.Identity()), OverTLS: overTLS(ctx)}
+	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(s.replica.Identity()), OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
 	if x.certified != "" && len(authorizationOf(&ctx.Request.Header, x)) == 0 {
 		var done func()
 		r.Voucher, done = s.replica.Vouch(x.certified)

@@ -7,8 +7,10 @@ import (
 	"time"
 )
 
+const tooManyConnsText = "too many connections; try again later"
+
 const tooManyConns = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n" +
-	"Connection: close\r\nContent-Length: 38\r\n\r\ntoo many connections; try again later\n"
+	"Connection: close\r\nContent-Length: 38\r\n\r\n" + tooManyConnsText + "\n"
 
 // refuseConn answers 503 to a client because there are too many connections. The caller closes the
 // connection a little later: if it were closed at once, a client that has already sent its request

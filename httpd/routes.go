@@ -183,7 +183,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	}
 	x := requestStates.Get().(*requestState)
 	defer x.release()
-	x.client, x.certified = ctx.RemoteAddr(), s.certifiedUser(ctx.Conn())
+	x.client, x.certified = clientOf(ctx), s.certifiedUser(ctx.Conn())
 	result := s.routeRequest(&ctx.Request.Header, x)
 	switch result { // etcd answers these below its handlers, without the headers they set
 	case uriTooLong:

@@ -23,6 +23,7 @@ import (
 	"holdfast/kernel/replica"
 	"holdfast/kernel/replica/logs"
 	"holdfast/transport"
+	"holdfast/transport/fair"
 )
 
 // DefaultVersion is the etcd release whose behaviour this package copies.
@@ -133,32 +134,32 @@ type Server struct {
 	certificateUsers        bool
 	audit                   *audit // nil without an audit log
 
-	getsSuccess, getsFail atomic.Uint64
-	requests, opsRequests requestCounts
-	snapshots             snapshotSlots
-	refusedConns          refusedConns
-	clientMemory          *clientMemory
-	metrics               fasthttp.RequestHandler
-	consul                atomic.Pointer[consul.Handler]  // nil until SetAgent
-	bootstrap             atomic.Pointer[redis.Bootstrap] // the same, and on a client agent
-	bootstrapConfig       redis.Config
-	antfly                atomic.Pointer[antfly.Handler] // the same
-	backups               *backup.Backups
-	restores              *backup.Restores
+	getsSuccess, getsFail          atomic.Uint64
+	requests, opsRequests          requestCounts
+	snapshots                      snapshotSlots
+	refusedConns                   refusedConns
+	clientMemory                   *clientMemory
+	vouchers, scrapes, stateHashes *fair.Queue
+	metrics                        fasthttp.RequestHandler
+	consul                         atomic.Pointer[consul.Handler]  // nil until SetAgent
+	bootstrap                      atomic.Pointer[redis.Bootstrap] // the same, and on a client agent
+	bootstrapConfig                redis.Config
+	antfly                         atomic.Pointer[antfly.Handler] // the same
+	backups                        *backup.Backups
+	restores                       *backup.Restores
 
-	longPolls, streams atomic.Int64 // watches that wait for an event
-	stage              atomic.Int32 // of a shutdown; set with mu held
+	lastNumber         atomic.Uint64 // of a serverConn
+	longPolls, streams atomic.Int64  // watches that wait for an event
+	stage              atomic.Int32  // of a shutdown; set with mu held
 	// watchHeaders are the headers that the responses to all watches have in common.
 	watchHeaders []byte
 
-	mu                        sync.Mutex
-	conns                     map[*serverConn]struct{}
-	clientConns, opsConns     int           // open connections, by port
-	clientRefused, opsRefused uint64        // connections refused because of the limit, by port
-	lastNumber                uint64        // of a serverConn
-	hijacked                  int           // connections that are hijacked, or about to be
-	changed                   chan struct{} // gets a token when conns or hijacked decreases
-	listeners                 []net.Listener
+	mu                  sync.Mutex
+	conns               map[*serverConn]struct{}
+	clientPort, opsPort port
+	hijacked            int           // connections that are hijacked, or about to be
+	changed             chan struct{} // gets a token when conns or hijacked decreases
+	listeners           []net.Listener
 }
 
 // New makes a server; Serve and ServeOps start it.
@@ -181,6 +182,8 @@ func New(cfg Config) *Server {
 		s.version = DefaultVersion
 	}
 	s.clientMemory = newClientMemory(s.limits.MaxClientMemory)
+	s.clientPort.limit, s.opsPort.limit = s.limits.MaxConns, MaxOpsConns
+	s.vouchers, s.scrapes, s.stateHashes = newVoucherQueue(), newOpsQueue(), newOpsQueue()
 	s.deadlineSlack = s.limits.deadlineSlack()
 	s.http = s.newHTTP(s.handle, &s.requests)
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)
@@ -226,8 +229,8 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 		HeaderReceived: s.headReceived,
 		ConnState:      onConnState,
 		Logger:         discardLogger{},
-		// One more than our own limit, so that we refuse the connections beyond it and not fasthttp.
-		Concurrency:                  s.limits.MaxConns + 1,
+		// Our own limits apply first. The handler of an evicted connection may still be running.
+		Concurrency:                  2 * (s.limits.MaxConns + MaxOpsConns),
 		ReadBufferSize:               MaxHeadBytes,
 		MaxRequestBodySize:           MaxBodyBytes,
 		ReadTimeout:                  s.limits.HeadTimeout,
@@ -267,12 +270,12 @@ func (discardLogger) Printf(string, ...any) {}
 // Serve serves clients until Shutdown, and then returns nil, or until the listener fails. It closes the
 // listener. It may be called for several listeners.
 func (s *Server) Serve(ln net.Listener) error {
-	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientRefused), s, s.limits.MaxConns, &s.clientConns, &s.clientRefused})
+	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s, &s.clientPort})
 }
 
 // ServeOps serves the ops port in the same way.
 func (s *Server) ServeOps(ln net.Listener) error {
-	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsRefused), s, MaxOpsConns, &s.opsConns, &s.opsRefused})
+	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsPort.refused), s, &s.opsPort})
 }
 
 func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
@@ -315,8 +318,16 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 				// that, or lose the answer if the next request never comes.
 				_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // this connection's method returns no error
 			}
+			if ok && !ctx.Hijacked() {
+				c.setIdle()
+			}
 			counts.count(ctx)
 		}()
+		if ok && !c.setOrigin(proxy.OriginOf(&ctx.Request.Header)) {
+			plainError(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
+			ctx.SetConnectionClose()
+			return
+		}
 		if len(ctx.Request.Header.PeekCanonical(headerExpect)) > 0 && !expectsContinue(&ctx.Request.Header) {
 			ctx.SetStatusCode(fasthttp.StatusExpectationFailed)
 			ctx.SetConnectionClose()

@@ -107,6 +107,7 @@ func (w *clientWatch) serve(c *hijackedConn) (again bool) {
 
 func (w *clientWatch) serveOne(c *hijackedConn) (again bool) {
 	w.conn = c
+	c.idleSince.Store(notIdle)
 	defer w.close()
 	return w.begin() && w.readConn()
 }
@@ -321,6 +322,7 @@ func (w *clientWatch) endBody() {
 // finish is called when the end of the body was written.
 func (w *clientWatch) finish() {
 	w.endedAt = time.Now()
+	w.conn.setIdle()
 	if !w.keepConn {
 		// The reader closes the connection, with closeAnswered: the client may still be sending.
 		w.end()

@@ -94,7 +94,7 @@ func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	}
 	x := requestStates.Get().(*requestState)
 	defer x.release()
-	x.client, x.certified = c.serverConn.RemoteAddr(), s.certifiedUser(c.serverConn)
+	x.client, x.certified = c.client, s.certifiedUser(c.serverConn)
 	if s.routeRequest(&r.header, x) != routeFound || x.route.path != keysPrefix ||
 		x.parseKeysRequest(&r.header, nil) != nil || !x.request.watches() {
 		return nil

@@ -24,7 +24,7 @@ func (f *fixture) requireNothingLeft() {
 	f.eventually("all is given up", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
-		return f.server.clientConns == 0 && f.server.hijacked == 0
+		return f.server.clientPort.conns.Total() == 0 && f.server.hijacked == 0
 	})
 	require.Zero(f.t, f.replica.Watchers())
 	stats := f.server.Stats()
@@ -249,9 +249,8 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 	w := watchOn(bare)
 	watcher, err := f.replica.Watch("/k", false, false, 0, nil)
 	require.NoError(t, err)
-	w.server, w.watcher, w.conn.serverConn.server, w.conn.serverConn.count = f.server, watcher, f.server, new(int)
-	var refused uint64
-	require.True(t, f.server.addConn(w.conn.serverConn, 1, &refused))
+	w.server, w.watcher, w.conn.serverConn.server, w.conn.serverConn.port = f.server, watcher, f.server, &f.server.clientPort
+	require.True(t, f.server.addConn(w.conn.serverConn))
 	require.True(t, w.Receive(nil, true, true))
 	require.False(t, bare.torn)
 	require.True(t, w.woken, "the reading goroutine is woken")

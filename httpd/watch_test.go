@@ -187,7 +187,7 @@ func TestClientThatStopsReading(t *testing.T) {
 	f.eventually("its connection is gone", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
-		return f.server.clientConns == 0 && f.server.hijacked == 0
+		return f.server.clientPort.conns.Total() == 0 && f.server.hijacked == 0
 	})
 	require.Zero(t, f.server.Stats().Streams)
 }
@@ -379,7 +379,7 @@ func TestCanceledHijack(t *testing.T) {
 		f.server.endHijack()
 	}
 	near, far := f.dial(), f.dial()
-	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server, count: new(int)}}
+	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server}}
 	c.cancelHijack.Store(&cancel)
 	require.Equal(t, 1, f.replica.Watchers())
 	require.NoError(t, c.Close())

@@ -9,8 +9,8 @@ const (
 	// which a dialled one must exchange preambles.
 	PreambleTimeout = 5 * time.Second
 	// MaxPending is the largest number of accepted connections without a preamble. When there is
-	// one more, the oldest is closed. If the newest was closed instead, silent connections could
-	// keep peers out.
+	// one more, the address with the most loses its oldest. So neither silent connections nor a
+	// flood of new ones can keep peers out.
 	MaxPending = 64
 	// AcceptQueue is the largest number of connections of one protocol that wait to be accepted.
 	// Further ones are closed.

@@ -1,12 +1,13 @@
 package transport
 
 import (
-	"container/list"
 	"errors"
 	"fmt"
 	"net"
 	"sync"
 	"time"
+
+	"holdfast/transport/fair"
 )
 
 // Mux distributes the connections of its listeners to one listener per protocol, according to their
@@ -21,7 +22,7 @@ type Mux struct {
 	identity  ClusterIdentity
 	refusal   func(peer net.Addr, cause error)
 	listeners [protoEnd]*muxListener
-	pending   *list.List // net.Conn without a preamble yet, oldest first
+	pending   fair.Shares[*pendingConn]
 	stats     MuxStats
 }
 
@@ -31,7 +32,7 @@ type MuxStats struct {
 	Accepted          uint64 // connections accepted from the listener
 	ClosedBadPreamble uint64 // closed: wrong magic, version or reserved bytes, or incomplete
 	ClosedTimeout     uint64 // closed: no preamble within PreambleTimeout
-	ClosedEvicted     uint64 // closed: the oldest of more than MaxPending
+	ClosedEvicted     uint64 // closed: more than MaxPending had no preamble yet
 	ClosedNoListener  uint64 // closed: no listener for the protocol
 	ClosedQueueFull   uint64 // closed: AcceptQueue connections of the protocol were waiting already
 	ClosedForeign     uint64 // closed: the peer belongs to another cluster
@@ -42,7 +43,7 @@ type MuxStats struct {
 // self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
-		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), pending: list.New(), identity: self, refusal: func(net.Addr, error) {},
+		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), identity: self, refusal: func(net.Addr, error) {},
 	}
 	for _, l := range m.ls {
 		m.wg.Go(func() { m.acceptLoop(l) })
@@ -125,7 +126,7 @@ func (m *Mux) Stats() MuxStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.stats
-	s.Pending = m.pending.Len()
+	s.Pending = m.pending.Total()
 	return s
 }
 
@@ -158,8 +159,8 @@ func (m *Mux) closeAll() {
 			ml.Close()
 		}
 	}
-	for e := m.pending.Front(); e != nil; e = e.Next() {
-		e.Value.(net.Conn).Close()
+	for c := range m.pending.All() {
+		c.Close()
 	}
 }
 
@@ -187,8 +188,14 @@ func (m *Mux) acceptLoop(l net.Listener) {
 	}
 }
 
+// pendingConn is an accepted connection without a preamble yet.
+type pendingConn struct {
+	net.Conn
+	share *fair.Share[*pendingConn]
+}
+
 // awaitPreamble starts to wait for the preamble of c. If there are too many such connections, it closes
-// the oldest.
+// the oldest one of the address that has the most.
 func (m *Mux) awaitPreamble(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,24 +204,28 @@ func (m *Mux) awaitPreamble(c net.Conn) {
 		c.Close()
 		return
 	}
-	if m.pending.Len() >= MaxPending {
-		oldest := m.pending.Front()
-		m.pending.Remove(oldest)
-		oldest.Value.(net.Conn).Close()
-		m.stats.ClosedEvicted++
+	from, e := fair.ClientAt(c.RemoteAddr()), &pendingConn{Conn: c}
+	if m.pending.Total() >= MaxPending {
+		conns, _ := m.pending.Largest(from)
+		for oldest := range conns {
+			m.pending.Remove(oldest.share)
+			oldest.Close()
+			m.stats.ClosedEvicted++
+			break
+		}
 	}
-	e := m.pending.PushBack(c)
+	e.share = m.pending.Add(from, e, 1)
 	m.wg.Add(1)
 	go m.route(c, e)
 }
 
 // route exchanges preambles on c, and then queues it for its protocol's listener or closes it.
-func (m *Mux) route(c net.Conn, e *list.Element) {
+func (m *Mux) route(c net.Conn, e *pendingConn) {
 	defer m.wg.Done()
 	p, err := m.handshake(c)
 
 	m.mu.Lock()
-	evicted := !m.remove(e)
+	evicted := !m.pending.Remove(e.share)
 	passed, refusal := false, m.refusal
 	switch {
 	case evicted || m.closed:
@@ -241,13 +252,6 @@ func (m *Mux) route(c net.Conn, e *list.Element) {
 	if !passed {
 		c.Close()
 	}
-}
-
-// remove removes e from the pending list, and reports whether it was still there.
-func (m *Mux) remove(e *list.Element) bool {
-	n := m.pending.Len()
-	m.pending.Remove(e) // does nothing if e was removed already
-	return m.pending.Len() < n
 }
 
 // handshake reads the preamble of an accepted connection and answers it.

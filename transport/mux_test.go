@@ -139,6 +139,24 @@ func TestMuxCutShort(t *testing.T) {
 	})
 }
 
+// A flood from one address does not evict the connection of a peer whose handshake is slow.
+func TestMuxEvictsFromTheLargestAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, mux := newMux(t)
+		defer mux.Close()
+		slow, err := m.Host("slow").Dial(t.Context(), "n1:2380")
+		require.NoError(t, err)
+		defer slow.Close()
+		for range 2 * MaxPending {
+			defer dialRaw(t, m).Close()
+			synctest.Wait()
+		}
+		require.NoError(t, slow.SetReadDeadline(time.Now().Add(time.Millisecond)))
+		_, err = slow.Read(make([]byte, 1))
+		require.NotErrorIs(t, err, io.EOF)
+	})
+}
+
 // Any number of connections without a preamble cannot keep out one that sends its preamble.
 func TestMuxEvictsTheOldestSilentConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -6,7 +6,8 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"net"
+	"maps"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
+	"holdfast/transport/fair"
 )
 
 var (
@@ -25,13 +27,19 @@ var (
 	ErrBusy = errors.New("too many passwords are being checked: nothing was done; try again")
 )
 
-// maxVerified is how many verified headers are remembered. When there are more, all are forgotten.
-const maxVerified = 4096
+const (
+	// maxRunning is how many hashes are computed at the same time.
+	maxRunning = 2
+	// MaxWaiting limits the requests that wait until their password is checked.
+	MaxWaiting = 1024
+	// MaxWaitingPerClient limits the waiting requests of one client.
+	MaxWaitingPerClient = 64
+)
 
 // Checker checks credentials. Its methods may be called from any goroutine.
 type Checker struct {
 	key   [sha256.Size]byte // random; the memory of this process has no other hash of a password that is fast to guess
-	turns turns
+	turns fair.Queue
 	// checks are under way, each for all requests with the same header.
 	checks singleflight.Group
 
@@ -41,25 +49,32 @@ type Checker struct {
 
 // NewChecker returns a checker that remembers nothing.
 func NewChecker() *Checker {
-	c := &Checker{turns: turns{waiting: map[string][]chan struct{}{}}, verified: map[[sha256.Size]byte]Identity{}}
+	running := max(1, min(maxRunning, runtime.GOMAXPROCS(0)/2)) // leaves half of the CPUs to other requests
+	c := &Checker{
+		turns:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
+		verified: map[[sha256.Size]byte]Identity{},
+	}
 	_, _ = rand.Read(c.key[:]) // never fails
 	return c
 }
 
 // Waiting returns the number of requests that wait until their password is checked.
-func (c *Checker) Waiting() replica.Gauge { return c.turns.load() }
+func (c *Checker) Waiting() replica.Gauge {
+	waiting, rejected := c.turns.Load()
+	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Refused: rejected}
+}
 
 // Hash returns the hash under which a password is stored. client is the address that asks for it.
-func (c *Checker) Hash(password string, client net.Addr) (string, error) {
-	if !c.turns.take(hostOf(client)) {
+func (c *Checker) Hash(password string, client fair.Client) (string, error) {
+	if !c.turns.Acquire(client) {
 		return "", ErrBusy
 	}
-	defer c.turns.done()
+	defer c.turns.Release()
 	return hashOf(password), nil
 }
 
 // Identify returns whose name and password, or whose token, an Authorization header has. Without one it is a guest.
-func (c *Checker) Identify(a *kernel.Access, authorization []byte, client net.Addr) (Identity, error) {
+func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.Client) (Identity, error) {
 	if len(authorization) == 0 {
 		return Identity{}, nil
 	}
@@ -74,13 +89,18 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client net.Ad
 	if !ok {
 		return Identity{}, ErrWrong
 	}
+	// Many spellings of a header have the same meaning. Only the usual one is cached, so a user has one entry.
+	sum = c.sum(base64.StdEncoding.AppendEncode([]byte("Basic "), []byte(name+":"+password)))
+	if user, ok := c.remembered(a, sum); ok {
+		return user, nil
+	}
 	// Clients that begin together with the same password wait for one check.
 	check := strconv.FormatUint(a.Revision, 10) + " " + string(sum[:])
 	user, err, _ := c.checks.Do(check, func() (any, error) {
-		if !c.turns.take(hostOf(client)) {
+		if !c.turns.Acquire(client) {
 			return Identity{}, ErrBusy
 		}
-		defer c.turns.done()
+		defer c.turns.Release()
 		if user, ok := c.remembered(a, sum); ok { // an earlier check has ended meanwhile
 			return user, nil
 		}
@@ -100,9 +120,7 @@ func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Si
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.verified) >= maxVerified {
-		clear(c.verified)
-	}
+	maps.DeleteFunc(c.verified, func(_ [sha256.Size]byte, old Identity) bool { return !old.hasPassword(a) })
 	user := Identity{name: u.Name, hash: u.Password}
 	c.verified[sum] = user
 	return user, nil
@@ -115,8 +133,13 @@ func (c *Checker) remembered(a *kernel.Access, sum [sha256.Size]byte) (user Iden
 	if !ok {
 		return Identity{}, false
 	}
-	u := a.User(user.name)
-	return user, u != nil && u.Password == user.hash
+	return user, user.hasPassword(a)
+}
+
+// hasPassword reports whether the user still exists and has the password that was verified.
+func (i Identity) hasPassword(a *kernel.Access) bool {
+	u := a.User(i.name)
+	return u != nil && u.Password == i.hash
 }
 
 // sum returns the keyed hash of a header. Nobody but this process sees it, so the key may simply come first.
@@ -152,12 +175,4 @@ func parseBasic(authorization []byte) (name, password string, ok bool) {
 		return "", "", false
 	}
 	return strings.Cut(string(text), ":")
-}
-
-func hostOf(client net.Addr) string {
-	host, _, err := net.SplitHostPort(client.String())
-	if err != nil {
-		return client.String()
-	}
-	return host
 }

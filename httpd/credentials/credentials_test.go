@@ -2,13 +2,10 @@ package credentials
 
 import (
 	"encoding/base64"
-	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,13 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/transport/fair"
 )
 
 func basic(name, password string) []byte {
 	return []byte("Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
 }
 
-var client = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
+var client = fair.Client{Host: "127.0.0.1"}
 
 // A user is known by name and password, and no longer once he has another password or is gone. The second time
 // nothing is computed.
@@ -39,10 +37,10 @@ func TestUser(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, "ann", u.Name())
 	}
-	c.turns.running = maxRunning // nothing can be computed now
+	c.turns.Running = 0 // nothing can be computed now
 	_, err = c.Identify(a, basic("ann", "a:b"), client)
 	require.NoError(t, err)
-	c.turns.running = 0
+	c.turns.Running = 1
 	for name, header := range map[string][]byte{
 		"another password": basic("ann", "a"), "another user": basic("bob", "a:b"), "another scheme": []byte("Bearer abc"),
 		"no base64": []byte("Basic !!!"), "no colon": []byte("Basic YQ=="),
@@ -60,7 +58,7 @@ func TestUser(t *testing.T) {
 func TestOnePasswordIsCheckedOnce(t *testing.T) {
 	c := NewChecker()
 	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashOf("secret")})
-	c.turns.running = maxRunning // nothing can be computed yet
+	c.turns.Running = 0 // nothing can be computed yet
 	failed := make(chan error, 2*MaxWaitingPerClient)
 	for range cap(failed) {
 		go func() {
@@ -69,65 +67,27 @@ func TestOnePasswordIsCheckedOnce(t *testing.T) {
 		}()
 	}
 	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, limit, tick)
-	c.turns.done()
+	c.turns.Release()
 	for range cap(failed) {
 		require.NoError(t, <-failed)
 	}
 	require.Zero(t, c.Waiting().Refused)
 }
 
-// When many wait, each address gets its turn after the others, and those beyond the limit of one address are
-// refused.
-func TestTurns(t *testing.T) {
-	s := turns{waiting: map[string][]chan struct{}{}}
-	for range runningLimit() {
-		require.True(t, s.take("first"))
-	}
-	got := make(chan string, MaxWaitingPerClient+1)
-	var wg sync.WaitGroup
-	wait := func(address string, n int) {
-		wg.Go(func() {
-			if s.take(address) {
-				got <- address
-			}
-		})
-		require.Eventually(t, func() bool {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return len(s.waiting[address]) == n
-		}, limit, tick)
-	}
-	for i := range MaxWaitingPerClient {
-		wait("guesser", i+1)
-	}
-	assert.False(t, s.take("guesser"))
-	wait("other", 1)
-	s.done()
-	assert.Equal(t, "guesser", <-got)
-	s.done()
-	assert.Equal(t, "other", <-got, "it came last")
-	for range MaxWaitingPerClient - 1 {
-		s.done()
-		assert.Equal(t, "guesser", <-got)
-	}
-	wg.Wait()
-	for range runningLimit() {
-		s.done()
-	}
-	assert.Zero(t, s.running+s.count+len(s.waiting)+len(s.order))
-	assert.Equal(t, uint64(1), s.refused)
-}
-
-// What is remembered has a limit.
+// A user occupies one entry of the cache, however the header is spelled and however often the password changes.
 func TestVerifiedLimit(t *testing.T) {
 	c := NewChecker()
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashOf("p")})
-	for i := range maxVerified {
-		c.verified[c.sum(fmt.Append(nil, i))] = Identity{}
-	}
-	_, err := c.Identify(a, basic("ann", "p"), client)
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "bob", Password: hashOf("p")})
+	_, err := c.Identify(a, basic("bob", "p"), client)
 	require.NoError(t, err)
-	assert.Len(t, c.verified, 1)
+	for _, password := range []string{"old", "new"} {
+		a = a.WithUser(kernel.User{Name: "ann", Password: hashOf(password)})
+		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
+			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
+			require.NoError(t, err)
+			assert.Len(t, c.verified, 2)
+		}
+	}
 }
 
 func FuzzParseBasic(f *testing.F) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/transport/fair"
 )
 
 // A node that joins a cluster proves that it has the password of a user, and does not send it: the port between
@@ -60,10 +61,10 @@ func codeOf(hash, nonce []byte) []byte {
 // CheckProof returns ErrWrong unless the proof is that of the user's password, and ErrBusy if too many are being
 // checked. A guess costs as much time as one with a password.
 func (c *Checker) CheckProof(a *kernel.Access, user string, nonce, proof []byte, now time.Time) error {
-	if !c.turns.take(joining) {
+	if !c.turns.Acquire(fair.Client{Host: joining}) {
 		return ErrBusy
 	}
-	defer c.turns.done()
+	defer c.turns.Release()
 	hash := unknownUser
 	u := a.User(user)
 	if u != nil {

@@ -22,6 +22,10 @@ const AgentSender = "agent"
 // voucherHeader has the voucher of a request whose sender is known by a certificate.
 const voucherHeader = "X-Holdfast-Voucher"
 
+// originHeader has the address of the client on whose behalf a request is proxied. Anyone can send it, so it
+// only serves as a fair.Client's Origin.
+const originHeader = "X-Holdfast-Client"
+
 // Request is a client's request that is to be proxied.
 type Request struct {
 	Header *fasthttp.RequestHeader
@@ -34,6 +38,8 @@ type Request struct {
 	// Sender is the value of MarkHeader. It identifies the cluster of the member that proxies the
 	// request, and must not be empty.
 	Sender string
+	// Origin is the address of the client, or empty.
+	Origin string
 	// Voucher is that of replica.Vouch, or empty.
 	Voucher string
 	// OverTLS is set if the request arrived over TLS. It is then never forwarded in clear text.
@@ -43,7 +49,10 @@ type Request struct {
 	KeepWaiting func(member string) bool
 }
 
-var canonicalMarkHeader, canonicalVoucherHeader = []byte(MarkHeader), []byte(voucherHeader)
+var canonicalMarkHeader, canonicalVoucherHeader, canonicalOriginHeader = []byte(MarkHeader), []byte(voucherHeader), []byte(originHeader)
+
+// OriginOf returns the unverified Origin of a proxied request, nil if it has none.
+func OriginOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalOriginHeader) }
 
 // VoucherOf returns the voucher of a proxied request, nil if it has none.
 func VoucherOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalVoucherHeader) }
@@ -95,6 +104,9 @@ func (r *Request) append(dst []byte) []byte {
 		}
 	}
 	dst = append(append(append(dst, MarkHeader+": "...), r.Sender...), "\r\n"...)
+	if r.Origin != "" {
+		dst = append(append(append(dst, originHeader+": "...), r.Origin...), "\r\n"...)
+	}
 	if r.Voucher != "" {
 		dst = append(append(append(dst, voucherHeader+": "...), r.Voucher...), "\r\n"...)
 	}
@@ -115,7 +127,7 @@ func isHopByHop(name string) bool {
 var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
-	fasthttp.HeaderContentLength, MarkHeader, voucherHeader,
+	fasthttp.HeaderContentLength, MarkHeader, voucherHeader, originHeader,
 }
 
 // CopyHeader copies the status and the headers of another member's response. It omits those that

@@ -5,7 +5,6 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
+	"holdfast/transport/fair"
 )
 
 // State is the state of the bootstrap of a node.
@@ -268,7 +268,7 @@ func (r *request) labels() (list []kernel.Label) {
 // setAdministrator gives a new cluster its first user, and switches authentication on. The store needs a user root for
 // that. If it is not the administrator, nobody knows its password, until the administrator sets one.
 func (b *Bootstrap) setAdministrator(ctx context.Context, r *request) error {
-	nowhere := &net.TCPAddr{}
+	nowhere := fair.Client{}
 	hash, err := b.Users.Hash(r.Credentials.Password, nowhere)
 	if err != nil {
 		return err

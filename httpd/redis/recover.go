@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/archive"
 	"holdfast/kernel/cluster"
+	"holdfast/transport/fair"
 )
 
 // saved is what a cluster is recovered from: an archive, or the data of a member.
@@ -194,6 +194,6 @@ func wrongFile(path string, err error) error {
 
 func (b *Bootstrap) isAdministrator(access *kernel.Access, user, password string) bool {
 	header := "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
-	who, err := b.Users.Identify(access, []byte(header), &net.TCPAddr{})
+	who, err := b.Users.Identify(access, []byte(header), fair.Client{})
 	return err == nil && slices.Contains(who.Roles(access), kernel.RootName)
 }

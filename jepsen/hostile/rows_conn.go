@@ -16,7 +16,6 @@ import (
 const (
 	maxConns  = 16_384 // of the daemon: httpd.DefaultMaxConns
 	manyConns = maxConns + 200
-	refused   = "503 too many connections; try again later"
 	held      = "held, says nothing"
 )
 
@@ -26,7 +25,7 @@ func connectionRows() []Row {
 			Name: "silent connections", Count: manyConns, Alone: true,
 			Attack: func(ctx context.Context, s *stage) error { return connectOnly(ctx, s, s.target.Client) },
 			// The well-behaved client uses one connection.
-			Want: map[string]int{held: maxConns - 1, refused: manyConns - maxConns + 1},
+			Want: map[string]int{held: maxConns - 1, silently: manyConns - maxConns + 1},
 			Did:  "%d connections that never say a word, more than the daemon's limit of 16,384",
 		},
 		{
@@ -78,10 +77,11 @@ func connectionRows() []Row {
 	}
 }
 
-// connectOnly opens all connections and counts those that were refused and those that stay open.
+// connectOnly opens all connections and counts those that were evicted and those that stay open. They come from
+// an address of their own, so the daemon must not evict the connections of other clients for them.
 func connectOnly(ctx context.Context, s *stage, addr string) error {
 	if err := each(ctx, s.count, openBeside, func(int) error {
-		_, err := s.dial(addr)
+		_, err := s.dialFrom(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, addr)
 		return err
 	}); err != nil {
 		return err

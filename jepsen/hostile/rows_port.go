@@ -65,7 +65,7 @@ func portRows() []Row {
 			},
 		},
 		{
-			Name: "ops port: silence", Count: 200, Want: map[string]int{held: 63, refused: 137},
+			Name: "ops port: silence", Count: 200, Want: map[string]int{held: 63, silently: 137},
 			Did:    "%d connections say nothing, more than the limit of 64, of which the measurement has one",
 			Attack: func(ctx context.Context, s *stage) error { return connectOnly(ctx, s, s.target.Ops) },
 		},

@@ -50,8 +50,11 @@ func (t *tally) add(answer string) {
 }
 
 // dial opens a connection that lasts until the attack has ended.
-func (s *stage) dial(addr string) (*net.TCPConn, error) {
-	c, err := net.DialTimeout("tcp", addr, answerTime)
+func (s *stage) dial(addr string) (*net.TCPConn, error) { return s.dialFrom(nil, addr) }
+
+// dialFrom is dial from a local address, or from any if it is nil.
+func (s *stage) dialFrom(local net.Addr, addr string) (*net.TCPConn, error) {
+	c, err := (&net.Dialer{Timeout: answerTime, LocalAddr: local}).Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}

@@ -52,12 +52,15 @@ type client struct {
 	from *bufio.Reader
 }
 
-func dial(member string) (*client, error) {
+func dial(member string) (*client, error) { return dialFrom(nil, member) }
+
+// dialFrom connects from a local address, or from any if it is nil.
+func dialFrom(local net.Addr, member string) (*client, error) {
 	u, err := url.Parse(member)
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
-	c, err := net.DialTimeout("tcp", u.Host, answerTime)
+	c, err := (&net.Dialer{Timeout: answerTime, LocalAddr: local}).Dial("tcp", u.Host)
 	if err != nil {
 		return nil, err
 	}

@@ -6,11 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"holdfast/jepsen/process"
 )
@@ -19,8 +18,6 @@ const (
 	// descriptorWrites writes of descriptorValue bytes each fill several segments of the log.
 	descriptorWrites = 100
 	descriptorValue  = 900_000
-	// askingBeside is the number of clients that connect at a time.
-	askingBeside = 16
 )
 
 // Descriptors makes clients open as many connections to each member as it may have open files. All
@@ -75,36 +72,25 @@ func Descriptors(ctx context.Context, cfg Config, files, members int) error {
 
 // crowd has the clients that keep their connections.
 type crowd struct {
-	mu              sync.Mutex
 	conns           []*client
 	served, refused int
 	unanswered      []error
 }
 
-// come makes clients send a request to a member, each on a connection of its own, which they keep.
+// come makes clients begin a watch on a member, each on a connection of its own, which they keep. Idle connections
+// would be evicted. The clients have their own address, so that they do not evict the writers.
 func (c *crowd) come(m *process.Member, clients int) {
-	var wg sync.WaitGroup
-	for i := range askingBeside {
-		wg.Go(func() {
-			for range (clients + i) / askingBeside {
-				c.ask(m.ClientURL)
-			}
-		})
+	for range clients {
+		c.ask(m.ClientURL)
 	}
-	wg.Wait()
 }
 
 func (c *crowd) ask(url string) {
-	conn, err := dial(url)
+	conn, err := dialFrom(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, url)
 	var answer *http.Response
 	if err == nil {
-		answer, err = conn.ask(http.MethodGet, "/version", "")
+		answer, err = conn.ask(http.MethodGet, "/v2/keys/none?wait=true", "")
 	}
-	if err == nil {
-		_, err = io.Copy(io.Discard, answer.Body)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if conn != nil {
 		c.conns = append(c.conns, conn)
 	}

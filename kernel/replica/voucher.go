@@ -16,9 +16,6 @@ import (
 // id of this member and a random text. The other member asks this one, at the port for members, whose request it is. No
 // client can make a voucher, and it is worth nothing after the request.
 
-// maxVoucherQuestions limits the questions that are asked at the same time: a client may send vouchers that are none.
-const maxVoucherQuestions = 8
-
 // errNoVoucher refuses a voucher. Its request may be sent again.
 var errNoVoucher = errors.New("it is not known whose request this is: nothing was done; try again")
 
@@ -26,11 +23,10 @@ var errNoVoucher = errors.New("it is not known whose request this is: nothing wa
 type vouchers struct {
 	mu    sync.Mutex
 	users map[string]string // by voucher
-	asked chan struct{}     // a token for each question to another member
 }
 
 func newVouchers() vouchers {
-	return vouchers{users: map[string]string{}, asked: make(chan struct{}, maxVoucherQuestions)}
+	return vouchers{users: map[string]string{}}
 }
 
 // Vouch returns a voucher for a request of a user, which is good until done is called.
@@ -47,7 +43,8 @@ func (r *Replica) Vouch(user string) (voucher string, done func()) {
 	}
 }
 
-// VouchedUser asks the member that has made a voucher for its user.
+// VouchedUser asks the member that has made a voucher for its user. Each call opens a connection, and any client
+// can forge a voucher, so the caller must limit concurrent calls.
 func (r *Replica) VouchedUser(voucher string) (string, error) {
 	text, _, _ := strings.Cut(voucher, "/")
 	id, err := strconv.ParseUint(text, 16, 64)
@@ -66,12 +63,6 @@ func (r *Replica) VouchedUser(voucher string) (string, error) {
 }
 
 func (r *Replica) askVoucher(ctx context.Context, addr, voucher string) (string, error) {
-	select {
-	case r.vouchers.asked <- struct{}{}:
-		defer func() { <-r.vouchers.asked }()
-	case <-ctx.Done():
-		return "", ErrBusy
-	}
 	got, _, err := requestOnNewConn(ctx, r.cfg.Network, addr, r.cfg.Mux.Identity(), frameAskVoucher, []byte(voucher))
 	if err == nil {
 		err = got.refusal()

@@ -38,7 +38,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("httpd", absent, "maxAuditedRefusals"),
 	fixed("httpd", answered, "maxTokenTTL"),
 	fixed("httpd", kind, "accessLevel"),
-	fixed("httpd/credentials", answered, "maxRunning", "MaxWaiting", "MaxWaitingPerClient", "maxVerified"),
+	fixed("httpd/credentials", answered, "maxRunning", "MaxWaiting", "MaxWaitingPerClient"),
 	fixed("httpd/credentials", kind, "alphabet", "tokenIDChars"),
 	fixed("httpd/credentials", answered, "timeBytes", "proofTime"),
 	fixed("httpd/redis", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs", "maxWarnings"),
@@ -74,7 +74,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 const second = int64(time.Second)
 
 var ofServer = []Limit{
-	{Package: "httpd", Const: "DefaultMaxConns", Low: 16, High: 40, Compared: []string{"addConn: limit"}},
+	{Package: "httpd", Const: "DefaultMaxConns", Low: 16, High: 40, Compared: []string{"addConn: p.limit"}},
 	{Package: "httpd", Const: "DefaultMaxClientMemory", Type: "uint64", Large: true, Low: 3 << 20, High: 4 << 20, Compared: []string{"set: m.limit"}},
 	{Package: "httpd", Const: "minTrackedBytes", OtherTypes: []string{"longestIdle: uint64"}, Low: 64, High: 2 << 10},
 	{Package: "httpd", Const: "maxPooled", Low: 64, High: 4 << 10},

@@ -1,0 +1,160 @@
+package httpd
+
+import (
+	"bufio"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/credentials"
+	"holdfast/transport"
+	"holdfast/transport/fair"
+)
+
+// dialFrom connects from one host of an in-memory network.
+func dialFrom(t testing.TB, network *transport.Memory, host, addr string) *conn {
+	c, err := network.Host(host).Dial(context.Background(), addr)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	require.NoError(t, c.SetDeadline(time.Now().Add(answerTimeout)))
+	return &conn{c, t, bufio.NewReader(c)}
+}
+
+// watchStatus begins a watch and returns the status of the response.
+func (c *conn) watchStatus(headers ...string) int {
+	go func() { _, _ = io.WriteString(c, request("GET", "/v2/keys/w?wait=true", "", headers...)) }() // it may be rejected
+	return c.head("GET").StatusCode
+}
+
+// Connections that do nothing keep no client out of a port, not even one at the same address.
+func TestIdleConnectionsGiveWay(t *testing.T) {
+	const opsAddr = "server:4200"
+	for name, hold := range map[string]func(*conn){
+		"silent":    func(*conn) {},
+		"idle":      func(c *conn) { c.ask("GET", "/version", "") },
+		"half head": func(c *conn) { c.send("GET /heal") },
+		"half body": func(c *conn) { c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, Limits{MaxConns: MaxOpsConns})
+			ln, err := f.network.Host("server").Listen(opsAddr)
+			require.NoError(t, err)
+			go func() { _ = f.server.ServeOps(ln) }()
+			for addr, path := range map[string]string{opsAddr: "/healthz", clientAddr: "/version"} {
+				for range MaxOpsConns {
+					before := f.server.lastNumber.Load()
+					hold(dialFrom(t, f.network, "attacker", addr))
+					f.eventually("the accept", func() bool { return f.server.lastNumber.Load() > before })
+				}
+				for _, host := range []string{"other", "attacker"} {
+					resp, _ := dialFrom(t, f.network, host, addr).ask("GET", path, "")
+					require.Equal(t, 200, resp.StatusCode, "%s at %s", host, addr)
+				}
+			}
+			stats := f.server.Stats()
+			require.Equal(t, []int{MaxOpsConns, MaxOpsConns}, []int{stats.Client.Conns, stats.Ops.Conns})
+		})
+	}
+}
+
+// One client may fill the port with watches. Another one then gets up to half, also behind the same proxy.
+func TestWatchesGiveWay(t *testing.T) {
+	for name, watch := range map[string]func(f *fixture, client string) int{
+		"direct": func(f *fixture, client string) int { return dialFrom(f.t, f.network, client, clientAddr).watchStatus() },
+		"proxied": func(f *fixture, client string) int {
+			return dialFrom(f.t, f.network, "agent", clientAddr).watchStatus("X-Holdfast-Client: " + client)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, Limits{MaxConns: 8})
+			for range 8 {
+				require.Equal(t, 200, watch(f, "greedy"))
+			}
+			for range 4 {
+				require.Equal(t, 200, watch(f, "other"))
+			}
+			require.Equal(t, 503, watch(f, "greedy"))
+		})
+	}
+}
+
+// Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
+func TestClientAgentServesOthers(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1)
+	c.ask(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
+	for range MaxProxied + 1 {
+		slow := dialFrom(t, c.network, "attacker", "h4:2379")
+		slow.send(request("GET", "/v2/keys/large", "", "X-Holdfast-Client: client"))
+		require.Equal(t, 200, slow.head("GET").StatusCode)
+	}
+	resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")
+	require.Equal(t, 201, resp.StatusCode)
+	s := c.members[1].server
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	require.Equal(t, MaxProxied+1, s.clientPort.conns.Held(fair.Client{Host: "h4", Origin: "attacker"}))
+}
+
+// A client that fills the password queue through a proxy leaves room for the proxy's other clients.
+func TestPasswordQueueBehindProxy(t *testing.T) {
+	f := newFixture(t, Limits{})
+	root := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("root:pw"))
+	f.dial().ask("PUT", "/v2/auth/users/root", `{"user":"root","password":"pw"}`, "Content-Type: application/json")
+	resp, _ := f.dial().ask("PUT", "/v2/auth/enable", "")
+	require.Equal(t, 200, resp.StatusCode)
+	for i := range 2 * credentials.MaxWaitingPerClient {
+		guess := "Authorization: Basic " + base64.StdEncoding.EncodeToString(fmt.Append(nil, "root:", i))
+		c := f.dial()
+		c.ask("GET", "/version", "") // waits for the accept: the backlog is short
+		c.send(request("GET", "/v2/auth/users", "", guess, "X-Holdfast-Client: guesser"))
+	}
+	resp, _ = f.dial().ask("GET", "/v2/auth/users", "", root, "X-Holdfast-Client: admin")
+	require.Equal(t, 200, resp.StatusCode)
+}
+
+// Requests for /metrics run one at a time, and cannot occupy all connections of the ops port.
+func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
+	f := newFixture(t, Limits{})
+	blocked := make(chan struct{})
+	defer close(blocked)
+	f.server.HandleMetrics(func(*fasthttp.RequestCtx) { <-blocked })
+	ln, err := f.network.Host("server").Listen("server:4200")
+	require.NoError(t, err)
+	go func() { _ = f.server.ServeOps(ln) }()
+	for range 1 + maxQueuedPerClient {
+		dialFrom(t, f.network, "client", "server:4200").send(request("GET", "/metrics", ""))
+	}
+	f.eventually("a full queue", func() bool { n, _ := f.server.scrapes.Load(); return n == maxQueuedPerClient })
+	for path, status := range map[string]int{"/metrics": 503, "/healthz": 200, "/debug/kernel": 200} {
+		resp, _ := dialFrom(t, f.network, "client", "server:4200").ask("GET", path, "")
+		require.Equal(t, status, resp.StatusCode, path)
+	}
+}
+
+// The client that occupies the most memory gives way, even if it is more active or its requests are running.
+func TestClientMemoryIsShared(t *testing.T) {
+	server := &Server{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
+	open := func(host string, keep time.Time) *serverConn {
+		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server, client: fair.Client{Host: host}}
+		server.clientMemory.set(c, minTrackedBytes, nil, keep)
+		return c
+	}
+	slow := open("slow", time.Time{})
+	for range 8 {
+		open("greedy", time.Time{})
+	}
+	for range 4 {
+		open("greedy", time.Now().Add(time.Hour))
+	}
+	require.False(t, slow.untracked)
+	require.True(t, open("greedy", time.Time{}).untracked)
+	require.False(t, slow.untracked)
+}

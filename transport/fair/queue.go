@@ -1,0 +1,74 @@
+package fair
+
+import "sync"
+
+// Queue limits how many callers run concurrently. Waiting callers are admitted round-robin by client, so a
+// client that sends many requests only delays itself. Set the limits before the first use; after that the
+// methods may be called from any goroutine.
+type Queue struct {
+	// Running limits the callers that run, Waiting those that wait, and WaitingPerClient the waiting callers
+	// of one client.
+	Running, Waiting, WaitingPerClient int
+
+	mu       sync.Mutex
+	running  int
+	waiters  Shares[*waiter]
+	rejected uint64
+}
+
+type waiter struct {
+	share    *Share[*waiter]
+	admitted chan bool
+}
+
+// Acquire waits for the client's turn. It returns false if too many callers are waiting, or if the client had to
+// give up its place in a full queue. After true the caller must call Release.
+func (q *Queue) Acquire(c Client) bool {
+	w := &waiter{admitted: make(chan bool, 1)}
+	q.mu.Lock()
+	switch {
+	case q.running < q.Running:
+		q.running++
+		w.admitted <- true
+	case q.waiters.Held(c) < q.WaitingPerClient && (q.waiters.Total() < q.Waiting || q.evict(c)):
+		w.share = q.waiters.Add(c, w, 1)
+	default:
+		q.rejected++
+		w.admitted <- false
+	}
+	q.mu.Unlock()
+	return <-w.admitted
+}
+
+// evict rejects the newest waiter of the client with the most waiters, unless c would then have more.
+func (q *Queue) evict(c Client) bool {
+	waiters, lead := q.waiters.Largest(c)
+	if lead <= 1 {
+		return false
+	}
+	var newest *waiter
+	for newest = range waiters {
+	}
+	q.waiters.Remove(newest.share)
+	q.rejected++
+	newest.admitted <- false
+	return true
+}
+
+// Release ends a turn and admits the next caller.
+func (q *Queue) Release() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiters.Total() == 0 {
+		q.running--
+		return
+	}
+	q.waiters.next().admitted <- true
+}
+
+// Load returns how many callers are waiting, and how many have been rejected so far.
+func (q *Queue) Load() (waiting int, rejected uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.waiters.Total(), q.rejected
+}

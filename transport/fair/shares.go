@@ -1,0 +1,154 @@
+package fair
+
+import (
+	"container/list"
+	"iter"
+	"net"
+)
+
+// Client identifies the holder of a share.
+type Client struct {
+	// Host is the address from which the connection comes, without the port.
+	Host string
+	// Origin is the client on whose behalf a proxy at Host claims to act, or "". It need not be verified:
+	// it only subdivides the share of Host.
+	Origin string
+}
+
+// ClientAt returns the client at the remote address of a connection.
+func ClientAt(addr net.Addr) Client {
+	host, _, err := net.SplitHostPort(addr.String())
+	if err != nil {
+		host = addr.String()
+	}
+	return Client{Host: host}
+}
+
+// Shares records which client holds which items. The zero value is empty. It is not safe for concurrent use.
+// Its results never depend on the order of a map, which the simulator requires.
+type Shares[T any] struct{ root Share[T] }
+
+// Share is a node of the tree in Shares, whose levels are hosts, origins and items.
+type Share[T any] struct {
+	item     T
+	name     string
+	weight   int // including all descendants
+	parent   *Share[T]
+	element  *list.Element // in parent.children
+	children list.List     // of *Share[T], oldest first
+	named    map[string]*Share[T]
+}
+
+// Add records that a client holds an item with a weight, and returns the handle for Remove.
+func (s *Shares[T]) Add(c Client, item T, weight int) *Share[T] {
+	leaf := s.root.group(c.Host).group(c.Origin).adopt(&Share[T]{item: item})
+	for n := leaf; n != nil; n = n.parent {
+		n.weight += weight
+	}
+	return leaf
+}
+
+func (n *Share[T]) group(name string) *Share[T] {
+	if n.named == nil {
+		n.named = map[string]*Share[T]{}
+	}
+	if n.named[name] == nil {
+		n.named[name] = n.adopt(&Share[T]{name: name})
+	}
+	return n.named[name]
+}
+
+func (n *Share[T]) adopt(child *Share[T]) *Share[T] {
+	child.parent, child.element = n, n.children.PushBack(child)
+	return child
+}
+
+// Remove removes an item, and reports whether it was still present. The handle may be nil.
+func (s *Shares[T]) Remove(leaf *Share[T]) bool {
+	if leaf == nil || leaf.parent == nil {
+		return false
+	}
+	for n := leaf; n.parent != nil; n = n.parent {
+		n.parent.weight -= leaf.weight
+		if n.children.Len() == 0 {
+			n.parent.children.Remove(n.element)
+			delete(n.parent.named, n.name)
+		}
+	}
+	leaf.parent = nil
+	return true
+}
+
+// Total returns the weight of all items.
+func (s *Shares[T]) Total() int { return s.root.weight }
+
+// Held returns the weight of a client's items.
+func (s *Shares[T]) Held(c Client) int { return s.root.child(c.Host).child(c.Origin).total() }
+
+func (n *Share[T]) child(name string) *Share[T] {
+	if n == nil {
+		return nil
+	}
+	return n.named[name]
+}
+
+func (n *Share[T]) total() int {
+	if n == nil {
+		return 0
+	}
+	return n.weight
+}
+
+// Largest returns the items, oldest first, of the client that has to give way when c needs more: the origin
+// that holds the most, at the host that holds the most. Ties go against c. lead is how much more that client
+// holds than c, compared by host if their hosts differ.
+func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
+	n, own := &s.root, &s.root
+	for _, name := range [...]string{c.Host, c.Origin} {
+		same := n == own
+		own = own.child(name)
+		var largest *Share[T]
+		if same {
+			largest = own
+		}
+		for e := n.children.Front(); e != nil; e = e.Next() {
+			if child := e.Value.(*Share[T]); largest == nil || child.weight > largest.weight {
+				largest = child
+			}
+		}
+		if largest == nil {
+			return func(func(T) bool) {}, 0
+		}
+		if n = largest; same {
+			lead = n.weight - own.total()
+		}
+	}
+	return func(yield func(T) bool) { n.walk(yield) }, lead
+}
+
+// All returns all items.
+func (s *Shares[T]) All() iter.Seq[T] { return func(yield func(T) bool) { s.root.walk(yield) } }
+
+func (n *Share[T]) walk(yield func(T) bool) bool {
+	if n.parent != nil && n.children.Len() == 0 {
+		return yield(n.item)
+	}
+	for e := n.children.Front(); e != nil; e = e.Next() {
+		if !e.Value.(*Share[T]).walk(yield) {
+			return false
+		}
+	}
+	return true
+}
+
+// next removes and returns the oldest item of the next client in round-robin order. s must not be empty.
+func (s *Shares[T]) next() T {
+	n := &s.root
+	for n.children.Len() > 0 {
+		first := n.children.Front()
+		n.children.MoveToBack(first)
+		n = first.Value.(*Share[T])
+	}
+	s.Remove(n)
+	return n.item
+}
