@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -338,7 +337,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 }
 
 func (s *Server) logPanic(fault any) {
-	s.log.Errorf("panic while serving a request: %v\n%s", fault, debug.Stack())
+	s.log.Panic("panic while serving a request", fault)
 }
 
 // badRequest answers a request that fasthttp could not read, or not in time.

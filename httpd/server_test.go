@@ -175,7 +175,8 @@ func TestPanics(t *testing.T) {
 	require.NoError(t, broken.Shutdown(context.Background()))
 	require.NoError(t, <-served)
 	require.False(t, f.server.runHijacked(&hijackedConn{}, func(*hijackedConn) bool { panic("planted too") }))
-	require.Contains(t, <-f.logged, "planted too")
+	for !strings.Contains(<-f.logged, "planted too") { // skips the first stack trace
+	}
 }
 
 // flakyListener fails a few times, as accept does when there are no file descriptors.

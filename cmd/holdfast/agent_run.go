@@ -122,10 +122,16 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("agent: %w", err)
+		return fmt.Errorf("agent: %w", escapedError{err})
 	}
 	return nil
 }
+
+// escapedError is an error that may quote a peer, and is printed to the same stream as the log.
+type escapedError struct{ error }
+
+func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
+func (e escapedError) Unwrap() error { return e.error }
 
 // bootstrapConfig returns what Redis Enterprise's API needs to know of this machine and the flags.
 func bootstrapConfig(o *agentOptions) redis.Config {

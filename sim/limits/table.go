@@ -47,7 +47,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "MaxURLs", "MaxURLBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
 		"MinHistoryEvents", "MaxHistoryEvents", "MaxSecrets", "MaxAccessBytes", "MaxRestoreJobBytes", "MaxBatchEntryBytes", "Second", "maxTime", "maxDeadline"),
 	fixed("kernel/replica", uncompared, "redialLongest", "maxOverlapDelay", "quickWrite", "healthInterval", "lagTime", "maxExpirySeconds"),
-	fixed("kernel/replica/logs", uncompared, "quiet", "maxFaults", "maxWhatBytes"),
+	fixed("kernel/replica/logs", uncompared, "quiet", "maxFaults", "maxLineBytes", "maxWhatBytes"),
 	fixed("kernel/replica", format, "maxFrameBytes"),
 	fixed("kernel/replica", kind, "restoreLevel", "lineageKnownLevel"),
 	fixed("kernel/replica", absent, "maxMemberChanges", "takeOverTimeouts"),

@@ -3,4 +3,6 @@
 //
 // A fault that lasts causes the same line again and again, with each attempt to do what fails. It is
 // logged when it begins, then rarely, with how often it was seen and since when, and when it is over.
+//
+// Each entry is one line: control characters are escaped, so callers may log untrusted input.
 package logs

@@ -2,6 +2,7 @@ package logs
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -15,20 +16,38 @@ const (
 	repeatAfter = 10 * time.Minute
 	// quiet is how long a fault was not seen when it is over.
 	quiet = 30 * time.Second
-	// maxFaults limits the faults that are remembered. More of them are taken for one.
-	maxFaults = 128
+	// maxFaults limits the faults of one source that are remembered. Further ones are counted together.
+	maxFaults = 64
+	// maxLineBytes limits the text that is logged for a fault. Untrusted input can be part of it.
+	maxLineBytes = 4096
 	// maxWhatBytes limits the text by which a fault is remembered.
 	maxWhatBytes = 512
 )
 
 // faults are those that are there.
 type faults struct {
-	mu    sync.Mutex
-	known map[string]*fault // by module and what
+	mu     sync.Mutex
+	known  map[string]*fault // by module and what
+	counts map[source]int    // of known
+}
+
+// source is the statement that reports a fault. Untrusted input can vary the text of a fault but not its source, so
+// it cannot crowd out the faults of other sources. The format distinguishes the callers of a wrapper.
+type source struct {
+	pc     uintptr
+	format string
+}
+
+// caller returns the source of a call to a method of Logger.
+func caller(format string) source {
+	var pc [1]uintptr
+	runtime.Callers(3, pc[:]) // skips Callers, this function and the method
+	return source{pc[0], format}
 }
 
 type fault struct {
 	out               hclog.Logger
+	source            source
 	first             hclog.Level // of its first line
 	what              string
 	times             int
@@ -36,20 +55,23 @@ type fault struct {
 }
 
 // seen logs a fault if it is new, or if it was not logged for long.
-func (s *faults) seen(out hclog.Logger, first hclog.Level, what, detail string) {
+func (s *faults) seen(out hclog.Logger, from source, first hclog.Level, what, detail string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
+	line := what + detail
+	line = line[:min(len(line), maxLineBytes)]
 	remembered := what[:min(len(what), maxWhatBytes)]
 	key := out.Name() + "\n" + remembered
 	f := s.known[key]
-	if f == nil && len(s.known) >= maxFaults {
-		key, remembered = "", "more faults than are told apart"
+	if f == nil && s.counts[from] >= maxFaults {
+		key, remembered = fmt.Sprint(from), "further messages like: "+remembered
 		f = s.known[key]
 	}
 	if f == nil {
-		s.known[key] = &fault{out, first, remembered, 1, now, now, now.Add(lasting)}
-		out.Log(first, what+detail)
+		s.known[key] = &fault{out, from, first, remembered, 1, now, now, now.Add(lasting)}
+		s.counts[from]++
+		out.Log(first, line)
 		return
 	}
 	f.times++
@@ -58,7 +80,7 @@ func (s *faults) seen(out hclog.Logger, first hclog.Level, what, detail string) 
 		return
 	}
 	f.next = now.Add(repeatAfter)
-	out.Warn(what + detail + f.until(f.last))
+	out.Warn(line + f.until(f.last))
 }
 
 func (s *faults) over(module, what string) {
@@ -67,6 +89,7 @@ func (s *faults) over(module, what string) {
 	key := module + "\n" + what[:min(len(what), maxWhatBytes)]
 	if f := s.known[key]; f != nil {
 		delete(s.known, key)
+		s.counts[f.source]--
 		f.out.Info("over: " + f.what + f.until(time.Now()))
 	}
 }
@@ -79,6 +102,7 @@ func (s *faults) endQuiet() {
 			continue
 		}
 		delete(s.known, key)
+		s.counts[f.source]--
 		if f.times > 1 || f.first < hclog.Warn {
 			f.out.Info("not seen any more: " + f.what + f.until(f.last))
 		}

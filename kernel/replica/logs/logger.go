@@ -3,6 +3,8 @@ package logs
 import (
 	"fmt"
 	"io"
+	"runtime/debug"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -26,9 +28,9 @@ type Logger struct {
 func New(o Options) *Logger {
 	return &Logger{
 		out: hclog.New(&hclog.LoggerOptions{
-			Level: o.Level, Output: o.Output, JSONFormat: o.JSON, JSONEscapeDisabled: true, DisableTime: o.NoTime,
+			Level: o.Level, Output: lineWriter{o.Output}, JSONFormat: o.JSON, JSONEscapeDisabled: true, DisableTime: o.NoTime,
 		}),
-		faults: &faults{known: map[string]*fault{}},
+		faults: &faults{known: map[string]*fault{}, counts: map[source]int{}},
 	}
 }
 
@@ -67,17 +69,26 @@ func (l *Logger) log(level hclog.Level, format string, args []any) {
 	}
 }
 
+// Panic logs a recovered panic, followed by one entry for each line of the current stack trace.
+func (l *Logger) Panic(what string, value any) {
+	l.Errorf("%s: %v", what, value)
+	for line := range strings.Lines(string(debug.Stack())) {
+		l.Errorf("  %s", strings.ReplaceAll(strings.TrimSpace(line), "\t", " "))
+	}
+}
+
 // Warnf logs what an operator should look at. The same text is logged rarely while it is repeated.
+// The format must be a constant.
 func (l *Logger) Warnf(format string, args ...any) {
 	if l != nil {
-		l.faults.seen(l.out, hclog.Warn, fmt.Sprintf(format, args...), "")
+		l.faults.seen(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
 	}
 }
 
 // Fault logs the warning "what: detail". It is the same fault as before if what is the same.
 func (l *Logger) Fault(what string, detail any) {
 	if l != nil {
-		l.faults.seen(l.out, hclog.Warn, what, fmt.Sprintf(": %v", detail))
+		l.faults.seen(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
@@ -85,7 +96,7 @@ func (l *Logger) Fault(what string, detail any) {
 // it lasts it is logged as a warning.
 func (l *Logger) Trouble(what string, detail any) {
 	if l != nil {
-		l.faults.seen(l.out, hclog.Info, what, fmt.Sprintf(": %v", detail))
+		l.faults.seen(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
 	}
 }
 

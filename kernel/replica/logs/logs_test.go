@@ -109,6 +109,44 @@ func TestManyFaults(t *testing.T) {
 	})
 }
 
+// A flood of different warnings from one statement does not suppress those of another, even through a wrapper.
+func TestFloodLeavesOtherWarnings(t *testing.T) {
+	var out strings.Builder
+	l := New(Options{Output: &out, NoTime: true})
+	warnf := func(format string, args ...any) { l.Warnf(format, args...) }
+	for i := range 10 * maxFaults {
+		warnf("client %d: %s", i, strings.Repeat("x", 4*maxLineBytes))
+		l.Fault(fmt.Sprint("peer ", i), "refused")
+	}
+	require.Less(t, out.Len(), 2*maxFaults*maxLineBytes)
+	out.Reset()
+	warnf("disk %s", "full")
+	l.Fault("snapshot", "failed")
+	require.Equal(t, "[WARN]  disk full\n[WARN]  snapshot: failed\n", out.String())
+}
+
+// No way to log lets its input begin a line or control a terminal.
+func TestInjection(t *testing.T) {
+	const hostile = "a\n[ERROR] forged\r\x1b[2J\x7f\u009b\u2028\u202e\x9bé"
+	for _, asJSON := range []bool{false, true} {
+		var out strings.Builder
+		l := New(Options{Output: &out, JSON: asJSON})
+		l.Infof("%s", hostile)
+		l.Errorf("%s", hostile)
+		l.Warnf("%s", hostile)
+		l.Fault(hostile+"!", hostile)
+		l.Over(hostile + "!")
+		l.Raw().With("k", hostile).Error(hostile, hostile, hostile)
+		require.Equal(t, 6, strings.Count(out.String(), "\n"))
+		l.Panic("panic", hostile)
+		require.Contains(t, out.String(), "logs.TestInjection")
+		for line := range strings.Lines(out.String()) {
+			require.Regexp(t, `^[{\d][ -~é]*\n$`, line)
+			require.Equal(t, asJSON, json.Valid([]byte(line)))
+		}
+	}
+}
+
 // Without a log nothing is written.
 func TestNone(t *testing.T) {
 	var l *Logger

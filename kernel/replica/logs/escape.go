@@ -1,0 +1,37 @@
+package logs
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Escape replaces characters that could begin a new line or control a terminal, and invalid UTF-8, by escape
+// sequences. The sequences are also valid inside a JSON string.
+func Escape(text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		switch {
+		case r == '\n':
+			out.WriteString(`\n`)
+		case r == utf8.RuneError || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control):
+			fmt.Fprintf(&out, `\u%04x`, r)
+		default:
+			out.WriteRune(r)
+		}
+	}
+	return out.String()
+}
+
+// lineWriter turns each log entry into exactly one line, whatever a client or a peer has put into it. hclog
+// writes an entry with a single call.
+type lineWriter struct{ to io.Writer }
+
+// Write implements io.Writer.
+func (w lineWriter) Write(entry []byte) (int, error) {
+	_, err := io.WriteString(w.to, Escape(string(bytes.TrimSuffix(entry, []byte("\n"))))+"\n")
+	return len(entry), err
+}
