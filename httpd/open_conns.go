@@ -31,8 +31,8 @@ func (s *Server) addConn(c *serverConn) bool {
 			return false
 		}
 		p.conns.Remove(evicted.share)
-		if loser := evicted.client; evicted.idleSince.Load() == notIdle {
-			c.displaced = &loser
+		if owner := evicted.client; evicted.idleSince.Load() == notIdle {
+			c.displaced = &owner
 		}
 	}
 	c.number = s.lastNumber.Add(1)
