@@ -11,26 +11,12 @@ import (
 
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/credentials"
-	"holdfast/httpd/redis"
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
 
-// Requests for keys are checked by the rights in the state that answers them, after they were parsed: a recursive
-// one needs more. All other requests are checked before, by authorizeRequest.
-
-// authorizeRequest is the authorizer of a server.
-func (s *Server) authorizeRequest(need right, h *fasthttp.RequestHeader, x *requestState) routeResult {
-	a := s.replica.Access()
-	if !a.Enabled || need == rightReadKeys || need == rightWriteKeys {
-		return routeFound
-	}
-	result := s.checkManager(a, h, x)
-	if result != routeFound && s.accessChanged(a) {
-		result = s.checkManager(s.replica.Access(), h, x)
-	}
-	return result
-}
+// Key requests are authorized here after they were parsed, against the state that serves them. All other requests are
+// authorized before their handler runs: see Server.authorize.
 
 // accessTimeout limits how long a refusal waits for the leader.
 const accessTimeout = time.Second
@@ -42,26 +28,6 @@ func (s *Server) accessChanged(a *kernel.Access) bool {
 	defer cancel()
 	_, err := s.replica.Linearizable(ctx)
 	return err == nil && s.replica.Access().Revision != a.Revision
-}
-
-// checkManager returns routeFound if the rights in a allow a request to manage the cluster.
-func (s *Server) checkManager(a *kernel.Access, h *fasthttp.RequestHeader, x *requestState) routeResult {
-	if !a.Enabled {
-		return routeFound
-	}
-	if credentials.IsOwner(s.ownerFile, authorizationOf(h, x)) {
-		return routeFound
-	}
-	who, err := s.identify(a, h, x)
-	switch {
-	case errors.Is(err, credentials.ErrBusy):
-		return tooManyPasswords
-	case err != nil || who.IsGuest():
-		return unauthenticated
-	case !slices.Contains(who.Roles(a), kernel.RootName):
-		return forbidden
-	}
-	return routeFound
 }
 
 // authorizationOf returns the credentials of a request. A token may also come as in Consul's API.
@@ -86,7 +52,7 @@ var tokenParameter = []byte("token=")
 // callerOf returns who sends a request for keys. As in etcd, wrong credentials are refused even where guests have the
 // right.
 func (s *Server) callerOf(a *kernel.Access, h *fasthttp.RequestHeader, x *requestState) (credentials.Identity, *kernel.Error) {
-	who, err := s.identify(a, h, x)
+	who, err := s.identify(a, caller{authorizationOf(h, x), x.certified, x.client})
 	switch {
 	case errors.Is(err, credentials.ErrBusy):
 		return who, newError(codeRaftInternal, err.Error())
@@ -147,28 +113,6 @@ func (s *Server) watchRight(a *kernel.Access, h *fasthttp.RequestHeader, x *requ
 	}
 	recursive := x.request.recursive
 	return func(a *kernel.Access) bool { return a.MayRead(who.Roles(a), path, recursive) }, nil
-}
-
-// refuse answers a request whose sender lacks the right, in the form of the path's family.
-func (s *Server) refuse(ctx *fasthttp.RequestCtx, result routeResult) {
-	path, status := ctx.Path(), fasthttp.StatusUnauthorized
-	switch {
-	case result == tooManyPasswords:
-		refuseOutside(ctx, credentials.ErrBusy.Error())
-	case redis.Serves(path) && s.bootstrap.Load() != nil:
-		s.bootstrap.Load().Refuse(ctx, result == forbidden)
-	case isAntfly(path) && result == forbidden:
-		antfly.Fail(ctx, fasthttp.StatusForbidden, "this needs a user or a token with the role root")
-	case isAntfly(path):
-		if len(ctx.Request.Header.PeekCanonical(headerAuthorization)) == 0 {
-			ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, "Basic, ApiKey, Bearer")
-		}
-		antfly.Fail(ctx, status, "the credentials are wrong or missing; send name and password, or a token, with the role root")
-	case isUnder(path, "/v1"):
-		plainText(ctx, fasthttp.StatusForbidden, "Permission denied: this needs a user or a token with the role root")
-	default:
-		sendMessage(ctx, status, errNoRight.Cause)
-	}
 }
 
 // isAntfly reports whether a path is of Antfly's API, whose errors are always JSON.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/credentials"
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
@@ -46,9 +45,8 @@ func (s *Server) changeAccess(ctx *fasthttp.RequestCtx, x *requestState, change 
 			sendChangeError(ctx, err)
 			return false
 		}
-		if result := s.authorize(rightManageMembers, &ctx.Request.Header, x); result != routeFound {
-			x.refused = true
-			s.refuse(ctx, result)
+		if d := s.decide(view.Access, rootOnly, newCaller(&ctx.Request.Header, x)); d != allowed {
+			s.deny(ctx, x, d)
 			return false
 		}
 		next, err := change(view.Access)
@@ -90,13 +88,11 @@ func sendAccessError(ctx *fasthttp.RequestCtx, err error) {
 // serveAuthSwitch serves /v2/auth/enable.
 func (s *Server) serveAuthSwitch(ctx *fasthttp.RequestCtx, x *requestState) {
 	method := string(ctx.Method())
-	if s.beginAuth(ctx, x, "GET", "PUT", "DELETE") {
+	if s.beginAuth(ctx, "GET", "PUT", "DELETE") {
 		return
 	}
 	if method == "GET" {
-		sendJSON(ctx, struct {
-			Enabled bool `json:"enabled"`
-		}{s.replica.Access().Enabled})
+		s.sendAuthSwitch(ctx, x)
 		return
 	}
 	s.changeAccess(ctx, x, func(a *kernel.Access) (*kernel.Access, error) {
@@ -116,14 +112,23 @@ func (s *Server) serveAuthSwitch(ctx *fasthttp.RequestCtx, x *requestState) {
 	})
 }
 
-// beginAuth begins the answer to a request about users and roles. It returns true if the answer is complete: the path
-// does not have the method, or another member has answered.
-func (s *Server) beginAuth(ctx *fasthttp.RequestCtx, x *requestState, methods ...string) (answered bool) {
-	if !allows(ctx, methods...) {
-		return true
+// sendAuthSwitch reports whether authentication is on.
+func (s *Server) sendAuthSwitch(ctx *fasthttp.RequestCtx, x *requestState) {
+	if s.mustProxy() && s.proxy(ctx, x, ctx.Request.Header.RequestURI()) {
+		return
 	}
-	isOwner := credentials.IsOwner(s.ownerFile, authorizationOf(&ctx.Request.Header, x)) // no other member knows that
-	if !isOwner && s.mustProxy() && s.proxy(ctx, x, ctx.Request.Header.RequestURI()) {
+	a := s.replica.CurrentAccess()
+	if a == nil {
+		s.deny(ctx, x, accessUnknown)
+		return
+	}
+	sendJSON(ctx, map[string]bool{"enabled": a.Enabled})
+}
+
+// beginAuth sets the headers of a response about users and roles. If the method is not one of methods, it responds with
+// 405 and returns true.
+func (s *Server) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) (done bool) {
+	if !allows(ctx, methods...) {
 		return true
 	}
 	ctx.Response.Header.SetCanonical(headerClusterID, s.clusterID)

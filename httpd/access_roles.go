@@ -48,17 +48,17 @@ func (s *Server) serveRoles(ctx *fasthttp.RequestCtx, x *requestState) {
 	case !ok:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
 	case name == "":
-		if s.beginAuth(ctx, x, "GET") {
+		if s.beginAuth(ctx, "GET") {
 			return
 		}
 		var list struct {
 			Roles []role `json:"roles"`
 		}
-		for _, r := range s.replica.Access().WithRole(rootRole).Roles {
+		for _, r := range x.users().WithRole(rootRole).Roles {
 			list.Roles = append(list.Roles, describeRole(&r))
 		}
 		sendJSON(ctx, list)
-	case !s.beginAuth(ctx, x, "GET", "PUT", "DELETE"):
+	case !s.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		s.serveRole(ctx, x, name)
 	}
 }
@@ -66,7 +66,7 @@ func (s *Server) serveRoles(ctx *fasthttp.RequestCtx, x *requestState) {
 func (s *Server) serveRole(ctx *fasthttp.RequestCtx, x *requestState, name string) {
 	switch string(ctx.Method()) {
 	case "GET":
-		r := roleNamed(s.replica.Access(), name)
+		r := roleNamed(x.users(), name)
 		if r == nil {
 			sendAccessError(ctx, noRole(name))
 			return

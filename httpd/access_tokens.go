@@ -38,7 +38,7 @@ func (s *Server) serveTokens(ctx *fasthttp.RequestCtx, x *requestState) {
 	case !ok:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
 	case id != "":
-		if !s.beginAuth(ctx, x, "DELETE") {
+		if !s.beginAuth(ctx, "DELETE") {
 			s.changeAccess(ctx, x, func(a *kernel.Access) (*kernel.Access, error) {
 				if a.Token(id) == nil {
 					return nil, refusef(fasthttp.StatusNotFound, "Token %s does not exist.", id)
@@ -46,12 +46,12 @@ func (s *Server) serveTokens(ctx *fasthttp.RequestCtx, x *requestState) {
 				return a.WithoutToken(id), nil
 			})
 		}
-	case s.beginAuth(ctx, x, "GET", "POST"):
+	case s.beginAuth(ctx, "GET", "POST"):
 	case ctx.IsPost():
 		s.createToken(ctx, x)
 	default:
 		list := []token{}
-		a := s.replica.Access()
+		a := x.users()
 		for i := range a.Tokens {
 			if !credentials.Expired(&a.Tokens[i]) {
 				list = append(list, describeToken(&a.Tokens[i]))

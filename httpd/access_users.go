@@ -56,10 +56,10 @@ func (s *Server) serveUsers(ctx *fasthttp.RequestCtx, x *requestState) {
 	case !ok:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
 	case name == "":
-		if s.beginAuth(ctx, x, "GET") {
+		if s.beginAuth(ctx, "GET") {
 			return
 		}
-		a := s.replica.Access()
+		a := x.users()
 		var list struct {
 			Users []describedUser `json:"users"`
 		}
@@ -67,7 +67,7 @@ func (s *Server) serveUsers(ctx *fasthttp.RequestCtx, x *requestState) {
 			list.Users = append(list.Users, describeUser(a, &a.Users[i]))
 		}
 		sendJSON(ctx, list)
-	case !s.beginAuth(ctx, x, "GET", "PUT", "DELETE"):
+	case !s.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		s.serveUser(ctx, x, name)
 	}
 }
@@ -75,7 +75,7 @@ func (s *Server) serveUsers(ctx *fasthttp.RequestCtx, x *requestState) {
 func (s *Server) serveUser(ctx *fasthttp.RequestCtx, x *requestState, name string) {
 	switch string(ctx.Method()) {
 	case "GET":
-		a := s.replica.Access()
+		a := x.users()
 		u := a.User(name)
 		if u == nil {
 			sendAccessError(ctx, noUser(name))

@@ -3,6 +3,8 @@ package httpd
 import (
 	"encoding/json"
 	"io"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -15,21 +17,26 @@ import (
 	"holdfast/kernel"
 )
 
-// maxAuditedRefusals limits the refusals that are written to the audit log in one second, so that a client cannot
-// fill the disk. The next line tells how many are missing.
-const maxAuditedRefusals = 100
+// Limits on what denied requests add to the audit log, so that an unauthenticated client can neither fill the disk nor
+// crowd out the lines about other clients. The next line reports how many were dropped.
+const (
+	maxAuditedDenials        = 100 // per second
+	maxAuditedDenialsPerHost = 10  // per second
+	maxAuditedFieldBytes     = 200 // of the method and the path
+)
 
-// audit writes the audit log: a line of JSON for each request that manages the cluster, and for each that was refused.
-// It has no query and no body, which could contain a value or a password, and no name that does not exist.
+// audit writes the audit log: a line of JSON for each management request and for each denied request. It omits
+// queries, bodies and names that do not exist, because these could contain a value or a password.
 type audit struct {
-	mu       sync.Mutex
-	to       io.Writer
-	second   int64 // Unix time to which refusals belongs
-	refusals int
-	missing  int
+	mu      sync.Mutex
+	to      io.Writer
+	second  int64          // the Unix time to which denials and byHost belong
+	denials int            // lines written
+	byHost  map[string]int // the same by client address
+	missing int
 }
 
-// dataOwner stands in the audit log for who has proved that he owns the data of this member. No user has this name.
+// dataOwner is the user in the audit log for a caller that proved write access to the data directory.
 const dataOwner = "owner of the data directory"
 
 type auditLine struct {
@@ -39,34 +46,53 @@ type auditLine struct {
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
 	Allowed bool      `json:"allowed"`
-	Missing int       `json:"missing,omitempty"` // refusals before this line that were not written
+	Missing int       `json:"missing,omitempty"` // denials before this line that were not written
 }
 
-// auditRequest writes the line of a request that was answered, if it needs one.
+// auditRequest logs a request that was served, if it was denied or manages the cluster.
 func (s *Server) auditRequest(ctx *fasthttp.RequestCtx, x *requestState) {
 	if s.audit == nil {
 		return
 	}
 	status := ctx.Response.StatusCode()
-	allowed := !x.refused && status != fasthttp.StatusUnauthorized // which only requests without the right get
-	if allowed && (x.route == nil || !x.route.manages(&ctx.Request.Header)) {
-		return
+	manages := x.route != nil && x.route.need(&ctx.Request.Header) == rootOnly
+	x.denied = x.denied || status == fasthttp.StatusUnauthorized || manages && status == fasthttp.StatusForbidden && !isUnder(x.path, authPrefix)
+	// The failure of a request that was not authorized here says nothing about its permission.
+	authorized := x.access != nil || status < fasthttp.StatusMultipleChoices && !(x.forwarded && ctx.Hijacked())
+	if x.denied || manages && authorized {
+		line := s.auditLine(ctx, x)
+		s.writeAudit(&line)
 	}
-	a := s.replica.Access()
-	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), Method: string(ctx.Method()), Path: string(x.path), Allowed: allowed}
-	if status >= fasthttp.StatusBadRequest {
-		line.Path = withoutUnknownName(a, s.replica.Applied().Secrets, line.Path)
+}
+
+// auditLine describes a request. Names are looked up in the users from before the request, which may have deleted its
+// own user.
+func (s *Server) auditLine(ctx *fasthttp.RequestCtx, x *requestState) auditLine {
+	a, path := x.users(), string(x.path)
+	if x.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest {
+		var secrets []kernel.Secret
+		if x.replica != nil {
+			secrets = x.replica.Applied().Secrets
+		}
+		path = withoutUnknownName(a, secrets, path)
 	}
-	authorization := authorizationOf(&ctx.Request.Header, x)
-	switch {
+	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), Method: string(ctx.Method()), Path: path, Allowed: !x.denied}
+	switch authorization := authorizationOf(&ctx.Request.Header, x); {
 	case credentials.IsOwner(s.ownerFile, authorization):
 		line.User = dataOwner
 	case len(authorization) == 0:
 		line.User = credentials.Certified(a, x.certified).Name()
-	default:
+	case a.Enabled: // otherwise the credentials were not checked
 		line.User = credentials.NameIn(a, authorization)
 	}
-	if err := s.audit.write(&line); err != nil {
+	return line
+}
+
+func (s *Server) writeAudit(line *auditLine) {
+	if s.audit == nil {
+		return
+	}
+	if err := s.audit.write(line); err != nil {
 		s.log.Fault("audit log", err)
 	}
 }
@@ -95,15 +121,18 @@ func (a *audit) write(line *auditLine) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if now := line.Time.Unix(); now != a.second {
-		a.second, a.refusals = now, 0
+		a.second, a.denials, a.byHost = now, 0, map[string]int{}
 	}
 	if !line.Allowed {
-		if a.refusals++; a.refusals > maxAuditedRefusals {
+		host, _, _ := net.SplitHostPort(line.From) // "" for an address without a port
+		if a.denials >= maxAuditedDenials || a.byHost[host] >= maxAuditedDenialsPerHost {
 			a.missing++
 			return nil
 		}
+		a.denials++
+		a.byHost[host]++
 	}
-	line.Missing = a.missing
+	line.Method, line.Path, line.Missing = shorten(line.Method), shorten(line.Path), a.missing
 	text, err := json.Marshal(line)
 	if err == nil {
 		_, err = a.to.Write(append(text, '\n'))
@@ -112,4 +141,13 @@ func (a *audit) write(line *auditLine) error {
 		a.missing = 0
 	}
 	return err
+}
+
+// shorten percent-encodes untrusted text, so that JSON escapes cannot enlarge it, and truncates it.
+func shorten(text string) string {
+	text = strings.ReplaceAll((&url.URL{Path: text[:min(len(text), maxAuditedFieldBytes+1)]}).EscapedPath(), "%3F", "?")
+	if text = strings.ReplaceAll(text, "&", "%26"); len(text) > maxAuditedFieldBytes {
+		return text[:maxAuditedFieldBytes] + "..."
+	}
+	return text
 }

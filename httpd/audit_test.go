@@ -1,15 +1,14 @@
 package httpd
 
 import (
-	"bytes"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 )
 
 // lines takes the lines of an audit log, one each.
@@ -81,29 +80,38 @@ func TestAuditOfNoRefusal(t *testing.T) {
 	assert.Empty(t, log)
 }
 
-// A request whose password could not be checked was not allowed.
-func TestAuditOfBusyMember(t *testing.T) {
+// An administrator who deletes their own account is still named, and long paths are cut.
+func TestAuditAttribution(t *testing.T) {
 	f := secured(t)
+	f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
 	log := make(lines, 1)
 	f.server.audit = &audit{to: log}
-	f.server.authorize = func(right, *fasthttp.RequestHeader, *requestState) routeResult { return tooManyPasswords }
-	resp, _ := f.dial().ask("GET", "/v2/auth/users", "", as("root"))
-	require.Equal(t, 503, resp.StatusCode)
-	assert.False(t, (<-log).Allowed)
+	resp, _ := f.dial().ask("DELETE", "/v2/auth/users/eve", "", as("eve"))
+	require.Equal(t, 200, resp.StatusCode)
+	assert.Equal(t, "eve", (<-log).User)
+
+	f.dial().ask("GET", "/v2/keys/"+strings.Repeat("<", 12000), "")
+	assert.Equal(t, ("/v2/keys/" + strings.Repeat("%3C", 100))[:maxAuditedFieldBytes]+"...", (<-log).Path)
 }
 
-// Refusals beyond the limit of a second are counted. What was allowed is always written.
+// Denials beyond the limits are only counted, and one host cannot use up the limit. Allowed requests are always written.
 func TestAuditLimit(t *testing.T) {
-	var out bytes.Buffer
-	a := &audit{to: &out}
+	log := make(lines, 1000)
+	a := &audit{to: log}
 	now := time.Unix(1, 0)
-	for range maxAuditedRefusals + 3 {
-		require.NoError(t, a.write(&auditLine{Time: now}))
+	for port := range 2 * maxAuditedDenials {
+		require.NoError(t, a.write(&auditLine{Time: now, From: fmt.Sprint("attacker:", port)}))
+	}
+	require.Len(t, log, maxAuditedDenialsPerHost)
+	for host := range maxAuditedDenials {
+		require.NoError(t, a.write(&auditLine{Time: now, From: fmt.Sprint(host, ":1")}))
+	}
+	require.Len(t, log, maxAuditedDenials)
+	for range maxAuditedDenials {
+		<-log
 	}
 	require.NoError(t, a.write(&auditLine{Time: now, Allowed: true}))
-	require.NoError(t, a.write(&auditLine{Time: now.Add(time.Second)}))
-	text := strings.Split(strings.TrimSpace(out.String()), "\n")
-	require.Len(t, text, maxAuditedRefusals+2)
-	assert.Contains(t, text[maxAuditedRefusals], `"missing":3`)
-	assert.NotContains(t, text[maxAuditedRefusals+1], "missing")
+	assert.Equal(t, maxAuditedDenialsPerHost, (<-log).Missing)
+	require.NoError(t, a.write(&auditLine{Time: now.Add(time.Second), From: "attacker:1"}))
+	assert.Zero(t, (<-log).Missing)
 }

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"context"
 	"os"
 
 	"github.com/valyala/fasthttp"
@@ -24,7 +25,7 @@ func (s *Server) restorePath(path string) error {
 		return err
 	}
 	defer file.Close()
-	_, err = s.restoreFile(file)
+	_, err = s.restoreFile(replica.Internal(context.Background()), file) // part of a bootstrap, which was authorized
 	return err
 }
 
@@ -35,27 +36,12 @@ func (s *Server) answerNodes(r *replica.Replica) {
 	}
 }
 
-// serveBootstrap answers Redis Enterprise's paths. A web page that somebody opens beside an idle node must not be able to
-// make it a member of a cluster, so there are no headers that allow other origins.
+// serveBootstrap serves Redis Enterprise's paths.
 func (s *Server) serveBootstrap(ctx *fasthttp.RequestCtx, _ *requestState) {
-	for _, name := range [][]byte{headerAllowOrigin, headerAllowHeaders, headerAllowMethods} {
-		ctx.Response.Header.DelBytes(name)
-	}
 	b := s.bootstrap.Load()
 	if b == nil {
 		notFound(ctx)
 		return
 	}
 	b.Serve(ctx)
-}
-
-// bootstrapRoutes are the routes of Redis Enterprise's paths. A member refuses each POST, also of those who are unknown.
-func bootstrapRoutes() (list []route) {
-	for _, path := range redis.StatusPaths {
-		list = append(list, route{path: path, subtree: true, rights: rights{rightManageMembers, rightNone}, serve: (*Server).serveBootstrap})
-	}
-	for _, path := range redis.ReadPaths {
-		list = append(list, route{path: path, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveBootstrap})
-	}
-	return list
 }

@@ -14,7 +14,7 @@ import (
 // longRequest adds a path whose requests take until end is closed or their client leaves.
 func (s *Server) longRequest(path string) (began <-chan context.Context, end chan struct{}) {
 	work, end := make(chan context.Context, 1), make(chan struct{})
-	s.clientRoutes = slices.Insert(s.clientRoutes, 0, route{path: path, rights: openToAll, serve: func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
+	s.clientRoutes = slices.Insert(s.clientRoutes, 0, route{path: path, read: public, write: public, serve: func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
 		w, stop := whileConnected(ctx)
 		defer stop()
 		work <- w

@@ -15,8 +15,8 @@
 //   - Shutdown lets requests finish. It ends watches with a complete, empty
 //     response, after which clients can resume.
 //
-// Every client request passes through Server.routeRequest, which finds its route and checks whether it
-// is allowed (routes.go).
+// In every node state, each request on the client port passes through Server.handle, which routes, authorizes and
+// audits it (routes.go, authorize.go).
 //
 // Everything that the package keeps is about its own connections, limits and counters. It decides
 // nothing about the store (package kernel) or the cluster (package replica).

@@ -40,7 +40,7 @@ func (s *Server) applied() *kernel.View {
 
 // serveStatus answers Antfly's status, which needs neither a leader nor a cluster.
 func (s *Server) serveStatus(ctx *fasthttp.RequestCtx, _ *requestState) {
-	(&antfly.Handler{Health: s.Health, Applied: s.applied}).Serve(ctx)
+	(&antfly.Handler{Health: s.Health, Applied: s.applied}).Serve(context.Background(), ctx)
 }
 
 // serveHealthz answers 200 until the member begins to stop.
@@ -92,7 +92,6 @@ func (s *Server) whyNotReady() string {
 func (s *Server) readFromServers(ctx context.Context, a *cluster.Agent) error {
 	var h fasthttp.RequestHeader
 	h.SetMethod(fasthttp.MethodGet)
-	h.SetHost("holdfast")
 	resp, err := s.proxyClient.Do(ctx, a.ServerURLs(), &proxy.Request{Header: &h, URI: []byte("/health"), Sender: proxy.AgentSender})
 	if err != nil {
 		return err

@@ -20,9 +20,12 @@ type requestState struct {
 	path      []byte // unescaped
 	query     []byte // of the URI, as it came
 	client    fair.Client
-	certified string // the user whom the client's certificate names, "" for none
-	foreign   error  // why a request that another cluster's member proxies is refused
-	refused   bool   // the sender lacks the right to manage the cluster, or it could not be checked
+	certified string           // the user whom the client's certificate names, "" for none
+	cause     error            // why the sender is rejected, or its permissions are unknown
+	replica   *replica.Replica // nil if this node had none when the request arrived
+	access    *kernel.Access   // what a management request was authorized against; nil if unknown
+	denied    bool             // the request was not allowed
+	forwarded bool             // another member authorizes and serves the request
 	params    params
 	request   keysRequest
 	out       []byte
@@ -31,7 +34,8 @@ type requestState struct {
 var requestStates = sync.Pool{New: func() any { return new(requestState) }}
 
 func (x *requestState) release() {
-	x.route, x.query, x.client, x.certified, x.foreign, x.refused, x.request = nil, nil, fair.Client{}, "", nil, false, keysRequest{}
+	x.route, x.query, x.client, x.certified, x.cause, x.request = nil, nil, fair.Client{}, "", nil, keysRequest{}
+	x.replica, x.access, x.denied, x.forwarded = nil, nil, false, false
 	x.params.reset(0)
 	if cap(x.out) > maxPooled {
 		x.out = nil
@@ -40,6 +44,17 @@ func (x *requestState) release() {
 		x.params.decoded = nil
 	}
 	requestStates.Put(x)
+}
+
+// users returns the users and roles that a request was authorized against. Without those it returns the applied ones.
+func (x *requestState) users() *kernel.Access {
+	switch {
+	case x.access != nil:
+		return x.access
+	case x.replica != nil:
+		return x.replica.Access()
+	}
+	return new(kernel.Access)
 }
 
 // parseKeysRequest parses a request of the keys API after routeRequest has found its route.
@@ -99,6 +114,9 @@ func (s *Server) write(ctx *fasthttp.RequestCtx, x *requestState, method []byte)
 		if refused := s.checkWrite(a, &ctx.Request.Header, x); refused != nil {
 			if s.accessChanged(a) {
 				continue
+			}
+			if !s.replica.Ready() { // the applied state may lack the caller's permission
+				refused = errorOf(replica.ErrNotReady)
 			}
 			s.sendError(ctx, x, refused)
 			return

@@ -67,7 +67,7 @@ func plain(_ testing.TB, m *transport.Memory) (server, clients transport.Network
 func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transport.Memory) (server, clients transport.Network)) *fixture {
 	f := &fixture{t: t, network: transport.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
 	f.replica = openReplica(t, f.network.Host("server"), t.TempDir())
-	f.server = New(Config{Replica: f.replica, Build: "0.0.0-test", Limits: limits, Log: logs.New(logs.Options{Output: f.logged})})
+	f.server = New(Config{Replica: f.replica, Build: "0.0.0-test", Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: logs.New(logs.Options{Output: f.logged})})
 	server, clients := over(t, f.network)
 	f.clients = clients
 	ln, err := server.Listen(clientAddr)

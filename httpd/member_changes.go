@@ -20,7 +20,7 @@ import (
 
 // changeMembers answers a POST, PUT or DELETE of the members API. The leader decides. This member
 // first reads the table as it is now, to tell a member that was removed from one that never was.
-func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, method, rest string) {
+func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, x *requestState, method, rest string) {
 	c := kernel.Command{Op: kernel.OpMemberAdd}
 	name, promote := rest, false
 	if method == "POST" {
@@ -67,18 +67,17 @@ func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, method, rest string) {
 	case method == "POST":
 		c.Member.ID = cluster.NewMemberID()
 	}
-	s.proposeChange(ctx, &c)
+	s.proposeChange(ctx, x, &c)
 }
 
 // proposeChange proposes a change of members and sends the answer.
-func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, c *kernel.Command) {
-	wire, err := kernel.AppendCommand(nil, c)
-	if err != nil {
-		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
-		return
-	}
-	answer, err := s.replica.Propose(context.Background(), wire)
+func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, x *requestState, c *kernel.Command) {
+	answer, err := s.replica.ProposeAs(s.onBehalf(context.Background(), &ctx.Request.Header, x), c)
 	switch {
+	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
+		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+	case errors.Is(err, replica.ErrForbidden):
+		s.deny(ctx, x, unauthenticated)
 	case err != nil:
 		sendChangeError(ctx, err)
 	case answer.Err == nil && c.Op == kernel.OpMemberAdd:

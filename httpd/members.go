@@ -66,10 +66,7 @@ func (s *Server) serveMembers(ctx *fasthttp.RequestCtx, x *requestState) {
 	case "GET":
 		s.getMembers(ctx, x, members, rest)
 	default:
-		if s.mustProxy() && s.proxy(ctx, x, ctx.Request.Header.RequestURI()) {
-			return
-		}
-		s.changeMembers(ctx, method, rest)
+		s.changeMembers(ctx, x, method, rest)
 	}
 }
 

@@ -20,13 +20,13 @@ func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 		methodNotAllowed(ctx, "GET,HEAD")
 		return
 	}
-	switch r, result := s.findRoute(s.opsRoutes, &ctx.Request.Header, ctx.Path(), nil); result {
-	case routeFound:
-		r.serve(s, ctx, nil)
-	case noRoute:
+	switch r := findRoute(s.opsRoutes, ctx.Path()); {
+	case !s.browsers.acceptsHost(&ctx.Request.Header) && !overTLS(ctx):
+		plainError(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)
+	case r == nil || r.read != public:
 		notFound(ctx)
 	default:
-		s.refuse(ctx, result)
+		r.serve(s, ctx, nil)
 	}
 }
 

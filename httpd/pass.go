@@ -27,12 +27,8 @@ func (s *Server) newPassClient() *proxy.Client {
 
 // passOn answers a request of a client agent's client with the response of a server. While no server
 // accepts the request, it tries again, so that clients do not notice that a server stops.
-func (s *Server) passOn(ctx *fasthttp.RequestCtx, a *cluster.Agent) {
-	if proxy.IsProxied(&ctx.Request.Header) {
-		proxy.Refuse(ctx, a.Lacks())
-		return
-	}
-	if w := s.passedWatchOf(ctx, a); w != nil {
+func (s *Server) passOn(ctx *fasthttp.RequestCtx, x *requestState, a *cluster.Agent) {
+	if w := s.passedWatchOf(ctx, x, a); w != nil {
 		s.passWatch(ctx, w)
 		return
 	}
@@ -45,7 +41,8 @@ func (s *Server) passOn(ctx *fasthttp.RequestCtx, a *cluster.Agent) {
 
 // takesLong reports whether a server answers a request only when it has read or written backups.
 func takesLong(ctx *fasthttp.RequestCtx) bool {
-	return isAntfly(ctx.Path()) && (ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")))
+	path := ctx.Path()
+	return isAntfly(path) && (ctx.IsPost() || bytes.HasSuffix(path, []byte("/backups")) || ctx.IsDelete() && bytes.HasSuffix(path, []byte("/restore")))
 }
 
 // passURI is passOn for a request with a short answer. It asks the servers for uri.
@@ -71,17 +68,17 @@ func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte)
 		case err == nil:
 			return
 		case !errors.Is(err, proxy.ErrNoMember):
-			refuseOutside(ctx, replica.ErrUnknown.Error())
+			unavailable(ctx, replica.ErrUnknown.Error())
 			ctx.SetStatusCode(fasthttp.StatusInternalServerError)
 			return
 		case errors.Is(err, proxy.ErrClearText):
-			refuseOutside(ctx, err.Error())
+			unavailable(ctx, err.Error())
 			return
 		case len(urls) == 0:
-			refuseOutside(ctx, a.Lacks())
+			unavailable(ctx, a.Lacks())
 			return
 		case limited.Err() != nil || s.stopping():
-			refuseOutside(ctx, replica.ErrNoLeader.Error())
+			unavailable(ctx, replica.ErrNoLeader.Error())
 			return
 		}
 		time.Sleep(proxyRetryPause)

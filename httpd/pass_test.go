@@ -75,7 +75,7 @@ func TestClientAgentPassesOn(t *testing.T) {
 	c := newTrio(t)
 	d := c.clientAgent()
 	for target, status := range map[string]int{
-		"/v2/keys/a": 503, "/v2/keys/a?wait=true": 503, "/v2/members": 503, "/version": 503, "/v1/agent/self": 403, "/api/v1/backups": 503, "/db/v1/secrets": 503,
+		"/v2/keys/a": 503, "/v2/keys/a?wait=true": 503, "/v2/members": 503, "/version": 503, "/v1/agent/self": 503, "/api/v1/backups": 503, "/db/v1/secrets": 503,
 	} {
 		resp, body := c.ask(4, "GET", target, "")
 		assert.Equal(t, status, resp.StatusCode, target)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -23,7 +24,7 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 	r := &proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
 	server, err := s.dialServer(r, servers)
 	if err != nil {
-		refuseOutside(ctx, err.Error())
+		unavailable(ctx, err.Error())
 		return
 	}
 	head := r.Head()
@@ -33,13 +34,17 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 			return false
 		}
 		var sending sync.WaitGroup
+		var done atomic.Bool
+		body := s.newUploadReader(c)
+		body.permitted = func() bool { return !done.Load() }
 		sending.Go(func() {
 			// The connection to the server must not outlive an evicted client connection, which no longer counts.
-			if _, err := io.Copy(server, &uploadReader{c, s.limits.BodyTimeout}); err != nil && c.ended.Load() {
+			if _, err := io.Copy(server, body); err != nil && c.ended.Load() {
 				_ = server.Close()
 			}
 		})
 		_, _ = io.Copy(c.serverConn, server) // the server closes the connection after its answer
+		done.Store(true)
 		c.wakeReader()
 		sending.Wait()
 		return false

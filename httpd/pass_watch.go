@@ -42,16 +42,9 @@ type passedWatch struct {
 }
 
 // passedWatchOf returns the watch that a request asks for, or nil.
-func (s *Server) passedWatchOf(ctx *fasthttp.RequestCtx, a *cluster.Agent) *passedWatch {
+func (s *Server) passedWatchOf(ctx *fasthttp.RequestCtx, x *requestState, a *cluster.Agent) *passedWatch {
 	h := &ctx.Request.Header
-	escaped, query, ok := splitURI(h.RequestURI())
-	if !ok || !h.IsGet() || !isUnder(escaped, keysPrefix) {
-		return nil
-	}
-	x := requestStates.Get().(*requestState)
-	defer x.release()
-	x.path, x.query = appendUnescaped(x.path[:0], escaped, false), query
-	if x.parseKeysRequest(h, nil) != nil || !x.request.watches() {
+	if !h.IsGet() || !isUnder(x.path, keysPrefix) || x.parseKeysRequest(h, nil) != nil || !x.request.watches() {
 		return nil
 	}
 	kept := new(fasthttp.RequestHeader) // the request's own is reused when the handler has returned
@@ -67,12 +60,12 @@ func (s *Server) passWatch(ctx *fasthttp.RequestCtx, w *passedWatch) {
 	resp, err := w.open()
 	switch {
 	case err != nil:
-		refuseOutside(ctx, err.Error())
+		unavailable(ctx, err.Error())
 		return
 	case resp.StatusCode != fasthttp.StatusOK:
 		defer w.conn.Close()
 		if err := s.copyResponse(ctx, resp); err != nil {
-			refuseOutside(ctx, err.Error())
+			unavailable(ctx, err.Error())
 		}
 		return
 	}
@@ -80,7 +73,7 @@ func (s *Server) passWatch(ctx *fasthttp.RequestCtx, w *passedWatch) {
 		index, err := strconv.ParseUint(resp.Header.Get(string(headerEtcdIndex)), 10, 64)
 		if err != nil {
 			defer w.conn.Close()
-			refuseOutside(ctx, err.Error())
+			unavailable(ctx, err.Error())
 			return
 		}
 		w.next = index + 1

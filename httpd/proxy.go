@@ -92,6 +92,7 @@ func (s *Server) otherClientURLs() (urls []string) {
 func (s *Server) proxy(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (answered bool) {
 	if proxy.IsProxied(&ctx.Request.Header) {
 		proxy.Refuse(ctx, replica.ErrNotReady.Error())
+		x.forwarded = true
 		return true
 	}
 	resp, err := s.sendToOthers(ctx, x, uri)
@@ -104,6 +105,7 @@ func (s *Server) proxy(ctx *fasthttp.RequestCtx, x *requestState, uri []byte) (a
 	case err != nil:
 		s.sendError(ctx, x, errorOf(replica.ErrUnknown))
 	}
+	x.forwarded = true
 	return true
 }
 
@@ -133,18 +135,30 @@ func (s *Server) sendToOthers(ctx *fasthttp.RequestCtx, x *requestState, uri []b
 	}
 }
 
-// checkSender returns an error for a request that a member of another cluster proxies: its clients
-// must not read from this cluster. Requests of clients name no cluster and pass.
-func (s *Server) checkSender(h *fasthttp.RequestHeader) error {
-	from := proxy.SenderOf(h)
-	if len(from) == 0 {
+// checkSender returns an error for a forwarded request that this node must not serve: it is not a member, or the sender
+// is a member of another cluster. The certificate of a forwarded request is that of a node and never stands for a user;
+// a voucher does.
+func (s *Server) checkSender(h *fasthttp.RequestHeader, x *requestState) (err error) {
+	if !proxy.IsProxied(h) {
 		return nil
 	}
-	peer, ok := parseIdentity(string(from))
-	if !ok {
-		return nil
+	x.certified = ""
+	if x.replica == nil {
+		return errors.New(s.noCluster())
 	}
-	return s.replica.Identity().Check(peer, transport.ProtoMember)
+	if peer, ok := parseIdentity(string(proxy.SenderOf(h))); ok {
+		if err := x.replica.Identity().Check(peer, transport.ProtoMember); err != nil {
+			return err
+		}
+	}
+	if voucher := proxy.VoucherOf(h); len(voucher) > 0 {
+		if !s.vouchers.Acquire(x.client) {
+			return replica.ErrBusy
+		}
+		defer s.vouchers.Release()
+		x.certified, err = x.replica.VouchedUser(string(voucher))
+	}
+	return err
 }
 
 // formatIdentity formats the ids of cluster and lineage for the header of a proxied request.
@@ -281,7 +295,7 @@ func (s *Server) proxyWatch(ctx *fasthttp.RequestCtx, x *requestState) (answered
 	}
 	watcher.Index, watcher.LogIndex, watcher.Term = kernel.StoreIndex(at[0]), kernel.LogIndex(at[1]), at[2]
 	h := &ctx.Request.Header
-	w := &clientWatch{server: s, watcher: watcher, stream: q.stream, chunked: h.IsHTTP11(), keepConn: h.IsHTTP11() && !h.ConnectionClose()}
+	w := &clientWatch{server: s, watcher: watcher, origin: s.browsers.allowedOrigin(h), stream: q.stream, chunked: h.IsHTTP11(), keepConn: h.IsHTTP11() && !h.ConnectionClose()}
 	s.hijack(ctx, w.serve, watcher.Close)
 	return true
 }

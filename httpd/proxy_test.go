@@ -24,12 +24,13 @@ import (
 // hosts n1 to n3. For HTTP they are h1 to h3. So one kind of connection can be cut without the
 // other.
 type trio struct {
-	t       *testing.T
-	network *transport.Memory
-	dir     string
-	initial []cluster.InitialMember
-	members [4]*one // the first is members[1]
-	agent   *Server // a client agent, if there is one
+	t             *testing.T
+	network       *transport.Memory
+	dir           string
+	initial       []cluster.InitialMember
+	members       [4]*one // the first is members[1]
+	snapshotBytes uint64  // replica.Config.SnapshotBytes of members that start later
+	agent         *Server // a client agent, if there is one
 	// With these networks member i also serves TLS, at server:i.
 	tlsServer, tlsClients transport.Network
 }
@@ -81,7 +82,7 @@ func (c *trio) start(i int) {
 	if c.tlsServer != nil {
 		cfg.ClientURLs = append(cfg.ClientURLs, fmt.Sprintf("https://server:%d", i))
 	}
-	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
+	cfg.Replica.ElectionTimeout, cfg.Replica.SnapshotBytes = 250*time.Millisecond, c.snapshotBytes
 	a, err := cluster.StartAgent(context.Background(), cfg)
 	require.NoError(c.t, err)
 	m := a.Member()

@@ -121,22 +121,15 @@ func appendError(dst []byte, e *kernel.Error) []byte {
 }
 
 var (
-	headerAllowHeaders = []byte("Access-Control-Allow-Headers")
-	headerAllowMethods = []byte("Access-Control-Allow-Methods")
-	headerAllowOrigin  = []byte("Access-Control-Allow-Origin")
-	headerClusterID    = []byte("X-Etcd-Cluster-Id")
-	headerEtcdIndex    = []byte("X-Etcd-Index")
-	headerRaftIndex    = []byte("X-Raft-Index")
-	headerRaftTerm     = []byte("X-Raft-Term")
-	headerNoSniff      = []byte("X-Content-Type-Options")
-	headerAllow        = []byte("Allow")
+	headerClusterID = []byte("X-Etcd-Cluster-Id")
+	headerEtcdIndex = []byte("X-Etcd-Index")
+	headerRaftIndex = []byte("X-Raft-Index")
+	headerRaftTerm  = []byte("X-Raft-Term")
+	headerNoSniff   = []byte("X-Content-Type-Options")
+	headerAllow     = []byte("Allow")
 
 	headerAuthorization = []byte("Authorization")
 	headerConsulToken   = []byte("X-Consul-Token")
-
-	corsHeaders = []byte("accept, content-type, authorization")
-	corsMethods = []byte("POST, GET, OPTIONS, PUT, DELETE")
-	corsOrigin  = []byte("*")
 )
 
 const (
@@ -144,13 +137,6 @@ const (
 	typeText = "text/plain; charset=utf-8"
 	typeHTML = "text/html; charset=utf-8"
 )
-
-// setCORS sets the CORS headers that etcd adds to every response by default.
-func setCORS(h *fasthttp.ResponseHeader) {
-	h.SetCanonical(headerAllowHeaders, corsHeaders)
-	h.SetCanonical(headerAllowMethods, corsMethods)
-	h.SetCanonical(headerAllowOrigin, corsOrigin)
-}
 
 func setUint(h *fasthttp.ResponseHeader, name []byte, v uint64) {
 	var digits [20]byte

@@ -1,13 +1,13 @@
 package httpd
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -20,7 +20,7 @@ import (
 
 // serveRestore serves the PUT of /v1/snapshot: it replaces the whole store by that of an archive. Nothing
 // changes before the archive was checked to its end.
-func (s *Server) serveRestore(ctx *fasthttp.RequestCtx) {
+func (s *Server) serveRestore(ctx *fasthttp.RequestCtx, x *requestState) {
 	query := ctx.QueryArgs()
 	switch {
 	case query.Has("stale"):
@@ -37,18 +37,26 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx) {
 		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 another archive is being restored by this member; try again later")
 		return
 	}
+	work := s.onBehalf(context.Background(), &ctx.Request.Header, x)
 	if !isUpload(&ctx.Request.Header) { // the path was spelled in another way, and fasthttp has read the body
 		defer s.uploads.busy.Unlock()
-		status, text := s.restoreFrom(strings.NewReader(string(ctx.Request.Body())))
+		status, text := s.restoreFrom(work, bytes.NewReader(ctx.Request.Body()))
 		ctx.SetStatusCode(status)
 		ctx.Response.Header.SetContentType(typeText)
 		ctx.Response.SetBodyString(text)
 		return
 	}
 	framing := string(ctx.Request.Header.Peek(headerUpload))
+	line := s.auditLine(ctx, x)
 	s.hijack(ctx, func(c *hijackedConn) (again bool) {
 		defer s.uploads.busy.Unlock()
-		status, text := s.restoreFrom(uploadBody(framing, &uploadReader{c, s.limits.BodyTimeout}))
+		body := s.newUploadReader(c)
+		body.permitted = func() bool { return replica.Permitted(work, s.replica.Access()) }
+		status, text := s.restoreFrom(work, uploadBody(framing, body))
+		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
+			line.Time, line.Allowed = time.Now(), false
+			s.writeAudit(&line)
+		}
 		answer := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nDate: ", status, fasthttp.StatusMessage(status))
 		answer = fasthttp.AppendHTTPDate(answer, time.Now())
 		answer = fmt.Appendf(answer, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", typeText, len(text), text)
@@ -58,14 +66,14 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx) {
 }
 
 // restoreFrom restores an archive, and returns status and body of the answer.
-func (s *Server) restoreFrom(body io.Reader) (status int, text string) {
+func (s *Server) restoreFrom(ctx context.Context, body io.Reader) (status int, text string) {
 	began := time.Now()
 	file, err := s.uploads.receive(body)
 	if err != nil {
 		return refuseRestore(err)
 	}
 	defer s.uploads.discard(file)
-	meta, err := s.restoreFile(file)
+	meta, err := s.restoreFile(ctx, file)
 	if err != nil {
 		s.log.Warnf("restore: %v", err)
 		return refuseRestore(err)
@@ -74,7 +82,7 @@ func (s *Server) restoreFrom(body io.Reader) (status int, text string) {
 	return fasthttp.StatusOK, ""
 }
 
-func (s *Server) restoreFile(file *os.File) (archive.Meta, error) {
+func (s *Server) restoreFile(ctx context.Context, file *os.File) (archive.Meta, error) {
 	meta, _, err := archive.Verify(file)
 	if err != nil {
 		return meta, err
@@ -85,7 +93,7 @@ func (s *Server) restoreFile(file *os.File) (archive.Meta, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, err
 	}
-	return meta, s.replica.Restore(context.Background(), rand.Text(), func(to *kernel.Stager) (w kernel.Swap, err error) {
+	return meta, s.replica.Restore(ctx, rand.Text(), func(to *kernel.Stager) (w kernel.Swap, err error) {
 		_, err = archive.Read(file, func(_ archive.Meta, state io.Reader) (err error) {
 			w, err = to.Snapshot(state)
 			return err
@@ -104,6 +112,10 @@ func refuseRestore(err error) (status int, text string) {
 	switch {
 	case errors.Is(err, replica.ErrUnknown):
 		return fasthttp.StatusInternalServerError, fmt.Sprintf("%v; look at the store before you try again", err)
+	case errors.Is(err, replica.ErrForbidden):
+		return fasthttp.StatusForbidden, consul.PermissionDenied
+	case errors.Is(err, errSlowUpload):
+		return fasthttp.StatusRequestTimeout, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrTimeout):
 		return fasthttp.StatusServiceUnavailable, "there is no leader with a quorum; " + unchanged + "; try again when 'holdfast status' shows one"
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):

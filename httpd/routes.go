@@ -3,107 +3,145 @@ package httpd
 import (
 	"bytes"
 	"html"
+	"net"
+	"slices"
 
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/consul"
+	"holdfast/httpd/credentials"
 	"holdfast/httpd/proxy"
+	"holdfast/httpd/redis"
+	"holdfast/transport"
 )
 
-// right is a permission that a route requires.
-type right uint8
+// permission is what a route requires while authentication is on.
+type permission uint8
 
 const (
-	// rightUndeclared is the zero value. Nobody has it: a route that declares no rights is refused.
-	rightUndeclared right = iota
-	// rightNone is required by routes that are open to everybody.
-	rightNone
-	// rightReadKeys and rightWriteKeys concern the key in the path, and the keys below it.
-	rightReadKeys
-	rightWriteKeys
-	rightManageMembers
-	rightReadSnapshot
+	// undeclared is the zero value. It always denies.
+	undeclared permission = iota
+	// public routes are open to everyone.
+	public
+	// perKey routes check the key in the path themselves, against the state that serves the request.
+	perKey
+	// anyUser requires valid credentials.
+	anyUser
+	// rootOnly requires the root role.
+	rootOnly
 )
 
-// rights are what a route requires: read for GET and HEAD, write for all other methods.
-type rights struct{ read, write right }
+// nodeKinds is a set of the kinds of node that have no replica.
+type nodeKinds uint8
 
-var openToAll = rights{read: rightNone, write: rightNone}
+const (
+	startingNode nodeKinds = 1 << iota
+	idleServer
+	clientAgent
+	allNodes = startingNode | idleServer | clientAgent
+)
 
-// route is one entry of a port's table of routes.
+// route is one entry of a port's route table.
 type route struct {
 	path    string
-	subtree bool // the route serves the paths below path, too
-	rights  rights
-	serve   handler
-	outside bool // the route also serves while this node has no replica; then nobody has rights, and it must be open to all
+	subtree bool // the route also serves the paths below path
+	// read is required for GET and HEAD, write for all other methods.
+	read, write permission
+	serve       handler
+	// local lists the nodes other than members that serve the route. Otherwise a client agent forwards the request to a
+	// server, and other nodes respond with 503.
+	local nodeKinds
+	// forwarded makes a member that is catching up forward rootOnly requests to another member.
+	forwarded bool
 }
 
-// handler answers a request. On the ops port x is nil.
+// handler serves a request. On the ops port x is nil.
 type handler func(s *Server, ctx *fasthttp.RequestCtx, x *requestState)
 
 // clientRoutes are the routes of the client port, the most used first.
 func clientRoutes() []route {
-	return append([]route{
-		{path: keysPrefix, subtree: true, rights: rights{rightReadKeys, rightWriteKeys}, serve: (*Server).serveKeys},
-		{path: membersPrefix, subtree: true, rights: rights{rightNone, rightManageMembers}, serve: (*Server).serveMembers},
-		{path: "/v2/machines", rights: openToAll, serve: (*Server).serveMachines},
-		{path: "/v2/stats/store", rights: openToAll, serve: serveStats((*Server).storeStats)},
-		{path: "/v2/stats/self", rights: openToAll, serve: serveStats((*Server).selfStats)},
-		{path: "/v2/stats/leader", rights: openToAll, serve: serveStats((*Server).leaderStats)},
-		{path: "/v1/snapshot", rights: rights{rightReadSnapshot, rightReadSnapshot}, serve: (*Server).serveSnapshot},
-		{path: consul.AgentPrefix, subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveConsul},
-		{path: consul.StatusPrefix, subtree: true, rights: openToAll, serve: (*Server).serveConsul},
-		{path: consul.OperatorPrefix, subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveConsul},
-		{path: antfly.Prefixes[0] + "/status", rights: openToAll, serve: (*Server).serveStatus, outside: true},
-		{path: antfly.Prefixes[1] + "/status", rights: openToAll, serve: (*Server).serveStatus, outside: true},
-		{path: antfly.Prefixes[0], subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveAntfly},
-		{path: antfly.Prefixes[1], subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveAntfly},
-		{path: authPrefix + "/enable", rights: rights{rightNone, rightManageMembers}, serve: (*Server).serveAuthSwitch},
-		{path: authPrefix + "/users", subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveUsers},
-		{path: authPrefix + "/roles", subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveRoles},
-		{path: authPrefix + "/tokens", subtree: true, rights: rights{rightManageMembers, rightManageMembers}, serve: (*Server).serveTokens},
-		{path: "/version", rights: openToAll, serve: (*Server).serveVersion},
-		{path: "/health", rights: openToAll, serve: (*Server).serveHealth},
-	}, bootstrapRoutes()...)
+	routes := []route{
+		{path: keysPrefix, subtree: true, read: perKey, write: perKey, serve: (*Server).serveKeys},
+		{path: membersPrefix, subtree: true, read: public, write: rootOnly, serve: (*Server).serveMembers, forwarded: true},
+		{path: "/v2/machines", read: public, write: public, serve: (*Server).serveMachines},
+		{path: "/v2/stats/store", read: public, write: public, serve: serveStats((*Server).storeStats)},
+		{path: "/v2/stats/self", read: public, write: public, serve: serveStats((*Server).selfStats)},
+		{path: "/v2/stats/leader", read: public, write: public, serve: serveStats((*Server).leaderStats)},
+		{path: authPrefix + "/enable", read: public, write: rootOnly, serve: (*Server).serveAuthSwitch, forwarded: true},
+		{path: authPrefix + "/users", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveUsers, forwarded: true},
+		{path: authPrefix + "/roles", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveRoles, forwarded: true},
+		{path: authPrefix + "/tokens", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveTokens, forwarded: true},
+		{path: "/version", read: public, write: public, serve: (*Server).serveVersion},
+		{path: "/health", read: public, write: public, serve: (*Server).serveHealth},
+		{path: snapshotPath, read: rootOnly, write: rootOnly, serve: (*Server).serveSnapshot, forwarded: true},
+		{path: consul.AgentPrefix, subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveConsul, local: idleServer | clientAgent},
+		{path: consul.StatusPrefix, subtree: true, read: public, write: public, serve: (*Server).serveConsul, local: idleServer},
+		{path: consul.OperatorPrefix, subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveConsul},
+	}
+	for _, prefix := range antfly.Prefixes {
+		routes = append(routes,
+			route{path: prefix + "/status", read: anyUser, write: anyUser, serve: (*Server).serveStatus, local: allNodes},
+			route{path: prefix, subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveAntfly})
+	}
+	for _, path := range slices.Concat(redis.StatusPaths, redis.ReadPaths) {
+		routes = append(routes, route{
+			path: path, subtree: slices.Contains(redis.StatusPaths, path), read: rootOnly, write: rootOnly, serve: (*Server).serveBootstrap, local: idleServer,
+		})
+	}
+	return routes
 }
 
-// opsRoutes are the routes of the ops port.
+// metricsRoute is on the ops port, and optionally on the client port.
+var metricsRoute = route{path: "/metrics", read: public, write: public, serve: (*Server).serveMetrics, local: allNodes}
+
+// opsRoutes are the routes of the ops port, which serves only public reads.
 func opsRoutes() []route {
 	return []route{
-		{path: "/healthz", rights: openToAll, serve: (*Server).serveHealthz},
-		{path: "/readyz", rights: openToAll, serve: (*Server).serveReadyz},
-		{path: "/metrics", rights: openToAll, serve: (*Server).serveMetrics},
-		{path: "/debug/kernel", rights: openToAll, serve: (*Server).serveKernel},
+		{path: "/healthz", read: public, serve: (*Server).serveHealthz},
+		{path: "/readyz", read: public, serve: (*Server).serveReadyz},
+		metricsRoute,
+		{path: "/debug/kernel", read: public, serve: (*Server).serveKernel},
 	}
 }
 
-// authorizer returns routeFound if a request may use a right on its path, and else why not. It is not called
-// for rightNone. Nothing on the ops port needs it.
-type authorizer func(need right, h *fasthttp.RequestHeader, x *requestState) routeResult
+// findRoute returns the route of a path, or nil.
+func findRoute(routes []route, path []byte) *route {
+	for i := range routes {
+		if r := &routes[i]; string(path) == r.path || r.subtree && isUnder(path, r.path) {
+			return r
+		}
+	}
+	return nil
+}
+
+// need returns the permission that a request needs for this route.
+func (r *route) need(h *fasthttp.RequestHeader) permission {
+	if h.IsGet() || h.IsHead() {
+		return r.read
+	}
+	return r.write
+}
 
 // routeResult is the result of routeRequest.
 type routeResult uint8
 
 const (
-	forbidden        routeResult = iota // the route requires a right that the request lacks
-	unauthenticated                     // the same, and the request has no credentials, or wrong ones
-	tooManyPasswords                    // its password could not be checked
-	routeFound                          // the route serves the request
-	noRoute                             // nothing has this path
-	uriTooLong                          // longer than MaxURIBytes
-	uriInvalid
-	uriAsterisk   // "*", which fasthttp accepts for OPTIONS only
-	isOptions     // OPTIONS of any path
-	foreignMember // proxied by a member of another cluster, or by one that does not vouch for it
-	pathNotClean  // the client is redirected to the clean path
+	uriInvalid    routeResult = iota
+	uriTooLong                // longer than MaxURIBytes
+	uriAsterisk               // "*", which fasthttp accepts for OPTIONS only
+	isOptions                 // OPTIONS of any path
+	hostRejected              // see BrowserPolicy.Hosts
+	forgedWrite               // see BrowserPolicy.Origins
+	foreignSender             // forwarded by a node whose requests this one does not serve
+	pathNotClean              // the client is redirected to the clean path
+	routed                    // x.route is the route, or nil if the path has none
 )
 
-// Every client request passes through routeRequest, also one that follows a watch on a hijacked
-// connection. routeRequest parses the URI into x, finds the route, and checks whether the request is
-// allowed. It may be called twice for a request that follows a watch: see Server.nextWatch.
-func (s *Server) routeRequest(h *fasthttp.RequestHeader, x *requestState) routeResult {
+// routeRequest parses the head of a request into x and finds its route. Every request on the client port passes
+// through it in every node state. A request that follows a watch may pass twice: see Server.nextWatch.
+func (s *Server) routeRequest(h *fasthttp.RequestHeader, c net.Conn, x *requestState) routeResult {
+	x.replica, x.certified, x.path = s.Replica(), s.certifiedUser(c), x.path[:0]
 	uri := h.RequestURI()
 	if len(uri) > MaxURIBytes {
 		return uriTooLong
@@ -115,77 +153,38 @@ func (s *Server) routeRequest(h *fasthttp.RequestHeader, x *requestState) routeR
 	if !ok {
 		return uriInvalid
 	}
-	if h.IsOptions() {
+	x.path, x.query = appendUnescaped(x.path, escaped, false), query
+	switch {
+	case !s.browsers.acceptsHost(h) && !transport.IsTLS(acceptedConn(c)):
+		return hostRejected
+	case h.IsOptions():
 		return isOptions
+	case s.browsers.isForgedWrite(h):
+		return forgedWrite
 	}
-	if x.foreign = s.checkSender(h); x.foreign == nil {
-		x.foreign = s.setProxiedClient(x, h)
+	if x.cause = s.checkSender(h, x); x.cause != nil {
+		return foreignSender
 	}
-	if x.foreign != nil {
-		return foreignMember
-	}
-	x.path, x.query = appendUnescaped(x.path[:0], escaped, false), query
 	if !isClean(x.path) && !h.IsConnect() {
 		return pathNotClean
 	}
-	var result routeResult
-	x.route, result = s.findRoute(s.clientRoutes, h, x.path, x)
-	return result
+	x.route = findRoute(s.clientRoutes, x.path)
+	return routed
 }
 
-// findRoute finds the route of a path and checks whether the request is allowed to use it. Both ports
-// use it.
-func (s *Server) findRoute(routes []route, h *fasthttp.RequestHeader, path []byte, x *requestState) (*route, routeResult) {
-	for i := range routes {
-		r := &routes[i]
-		if string(path) != r.path && !(r.subtree && isUnder(path, r.path)) {
-			continue
-		}
-		return r, s.allowed(r.need(h), h, x)
-	}
-	return nil, noRoute
-}
+const hostRejectedText = "the Host header is not allowed, to prevent DNS rebinding; add the name to --host-whitelist"
 
-// need returns the right that a request needs for this route.
-func (r *route) need(h *fasthttp.RequestHeader) right {
-	if h.IsGet() || h.IsHead() {
-		return r.rights.read
-	}
-	return r.rights.write
-}
-
-// manages reports whether a request manages the cluster.
-func (r *route) manages(h *fasthttp.RequestHeader) bool {
-	need := r.need(h)
-	return need == rightManageMembers || need == rightReadSnapshot
-}
-
-// allowed returns routeFound if a request may use a right on its path.
-func (s *Server) allowed(need right, h *fasthttp.RequestHeader, x *requestState) routeResult {
-	switch need {
-	case rightUndeclared:
-		return forbidden
-	case rightNone:
-		return routeFound
-	}
-	return s.authorize(need, h, x)
-}
-
-// handle answers one request of a client that fasthttp has read.
+// handle serves one request on the client port.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if isUpload(&ctx.Request.Header) {
-		// Its body is still to be read. What does not take the connection over closes it.
+		// The body has not been read. Unless the handler hijacks the connection, it must be closed.
 		ctx.SetConnectionClose()
-	}
-	if !s.hasReplica.Load() {
-		s.outsideCluster(ctx)
-		return
 	}
 	x := requestStates.Get().(*requestState)
 	defer x.release()
-	x.client, x.certified = clientOf(ctx), s.certifiedUser(ctx.Conn())
-	result := s.routeRequest(&ctx.Request.Header, x)
-	switch result { // etcd answers these below its handlers, without the headers they set
+	x.client = clientOf(ctx)
+	result := s.routeRequest(&ctx.Request.Header, ctx.Conn(), x)
+	switch result { // etcd responds to these below its handlers, without the headers that they set
 	case uriTooLong:
 		plainError(ctx, fasthttp.StatusRequestURITooLong, "414 URI too long; shorten the key or the query")
 		ctx.SetConnectionClose()
@@ -196,22 +195,63 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	case uriAsterisk:
 		return
 	}
-	setCORS(&ctx.Response.Header)
+	s.setCORS(ctx)
 	switch result {
-	case routeFound:
-		x.route.serve(s, ctx, x)
-	case isOptions: // etcd answers 200 to every path
-	case foreignMember:
-		proxy.Refuse(ctx, x.foreign.Error())
+	case routed:
+		s.dispatch(ctx, x)
+	case isOptions: // etcd responds with 200 to every path
+	case hostRejected:
+		x.denied = true
+		plainError(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)
+	case forgedWrite:
+		x.denied = true
+		plainError(ctx, fasthttp.StatusForbidden, "cross-origin request denied; to allow this web page, add its origin to --cors")
+	case foreignSender:
+		proxy.Refuse(ctx, x.cause.Error())
 	case pathNotClean:
 		redirect(ctx, location(cleanPath(string(x.path)), x.query))
-	case noRoute:
-		notFound(ctx)
-	default:
-		x.refused = true
-		s.refuse(ctx, result)
 	}
 	s.auditRequest(ctx, x)
+}
+
+// dispatch authorizes and serves a request, or forwards it to a member that does both.
+func (s *Server) dispatch(ctx *fasthttp.RequestCtx, x *requestState) {
+	if x.replica == nil && (x.route == nil || x.route.local&s.kind() == 0) {
+		s.serveWithoutReplica(ctx, x)
+		return
+	}
+	if x.route == nil {
+		notFound(ctx)
+		return
+	}
+	h := &ctx.Request.Header
+	need := x.route.need(h)
+	if need == public || need == perKey {
+		x.route.serve(s, ctx, x)
+		return
+	}
+	if x.route.forwarded && s.mustProxy() && !s.needsThisMember(ctx, x) && s.proxy(ctx, x, h.RequestURI()) {
+		return
+	}
+	if d := s.authorize(ctx, x, need); d != allowed {
+		s.deny(ctx, x, d)
+		return
+	}
+	x.route.serve(s, ctx, x)
+	if !h.IsGet() && !h.IsHead() || x.forwarded { // writes are checked again when they are applied
+		return
+	}
+	if d := s.reauthorize(ctx, x, need); d != allowed {
+		ctx.Response.Reset()
+		s.setCORS(ctx)
+		s.deny(ctx, x, d)
+	}
+}
+
+// needsThisMember reports whether a management request cannot be forwarded to another member.
+func (s *Server) needsThisMember(ctx *fasthttp.RequestCtx, x *requestState) bool {
+	return x.route.path == snapshotPath && (!ctx.IsGet() || ctx.QueryArgs().Has("stale")) ||
+		credentials.IsOwner(s.ownerFile, authorizationOf(&ctx.Request.Header, x))
 }
 
 // isUnder reports whether path is prefix or below it.

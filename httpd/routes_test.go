@@ -1,110 +1,392 @@
 package httpd
 
 import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/redis"
+	"holdfast/kernel"
+	"holdfast/kernel/cluster"
+	"holdfast/kernel/replica"
 )
 
-// undeclared lists the paths of the routes that declare no right for some method.
-func undeclared(routes []route) (paths []string) {
-	for _, r := range routes {
-		if r.rights.read == rightUndeclared || r.rights.write == rightUndeclared {
-			paths = append(paths, r.path)
+var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
+
+// secure enables authentication. Guests get no permissions; the password of root and ann is their name.
+func (c *trio) secure() {
+	for _, change := range [][2]string{
+		{"users/root", `{"user":"root","password":"root"}`}, {"users/ann", `{"user":"ann","password":"ann"}`}, {"roles/guest", `{"role":"guest"}`}, {"enable", ""},
+	} {
+		resp, body := c.ask(1, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		require.Less(c.t, resp.StatusCode, 300, body)
+	}
+	for _, m := range c.members {
+		if m != nil {
+			require.Eventually(c.t, func() bool { return m.Replica().Access().Enabled }, answerTimeout, time.Millisecond)
 		}
 	}
-	return paths
 }
 
-// Every route declares its rights. One that does not is found, and refused.
-func TestRoutesDeclareRights(t *testing.T) {
-	require.Empty(t, undeclared(clientRoutes()))
-	require.Empty(t, undeclared(opsRoutes()))
-	for _, r := range clientRoutes() {
-		require.True(t, !r.outside || r.rights == openToAll, r.path)
+// node starts a node n4 that is not one of the trio's members, and serves it at h4. With a nil configure the node is
+// still starting.
+func (c *trio) node(configure func(*cluster.Config)) *Server {
+	host := c.network.Host("h4")
+	s := New(Config{Network: host})
+	if configure != nil {
+		cfg := cluster.Config{
+			Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
+			PeerURL: "http://n4:2380", ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
+		}
+		configure(&cfg)
+		a, err := cluster.StartAgent(context.Background(), cfg)
+		require.NoError(c.t, err)
+		c.t.Cleanup(func() { assert.NoError(c.t, a.Close()) })
+		if s.SetAgent(a); a.Member() != nil {
+			s.SetReplica(a.Member().Replica())
+		}
 	}
+	ln, err := host.Listen("h4:2379")
+	require.NoError(c.t, err)
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(ln) }()
+	c.t.Cleanup(func() {
+		assert.NoError(c.t, s.Shutdown(context.Background()))
+		assert.NoError(c.t, <-served)
+	})
+	return s
+}
 
+// nodeStates are the states of a node whose cluster has authentication on. enter returns the node's server and its
+// number for trio.dial.
+var nodeStates = []struct {
+	name  string
+	open  bool // the node has no users, and nothing to protect
+	enter func(c *trio) (*Server, int)
+}{
+	{"member", false, func(c *trio) (*Server, int) {
+		c.secure()
+		return c.members[3].server, 3
+	}},
+	{"starting", false, func(c *trio) (*Server, int) { return c.node(nil), 4 }},
+	{"idle", true, func(c *trio) (*Server, int) {
+		return c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }), 4
+	}},
+	{"joining", false, func(c *trio) (*Server, int) {
+		c.secure()
+		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+typeJSON)
+		require.Equal(c.t, 201, resp.StatusCode, body)
+		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
+			cfg.PeerURL, cfg.Initial, cfg.Existing = "http://unreachable:2380", c.initial, true
+		}), 4
+	}},
+	{"catching up", false, func(c *trio) (*Server, int) {
+		c.secure()
+		c.alone()
+		return c.members[3].server, 3
+	}},
+	{"no leader", false, func(c *trio) (*Server, int) {
+		c.snapshotBytes = 1 // the log after the snapshot counts as long
+		c.secure()
+		c.stop(1)
+		c.stop(2)
+		c.stop(3)
+		c.start(3)
+		return c.members[3].server, 3
+	}},
+	{"left", false, func(c *trio) (*Server, int) {
+		c.secure()
+		require.NoError(c.t, c.members[3].server.consul.Load().Agent.Leave(replica.Internal(context.Background())))
+		c.stop(3)
+		return c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.DataDir = cluster.Server, filepath.Join(c.dir, "n3") }), 4
+	}},
+	{"client agent", false, func(c *trio) (*Server, int) {
+		c.secure()
+		c.clientAgent(1, 2, 3)
+		return c.agent, 4
+	}},
+	{"client agent, no server", false, func(c *trio) (*Server, int) {
+		c.secure()
+		c.clientAgent(1, 2, 3)
+		c.stop(1)
+		c.stop(2)
+		c.stop(3)
+		return c.agent, 4
+	}},
+}
+
+// statusWithoutCredentials sends a request to a route. It can run on any goroutine.
+func (c *trio) statusWithoutCredentials(node int, method string, r *route) int {
+	var nc net.Conn
+	if !assert.Eventually(c.t, func() bool { // the listener's backlog may be full
+		var err error
+		nc, err = c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", node))
+		return err == nil
+	}, answerTimeout, time.Millisecond) {
+		return 0
+	}
+	defer nc.Close()
+	_, err := io.WriteString(nc, request(method, r.path+"?stale", ""))
+	assert.NoError(c.t, err)
+	resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
+	if !assert.NoError(c.t, err) {
+		return 0
+	}
+	return resp.StatusCode
+}
+
+// Every route is tried without credentials in every node state. Unless a route is declared public or the node is new,
+// the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
+// there, too.
+func TestRoutesWithoutCredentials(t *testing.T) {
+	routes := clientRoutes()
+	cells := make([][]string, len(nodeStates))
+	kinds := make([]nodeKinds, len(nodeStates))
+	t.Run("states", func(t *testing.T) {
+		for i, state := range nodeStates {
+			t.Run(state.name, func(t *testing.T) {
+				t.Parallel()
+				c := newTrio(t)
+				s, node := state.enter(c)
+				if s.Replica() == nil {
+					kinds[i] = s.kind()
+				}
+				cells[i] = make([]string, len(routes))
+				var wg sync.WaitGroup
+				for j := range routes {
+					wg.Go(func() { cells[i][j] = c.tryRoute(s, node, &routes[j], state.open) })
+				}
+				wg.Wait()
+			})
+		}
+	})
+	for kind := nodeKinds(1); kind < allNodes; kind <<= 1 {
+		assert.Contains(t, kinds, kind, "add the new kind of node to nodeStates")
+	}
+	if t.Failed() {
+		return
+	}
+	table := "| route | read, write |"
+	for _, state := range nodeStates {
+		table += " " + state.name + " |"
+	}
+	table += "\n|" + strings.Repeat(" --- |", len(nodeStates)+2) + "\n"
+	names := map[permission]string{public: "public", perKey: "per key", anyUser: "any user", rootOnly: "root"}
+	for j, r := range routes {
+		table += fmt.Sprintf("| `%s` | %s |", r.path, strings.Join(slices.Compact([]string{names[r.read], names[r.write]}), ", "))
+		for i := range nodeStates {
+			table += " " + cells[i][j] + " |"
+		}
+		table += "\n"
+	}
+	const page = "../docs/security.md"
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	before, rest, _ := strings.Cut(string(text), "| route | read, write |")
+	old, after, _ := strings.Cut(rest, "\n\n")
+	if *update {
+		require.NoError(t, os.WriteFile(page, []byte(before+table+"\n"+after), 0o644))
+		return
+	}
+	assert.Equal(t, table, "| route | read, write |"+old+"\n", "check the difference, then run this test with -update")
+}
+
+// tryRoute tries all methods of a route, and returns its cell of the table.
+func (c *trio) tryRoute(s *Server, node int, r *route, mayBeOpen bool) string {
+	methods := []string{"GET", "HEAD", "PUT", "POST", "DELETE"}
+	results := make([]string, len(methods))
+	var wg sync.WaitGroup
+	for i, method := range methods {
+		need := r.write
+		if i < 2 {
+			need = r.read
+		}
+		assert.NotEqual(c.t, undeclared, need, r.path)
+		if need == public {
+			results[i] = "open"
+			if s.Replica() == nil && s.kind() != clientAgent && r.local&s.kind() == 0 {
+				results[i] = "-"
+			}
+			continue
+		}
+		wg.Go(func() {
+			status := c.statusWithoutCredentials(node, method, r)
+			switch {
+			case status == 409 && method == "POST" && slices.Contains(redis.StatusPaths, r.path): // the node is already bootstrapped
+			case status == 401 || status == 403:
+				results[i] = "denied"
+			case status == 503 || status == 500 && need == perKey: // etcd's status for a member without a leader
+				results[i] = "-"
+			default:
+				results[i] = "**open**"
+				assert.True(c.t, mayBeOpen, "%s %s returns %d without credentials", method, r.path, status)
+			}
+		})
+	}
+	wg.Wait()
+	return strings.Join(slices.Compact(slices.DeleteFunc(results, func(s string) bool { return s == "" })), ", ")
+}
+
+// A route that declares no permission is denied, even with authentication off.
+func TestUndeclaredRouteIsDenied(t *testing.T) {
 	f := newFixture(t, Limits{})
 	serve := func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) { ctx.Response.SetBodyString("served") }
-	planted := []route{
-		{path: "/declared", rights: openToAll, serve: serve},
-		{path: "/none", serve: serve},
-		{path: "/read", rights: rights{read: rightNone}, serve: serve},
-	}
-	require.Equal(t, []string{"/none", "/read"}, undeclared(planted))
-	f.server.clientRoutes, f.server.opsRoutes = planted, planted
+	routes := []route{{path: "/none", serve: serve}, {path: "/read", read: public, serve: serve}}
+	f.server.clientRoutes, f.server.opsRoutes = routes, routes
 	for _, c := range []struct {
 		method, path string
-		status       int
-	}{
-		{"GET", "/declared", 200}, {"PUT", "/declared", 200}, {"GET", "/none", 401}, {"PUT", "/none", 401},
-		{"GET", "/read", 200}, {"HEAD", "/read", 200}, {"PUT", "/read", 401}, {"GET", "/other", 404},
-	} {
+		served       bool
+	}{{"GET", "/none", false}, {"PUT", "/none", false}, {"GET", "/read", true}, {"HEAD", "/read", true}, {"PUT", "/read", false}} {
 		for port, handle := range map[string]fasthttp.RequestHandler{"client": f.server.handle, "ops": f.server.handleOps} {
-			if port == "ops" && c.method == "PUT" {
-				continue // the ops port answers 405 to every path
-			}
 			var ctx fasthttp.RequestCtx
+			ctx.Init2(pair{}, nil, false)
 			ctx.Request.Header.SetMethod(c.method)
 			ctx.Request.SetRequestURI(c.path)
 			handle(&ctx)
-			assert.Equal(t, c.status, ctx.Response.StatusCode(), "%s: %s %s", port, c.method, c.path)
+			assert.Equal(t, c.served, string(ctx.Response.Body()) == "served", "%s: %s %s", port, c.method, c.path)
 		}
 	}
 }
 
-// The rights that requests need, by method and path.
-func TestRightsOfRequests(t *testing.T) {
-	f := newFixture(t, Limits{})
-	var asked []right
-	f.server.authorize = func(need right, _ *fasthttp.RequestHeader, _ *requestState) routeResult {
-		asked = append(asked, need)
-		return forbidden
-	}
-	for _, c := range []struct {
-		method, target string
-		want           right
-	}{
-		{"GET", "/v2/keys/a?recursive=true", rightReadKeys}, {"HEAD", "/v2/keys", rightReadKeys}, {"GET", "/v2/keys/a?wait=true", rightReadKeys},
-		{"PUT", "/v2/keys/a", rightWriteKeys}, {"POST", "/v2/keys/a", rightWriteKeys}, {"DELETE", "/v2/keys/a", rightWriteKeys},
-		{"POST", "/v2/members", rightManageMembers}, {"DELETE", "/v2/members/1", rightManageMembers},
-		{"GET", "/v1/snapshot", rightReadSnapshot},
-	} {
-		asked = nil
-		resp, body := f.dial().ask(c.method, c.target, "")
-		assert.Contains(t, []int{401, 403}, resp.StatusCode, "%s: %s", c.target, body)
-		assert.Equal(t, []right{c.want}, asked, "%s %s", c.method, c.target)
-	}
-	for _, open := range []string{"/v2/members", "/v2/machines", "/v2/stats/store", "/v2/stats/self", "/v2/stats/leader", "/version", "/health", "/api/v1/status", "/db/v1/status"} {
-		resp, _ := f.dial().ask("GET", open, "")
-		assert.Equal(t, 200, resp.StatusCode, open)
+// Where a node knows the users, root can still manage it, and any user can read its status.
+func TestCredentialsWorkWithoutLeader(t *testing.T) {
+	for _, state := range nodeStates {
+		if !slices.Contains([]string{"catching up", "no leader", "left", "client agent"}, state.name) {
+			continue
+		}
+		t.Run(state.name, func(t *testing.T) {
+			t.Parallel()
+			c := newTrio(t)
+			_, node := state.enter(c)
+			for _, r := range []struct {
+				user, target string
+				status       int
+			}{{"root", "/v1/agent/self", 200}, {"ann", "/v1/agent/self", 403}, {"ann", "/api/v1/status", 200}, {"eve", "/api/v1/status", 401}} {
+				resp, body := c.ask(node, "GET", r.target, "", as(r.user))
+				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
+			}
+		})
 	}
 }
 
-// A watch that follows another one on a hijacked connection is authorized like the first.
+// A read is denied if authentication was enabled while its response was produced.
+func TestResponseIsAuthorized(t *testing.T) {
+	f := secured(t)
+	f.setAuth("DELETE", "enable", "")
+	f.server.clientRoutes = append(clientRoutes(), route{path: "/slow", read: rootOnly, serve: func(_ *Server, ctx *fasthttp.RequestCtx, x *requestState) {
+		next := *x.access
+		next.Enabled = true
+		enable := next.Replace()
+		_, err := f.replica.ProposeAs(context.Background(), &enable)
+		assert.NoError(t, err)
+		ctx.Response.SetBodyString("secret")
+	}})
+	resp, body := f.dial().ask("GET", "/slow", "")
+	assert.Equal(t, 401, resp.StatusCode)
+	assert.NotContains(t, body, "secret")
+}
+
+// A watch that follows another one on a hijacked connection is checked like the first.
 func TestFollowingWatchIsAuthorized(t *testing.T) {
-	f := newFixture(t, Limits{})
-	index := f.put("/k", "v")
-	asked, answer := 0, routeFound
-	f.server.authorize = func(need right, _ *fasthttp.RequestHeader, x *requestState) routeResult {
-		assert.Equal(t, rightReadKeys, need)
-		assert.Equal(t, "/v2/keys/k", string(x.path))
-		asked++
-		return answer
-	}
-	c := f.dial()
-	for i := range 3 {
-		c.send(watchFrom("/k", index))
-		resp, _ := c.answer("GET")
+	f := secured(t)
+	resp, _ := f.dial().ask("PUT", "/v2/keys/ann/k?value=v", "", as("ann"))
+	watch := "/v2/keys/ann/k?wait=true&waitIndex=" + resp.Header.Get("X-Etcd-Index")
+	for want, second := range map[int]string{
+		200: request("GET", watch, "", as("ann")),
+		401: request("GET", watch, ""),
+		421: strings.Replace(request("GET", watch, "", as("ann")), "Host: h", "Host: evil.example", 1),
+	} {
+		c := f.dial()
+		resp, _ := c.ask("GET", watch, "", as("ann"))
 		require.Equal(t, 200, resp.StatusCode)
-		require.Equal(t, i+1, asked, "once for each watch: none of them took the way through fasthttp a second time")
+		c.send(second)
+		resp, _ = c.answer("GET")
+		assert.Equal(t, want, resp.StatusCode)
 	}
-	answer = forbidden
-	c.send(watchFrom("/k", index))
-	resp, _ := c.answer("GET")
-	require.Equal(t, 401, resp.StatusCode)
-	resp, _ = f.dial().ask("GET", "/v2/keys/k?wait=true", "")
-	require.Equal(t, 401, resp.StatusCode, "a first watch")
+}
+
+// An upload ends without effect as soon as its sender loses the permission, and it cannot be held open.
+func TestHeldUpload(t *testing.T) {
+	for name, c := range map[string]struct {
+		begin  func(f *fixture) (header string, interrupt func())
+		status int
+	}{
+		"authentication is enabled": {func(f *fixture) (string, func()) {
+			f.setAuth("DELETE", "enable", "")
+			return as(""), func() { f.setAuth("PUT", "enable", "") }
+		}, 403},
+		"the user is deleted": {func(f *fixture) (string, func()) {
+			f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
+			return as("eve"), func() { f.setAuth("DELETE", "users/eve", "") }
+		}, 403},
+		"an unrelated change": {func(f *fixture) (string, func()) {
+			return as("root"), func() { f.setAuth("DELETE", "users/ann", "") }
+		}, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := secured(t)
+			f.server.uploads.open(t.TempDir())
+			_, archive := f.dial().ask("GET", snapshotPath, "", as("root"))
+			header, interrupt := c.begin(f)
+			upload, conn := request("PUT", snapshotPath, archive, header), f.dial()
+			conn.send(upload[:len(upload)-1])
+			f.eventually("the upload has begun", func() bool { _, err := os.Stat(f.server.uploads.path); return err == nil })
+			interrupt()
+			conn.send(upload[len(upload)-1:])
+			resp, body := conn.answer("PUT")
+			assert.Equal(t, c.status, resp.StatusCode, body)
+			assert.Equal(t, c.status == 200, f.replica.Applied().Restored != "")
+		})
+	}
+	t.Run("a trickle times out", func(t *testing.T) {
+		f := newFixture(t, Limits{BodyTimeout: 200 * time.Millisecond})
+		f.server.uploads.open(t.TempDir())
+		conn := f.dial()
+		conn.send("PUT " + snapshotPath + " HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for _, err := conn.Write([]byte{0}); err == nil; _, err = conn.Write([]byte{0}) {
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		resp, _ := conn.answer("PUT")
+		assert.Equal(t, 408, resp.StatusCode)
+		require.NoError(t, conn.Close())
+		wg.Wait()
+	})
+}
+
+// A privileged command is proposed only for a caller that is permitted, and a permission that is lost between the check
+// and the application of the command does not count.
+func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
+	f := secured(t)
+	secret := &kernel.Command{Op: kernel.OpSecretSet, Path: "s", Value: "v"}
+	_, err := f.replica.ProposeAs(context.Background(), secret)
+	require.ErrorIs(t, err, replica.ErrForbidden, "a guest")
+	_, err = f.replica.ProposeAs(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
+		if a.User("ann") != nil {
+			f.setAuth("DELETE", "users/ann", "")
+		}
+		return a.User("ann") != nil
+	}), secret)
+	require.ErrorIs(t, err, replica.ErrForbidden)
+	require.Empty(t, f.replica.Applied().Secrets)
+	result, err := f.replica.ProposeAs(replica.Internal(context.Background()), secret)
+	require.NoError(t, err)
+	require.Nil(t, result.Err)
 }

@@ -97,6 +97,8 @@ type Config struct {
 	OwnerFile string
 	// CertificateUsers makes the common name of a client's certificate the name of a user.
 	CertificateUsers bool
+	// Browsers limits what web pages can do.
+	Browsers BrowserPolicy
 	// Bootstrap is for Redis Enterprise's bootstrap API.
 	Bootstrap redis.Config
 	// Audit receives a line for each request that manages the cluster or is refused. If it is nil, there are none.
@@ -127,7 +129,7 @@ type Server struct {
 	ops  *fasthttp.Server
 
 	clientRoutes, opsRoutes []route
-	authorize               authorizer
+	browsers                BrowserPolicy
 	credentials             *credentials.Checker
 	ownerFile               string
 	certificateUsers        bool
@@ -150,8 +152,6 @@ type Server struct {
 	lastNumber         atomic.Uint64 // of a serverConn
 	longPolls, streams atomic.Int64  // watches that wait for an event
 	stage              atomic.Int32  // of a shutdown; set with mu held
-	// watchHeaders are the headers that the responses to all watches have in common.
-	watchHeaders []byte
 
 	mu                  sync.Mutex
 	conns               map[*serverConn]struct{}
@@ -165,17 +165,16 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{
 		networks: proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork}, version: cfg.Version, build: cfg.Build, revision: cfg.Revision, limits: cfg.Limits.withDefaults(), log: cfg.Log,
-		clientRoutes: clientRoutes(), opsRoutes: opsRoutes(), credentials: credentials.NewChecker(),
+		clientRoutes: clientRoutes(), opsRoutes: opsRoutes(), browsers: cfg.Browsers, credentials: credentials.NewChecker(),
 		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), secrets: cfg.Secrets, ownerFile: cfg.OwnerFile, certificateUsers: cfg.CertificateUsers, bootstrapConfig: cfg.Bootstrap,
 	}
-	s.authorize = s.authorizeRequest
 	if cfg.Audit != nil {
 		s.audit = &audit{to: cfg.Audit}
 	}
 	s.backups = &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: s.log.Warnf}
 	s.restores = &backup.Restores{Locations: cfg.Backups, MaxBytes: s.limits.MaxRestoreBytes, Logf: s.log.Warnf}
 	if cfg.ClientMetrics {
-		s.clientRoutes = append(s.clientRoutes, route{path: "/metrics", rights: openToAll, serve: (*Server).serveMetrics, outside: true})
+		s.clientRoutes = append(s.clientRoutes, metricsRoute)
 	}
 	if s.version == "" {
 		s.version = DefaultVersion
@@ -194,11 +193,10 @@ func New(cfg Config) *Server {
 }
 
 // SetReplica sets the replica of a server that was made without one. Until then only requests about
-// this node are answered: see outsideCluster.
+// this node are served: see route.local.
 func (s *Server) SetReplica(r *replica.Replica) {
 	s.replica = r
 	s.clusterID = strconv.AppendUint(nil, r.Status().ClusterID, 16)
-	s.watchHeaders = s.newWatchHeaders()
 	if s.secrets != nil {
 		s.secrets.SetReplica(r)
 	}
@@ -346,7 +344,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	var slow net.Error
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
-		setCORS(&ctx.Response.Header)
+		s.setCORS(ctx)
 		ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 		ctx.Response.Header.SetContentType(typeJSON)
 		setUint(&ctx.Response.Header, headerEtcdIndex, 0)

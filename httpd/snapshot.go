@@ -36,7 +36,7 @@ const typeGzip = "application/x-gzip"
 // restores one.
 func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 	if ctx.IsPut() {
-		s.serveRestore(ctx)
+		s.serveRestore(ctx, x)
 		return
 	}
 	if !ctx.IsGet() {
@@ -58,9 +58,6 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 		return
 	}
 	var since kernel.LogIndex
-	if !stale && s.mustProxy() && s.proxy(ctx, x, ctx.Request.Header.RequestURI()) {
-		return
-	}
 	if !stale {
 		// Before acquiring a slot: requests that wait for a leader must not keep out ?stale, which
 		// needs none.
@@ -71,11 +68,11 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 		}
 		since = view.AppliedIndex
 	}
-	s.sendSnapshot(ctx, since)
+	s.sendSnapshot(ctx, x, since)
 }
 
 // sendSnapshot sends the state of this member, which must include the log index since. It answers 503 if MaxSnapshots are being sent already.
-func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, since kernel.LogIndex) {
+func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, x *requestState, since kernel.LogIndex) {
 	release, ok := s.snapshots.acquire()
 	if !ok {
 		plainError(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %d snapshots are being sent by this member; try again later, or ask another", MaxSnapshots))
@@ -87,6 +84,11 @@ func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, since kernel.LogIndex) {
 	c, err := s.replica.Backup(since)
 	if err != nil {
 		noSnapshot(ctx, err, "try again, or ask another member")
+		return
+	}
+	// Without a leader the snapshot includes entries that are not applied yet, so it may have newer permissions.
+	if d := s.decide(c.Access(), rootOnly, newCaller(&ctx.Request.Header, x)); d != allowed {
+		s.deny(ctx, x, d)
 		return
 	}
 	body.state = c

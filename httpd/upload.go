@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/kernel/replica"
+
 	"github.com/valyala/fasthttp"
 )
 
@@ -53,11 +55,29 @@ func uploadBody(framing string, from io.Reader) io.Reader {
 	return io.LimitReader(from, n)            // the archive itself shows whether it is whole
 }
 
-// uploadReader reads what the client sends on a connection that was taken over. Each read has its own
-// timeout.
+const (
+	// minUploadRate is the lowest average rate of an upload, in bytes per second.
+	minUploadRate = 16 << 10
+	// uploadCheckInterval is how often a stalled upload checks that its sender is still permitted.
+	uploadCheckInterval = time.Second
+)
+
+var errSlowUpload = errors.New("the upload timed out")
+
+// uploadReader reads an upload from a hijacked connection. A member accepts one upload at a time, so a client must not
+// be able to hold it open: it may pause for BodyTimeout, must sustain minUploadRate, and has streamedResponseTimeout in
+// total.
 type uploadReader struct {
-	c       *hijackedConn
-	timeout time.Duration
+	c *hijackedConn
+	// permitted reports whether the sender may continue.
+	permitted     func() bool
+	timeout       time.Duration
+	deadline, end time.Time // deadline advances with the bytes received, up to end
+}
+
+func (s *Server) newUploadReader(c *hijackedConn) *uploadReader {
+	now, timeout := time.Now(), s.limits.BodyTimeout
+	return &uploadReader{c, func() bool { return true }, timeout, now.Add(timeout), now.Add(streamedResponseTimeout)}
 }
 
 // Read implements io.Reader.
@@ -67,10 +87,25 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 		r.c.buffered = r.c.buffered[n:]
 		return n, nil
 	}
-	if err := r.c.readUntil(time.Now().Add(r.timeout)); err != nil {
-		return 0, err
+	for began := time.Now(); ; {
+		left := min(time.Until(r.deadline), time.Until(r.end), r.timeout-time.Since(began))
+		switch {
+		case !r.permitted():
+			return 0, replica.ErrForbidden
+		case left <= 0:
+			return 0, errSlowUpload
+		}
+		until := time.Now().Add(min(left, uploadCheckInterval))
+		if err := r.c.serverConn.SetReadDeadline(until); err != nil {
+			return 0, err
+		}
+		n, err := r.c.serverConn.Read(p)
+		r.deadline = r.deadline.Add(time.Duration(n) * time.Second / minUploadRate)
+		// A timeout before until is another goroutine's request to stop reading.
+		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(until) {
+			return n, err
+		}
 	}
-	return r.c.serverConn.Read(p)
 }
 
 // uploads keeps the one file to which an upload is written before it is used.

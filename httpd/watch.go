@@ -34,7 +34,7 @@ func (s *Server) newWatch(h *fasthttp.RequestHeader, x *requestState) (*clientWa
 		return nil, err
 	}
 	return &clientWatch{
-		server: s, watcher: watcher, stream: q.stream, chunked: h.IsHTTP11(),
+		server: s, watcher: watcher, origin: s.browsers.allowedOrigin(h), stream: q.stream, chunked: h.IsHTTP11(),
 		keepConn: h.IsHTTP11() && !h.ConnectionClose() && !s.stopping(),
 	}, nil
 }
@@ -68,6 +68,7 @@ type clientWatch struct {
 	server   *Server
 	watcher  *replica.Watcher
 	conn     *hijackedConn
+	origin   string // see BrowserPolicy.allowedOrigin
 	stream   bool
 	chunked  bool
 	keepConn bool // the connection can serve further requests after this response
@@ -366,24 +367,16 @@ func (w *clientWatch) flushUntil(until time.Time) error {
 	return err
 }
 
-// newWatchHeaders returns the headers that the responses to all watches have in common.
-func (s *Server) newWatchHeaders() []byte {
-	var headers []byte
-	for _, h := range []struct{ name, value []byte }{
-		{[]byte("Content-Type"), []byte(typeJSON)},
-		{headerAllowHeaders, corsHeaders}, {headerAllowMethods, corsMethods}, {headerAllowOrigin, corsOrigin},
-		{headerClusterID, s.clusterID},
-	} {
-		headers = append(append(append(append(headers, "\r\n"...), h.name...), ": "...), h.value...)
-	}
-	return headers
-}
-
 // appendHead appends the head of the response.
 func (w *clientWatch) appendHead(dst []byte) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = fasthttp.AppendHTTPDate(dst, time.Now())
-	dst = append(dst, w.server.watchHeaders...)
+	add := func(name, value string) {
+		dst = append(append(append(append(dst, "\r\n"...), name...), ": "...), value...)
+	}
+	add("Content-Type", typeJSON)
+	corsHeaders(w.origin, add)
+	add(unsafeString(headerClusterID), unsafeString(w.server.clusterID))
 	dst = appendHeader(dst, headerEtcdIndex, uint64(w.watcher.Index))
 	dst = appendHeader(dst, headerRaftIndex, uint64(w.watcher.LogIndex))
 	dst = appendHeader(dst, headerRaftTerm, w.watcher.Term)

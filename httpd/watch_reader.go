@@ -94,8 +94,8 @@ func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	}
 	x := requestStates.Get().(*requestState)
 	defer x.release()
-	x.client, x.certified = c.client, s.certifiedUser(c.serverConn)
-	if s.routeRequest(&r.header, x) != routeFound || x.route.path != keysPrefix ||
+	x.client = c.client
+	if s.routeRequest(&r.header, c.serverConn, x) != routed || x.route == nil || x.route.path != keysPrefix ||
 		x.parseKeysRequest(&r.header, nil) != nil || !x.request.watches() {
 		return nil
 	}

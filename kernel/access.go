@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -138,10 +139,30 @@ func (s *State) changeAccess(c *Command) *Error {
 	return nil
 }
 
-// accessError returns the error for a command on a key that was allowed by rights which have changed since.
-// Without authentication everything is allowed.
+// PrivilegedLevel is the first feature level at which privileged commands carry an access revision.
+const PrivilegedLevel = 4
+
+// InternalRevision is the Command.AccessRevision of a privileged command that the cluster issues by itself, such as the
+// removal of a dead member. It is valid under any users and roles.
+const InternalRevision = math.MaxUint64
+
+// Privileged reports whether a client needs the root role for an operation. OpAccess is not listed: it always specifies
+// the revision that it replaces.
+func (o Op) Privileged() bool {
+	switch o {
+	case OpMemberAdd, OpMemberUpdate, OpMemberRemove, OpStage, OpSwap, OpSecretSet, OpSecretDelete, OpRestoreStep:
+		return true
+	}
+	return false
+}
+
+// accessError rejects a key or privileged command that was not authorized under the current users and roles. While
+// authentication is off, everything is allowed.
 func (s *State) accessError(c *Command) *Error {
 	if !s.access.Enabled || c.AccessRevision == s.access.Revision {
+		return nil
+	}
+	if !c.Op.onKey() && (!c.Op.Privileged() || s.level < PrivilegedLevel || c.AccessRevision == InternalRevision) {
 		return nil
 	}
 	return s.newError(CodeAccessChanged, strconv.FormatUint(s.access.Revision, 10))

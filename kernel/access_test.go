@@ -165,3 +165,30 @@ func TestTokens(t *testing.T) {
 	assert.Equal(t, []Token{{ID: "aa"}, {ID: "b", Role: RootName}}, a.Tokens)
 	assert.Nil(t, a.WithoutToken("b").Token("b"))
 }
+
+// From PrivilegedLevel on, a privileged command needs the current revision or InternalRevision. A preview of the log
+// agrees.
+func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
+	member := Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}
+	for _, c := range []Command{
+		{Op: OpMemberAdd, Member: member}, {Op: OpMemberUpdate, Member: member}, {Op: OpMemberRemove, Member: member},
+		{Op: OpStage, Path: "r", PrevIndex: 1}, {Op: OpSwap, Path: "r"}, {Op: OpSecretSet, Path: "s", Value: "v"}, {Op: OpSecretDelete, Path: "s"},
+		(&RestoreJob{ID: "j"}).Next(RestoreStep{}),
+	} {
+		for _, row := range []struct {
+			level    int
+			revision uint64
+			rejected bool
+		}{{PrivilegedLevel, 0, true}, {PrivilegedLevel, 1, false}, {PrivilegedLevel, 2, true}, {PrivilegedLevel, InternalRevision, false}, {PrivilegedLevel - 1, 0, false}} {
+			l := newLeader(t)
+			l.must(RaiseFeatureLevel(row.level, Lineage{1}))
+			l.must(someAccess().Replace())
+			c.AccessRevision = row.revision
+			preview := l.s.LogPreview()
+			require.NoError(t, preview.Read(batch(t, l.session, l.elapsed, c)))
+			err := l.do(c).Err
+			assert.Equal(t, row.rejected, err != nil && err.Code == CodeAccessChanged, "operation %d, %+v", c.Op, row)
+			assert.Equal(t, l.s.Members(), preview.Members())
+		}
+	}
+}

@@ -73,8 +73,8 @@ type Command struct {
 	// are no conditions.
 	PrevValue string
 	PrevIndex StoreIndex
-	// AccessRevision is the Access.Revision whose rights allow a command on a key. While authentication is
-	// on, the command is refused if that has changed since.
+	// AccessRevision is the Access.Revision that authorized a key or privileged command, or InternalRevision. While
+	// authentication is on, the command is rejected if the revision has changed since.
 	AccessRevision uint64
 	// Member is the member that a member operation is about.
 	Member Member

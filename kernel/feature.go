@@ -20,10 +20,11 @@ import (
 //	2  every member in the table knows the lineage, or will before it publishes its client URLs;
 //	   OpStage, OpSwap, OpUnstage, OpSecretSet, OpSecretDelete, OpRestoreStep and OpAccess
 //	3  OpLabel, and a UID in an OpMemberAdd
+//	4  privileged commands carry an access revision
 //
 // To add an operation, raise this number, and propose the operation only when the cluster has
 // reached it.
-const BuildFeatureLevel = 3
+const BuildFeatureLevel = 4
 
 // Lineage is the UUID of a cluster: a random id that the cluster gets once and keeps forever.
 //

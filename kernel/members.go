@@ -10,6 +10,9 @@ import (
 // cluster version increment the store index, as in etcd, which stores members and version as
 // hidden keys. Changes of settings, labels, secrets, users and roles, and the feature level do not increment it.
 func (s *State) applyCluster(c *Command) (*Event, *Error) {
+	if failure := s.accessError(c); failure != nil {
+		return nil, failure
+	}
 	switch c.Op {
 	case OpMemberAdd:
 		return s.memberAdd(&c.Member)

@@ -33,8 +33,12 @@ func (p *LogPreview) Read(entry []byte) error {
 		return err
 	}
 	for i := range e.commands {
-		switch c := &e.commands[i]; c.Op {
-		case OpMemberAdd, OpMemberAttributes, OpMemberUpdate, OpMemberRemove, OpClusterVersion, OpAccess:
+		c := &e.commands[i]
+		if p.s.accessError(c) != nil {
+			continue
+		}
+		switch c.Op {
+		case OpMemberAdd, OpMemberAttributes, OpMemberUpdate, OpMemberRemove, OpClusterVersion, OpFeatureLevel, OpAccess:
 			// As in State.Apply, a command that fails changes nothing.
 			_, _ = p.s.applyCluster(c)
 		case OpStage:

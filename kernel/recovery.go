@@ -28,11 +28,11 @@ func (s *State) Copy() *State {
 func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex) {
 	for _, m := range s.members {
 		if m.ID != self.ID {
-			s.applyCommand(&Command{Op: OpMemberRemove, Member: Member{ID: m.ID}}, new([]*Event))
+			s.applyCommand(&Command{Op: OpMemberRemove, Member: Member{ID: m.ID}, AccessRevision: InternalRevision}, new([]*Event))
 		}
 	}
 	if len(s.members) == 0 {
-		s.applyCommand(&Command{Op: OpMemberAdd, Member: self}, new([]*Event))
+		s.applyCommand(&Command{Op: OpMemberAdd, Member: self, AccessRevision: InternalRevision}, new([]*Event))
 	}
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.Skip(index)

@@ -93,6 +93,9 @@ func (sn *Snapshot) AppliedIndex() LogIndex { return sn.appliedIndex }
 // Index returns the store index of the snapshot.
 func (sn *Snapshot) Index() StoreIndex { return sn.index }
 
+// Access returns the users and roles in the snapshot. It is shared: do not modify it.
+func (sn *Snapshot) Access() *Access { return sn.access }
+
 // Contents counts what a restore of another snapshot would replace.
 type Contents struct {
 	Nodes   uint64 // keys and directories, also hidden ones

@@ -118,7 +118,7 @@ func decodeCommand(b []byte, c *Command, own bool) error {
 		r.fail("a member")
 	}
 	if c.AccessRevision = 0; flags&flagAccess != 0 {
-		if c.AccessRevision = r.uvarint(); c.AccessRevision == 0 || !c.Op.onKey() {
+		if c.AccessRevision = r.uvarint(); c.AccessRevision == 0 || !c.Op.onKey() && !c.Op.Privileged() {
 			r.fail("a revision of access")
 		}
 	}

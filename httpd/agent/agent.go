@@ -144,7 +144,7 @@ func run(ctx context.Context, cfg *Config, a *cluster.Agent, p *ports) error {
 				return nil
 			}
 			leave = nil
-			wg.Go(func() { _ = a.Leave(background) }) // which logs its error, and ends this node in any case
+			wg.Go(func() { _ = a.Leave(replica.Internal(background)) }) // which logs its error, and ends this node in any case
 		}
 	}
 }

@@ -24,7 +24,7 @@ const retrySeconds = "10"
 var formats = []string{"", "native", "portable"}
 
 // createBackup answers when the backup is complete. It ends when the client leaves.
-func (h *Handler) createBackup(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) createBackup(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	var request struct {
 		backup.Request
 		Format string `json:"format"`
@@ -36,8 +36,6 @@ func (h *Handler) createBackup(ctx *fasthttp.RequestCtx, _ string) {
 		Fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("format %.100q: unknown; leave it out", request.Format))
 		return
 	}
-	work, stop := h.Connected(ctx)
-	defer stop()
 	var result *backup.Result
 	r, err := h.replica()
 	if err == nil {
@@ -50,18 +48,16 @@ func (h *Handler) createBackup(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, fasthttp.StatusOK, result)
 }
 
-func (h *Handler) backupProgress(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) backupProgress(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, fasthttp.StatusOK, h.Backups.Progress())
 }
 
-func (h *Handler) listBackups(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) listBackups(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	location := string(ctx.QueryArgs().Peek("location"))
 	if location == "" {
 		Fail(ctx, fasthttp.StatusBadRequest, "location: missing; add ?location=file:///srv/backup or ?location=s3://bucket/path")
 		return
 	}
-	work, stop := h.Connected(ctx)
-	defer stop()
 	found, err := h.Backups.List(work, location)
 	if err != nil {
 		failBackup(ctx, err)
@@ -73,13 +69,11 @@ func (h *Handler) listBackups(ctx *fasthttp.RequestCtx, _ string) {
 }
 
 // startRestore answers when the backup is checked. The restore goes on after that.
-func (h *Handler) startRestore(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) startRestore(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	var request backup.RestoreRequest
 	if !decode(ctx, &request) {
 		return
 	}
-	work, stop := h.Connected(ctx)
-	defer stop()
 	var result *backup.RestoreResult
 	r, err := h.replica()
 	if err == nil {
@@ -92,13 +86,11 @@ func (h *Handler) startRestore(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, fasthttp.StatusAccepted, result)
 }
 
-func (h *Handler) restoreProgress(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) restoreProgress(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, fasthttp.StatusOK, backup.LastRestore(h.Applied()))
 }
 
-func (h *Handler) cancelRestore(ctx *fasthttp.RequestCtx, _ string) {
-	work, stop := h.Connected(ctx)
-	defer stop()
+func (h *Handler) cancelRestore(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	r, err := h.replica()
 	var ended *backup.RestoreProgress
 	if err == nil {
@@ -119,7 +111,7 @@ const retryPause = time.Second
 
 // CarryOnRestores carries out the restores that are the job of a member, until the member stops.
 func CarryOnRestores(r *replica.Replica, restores *backup.Restores) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(replica.Internal(context.Background())) // a job is authorized when it begins
 	go func() {
 		<-r.Done()
 		cancel()
@@ -153,9 +145,12 @@ type store struct{ *replica.Replica }
 // ID returns the id of this member.
 func (s store) ID() uint64 { return s.Status().ID }
 
-// View returns a state with all acknowledged writes.
+// View returns a state with all acknowledged writes, if that state permits the caller in ctx to read it.
 func (s store) View(ctx context.Context) (*kernel.View, error) {
 	v, err := s.Linearizable(ctx)
+	if err == nil && !replica.Permitted(ctx, v.Access) {
+		return nil, replica.ErrForbidden
+	}
 	return v.View, err
 }
 
@@ -204,6 +199,8 @@ func failBackup(ctx *fasthttp.RequestCtx, err error) {
 	switch {
 	case errors.As(err, &refusal):
 		Fail(ctx, fasthttp.StatusBadRequest, err.Error())
+	case errors.Is(err, replica.ErrForbidden):
+		Fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
 	case slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) }):
 		ctx.Response.Header.Set("Retry-After", retrySeconds)
 		Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; try again later")

@@ -17,6 +17,9 @@ import (
 // Prefixes are the two names of the API's base path.
 var Prefixes = []string{"/api/v1", "/db/v1"}
 
+// PermissionDenied is the error of a 403 response.
+const PermissionDenied = "this needs a user or a token with the role root"
+
 // Handler answers requests for one node. Its methods may be called from any goroutine.
 type Handler struct {
 	// Agent is this node's part in the cluster.
@@ -27,9 +30,6 @@ type Handler struct {
 	Backups *backup.Backups
 	// Restores restores them.
 	Restores *backup.Restores
-	// Connected returns a context that ends when the client of a request leaves. Its second result must be
-	// called before the handler returns.
-	Connected func(*fasthttp.RequestCtx) (context.Context, func())
 	// Health returns the health of the cluster, and Applied what this member has applied of its state, nil for
 	// nothing. They are all that GET /status needs.
 	Health  func() replica.Health
@@ -41,7 +41,7 @@ type Handler struct {
 type endpoint struct {
 	method, path string
 	argument     bool
-	serve        func(h *Handler, ctx *fasthttp.RequestCtx, argument string)
+	serve        func(h *Handler, work context.Context, ctx *fasthttp.RequestCtx, argument string)
 }
 
 var endpoints = []endpoint{
@@ -58,8 +58,8 @@ var endpoints = []endpoint{
 	{"GET", "/status", false, (*Handler).status},
 }
 
-// Serve answers one request.
-func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
+// Serve serves one request. work carries the caller's permission: see [replica.WithPermission].
+func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
 	for _, prefix := range Prefixes {
 		if rest, below := strings.CutPrefix(path, prefix); below {
@@ -74,7 +74,7 @@ func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
 			continue
 		}
 		if string(ctx.Method()) == e.method {
-			e.serve(h, ctx, argument)
+			e.serve(h, work, ctx, argument)
 			return
 		}
 		allowed = append(allowed, e.method)

@@ -38,7 +38,7 @@ func describeSecret(e *keystore.Entry) secret {
 	return s
 }
 
-func (h *Handler) listSecrets(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) listSecrets(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	list := []secret{}
 	for _, e := range h.Secrets.List() {
 		list = append(list, describeSecret(&e))
@@ -46,7 +46,7 @@ func (h *Handler) listSecrets(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, fasthttp.StatusOK, map[string][]secret{"secrets": list})
 }
 
-func (h *Handler) setSecret(ctx *fasthttp.RequestCtx, name string) {
+func (h *Handler) setSecret(work context.Context, ctx *fasthttp.RequestCtx, name string) {
 	var body struct {
 		Value string `json:"value"`
 	}
@@ -59,7 +59,7 @@ func (h *Handler) setSecret(ctx *fasthttp.RequestCtx, name string) {
 		Fail(ctx, fasthttp.StatusBadRequest, `the body is not JSON of the form {"value":"..."}; send the secret so`)
 		return
 	}
-	e, err := h.Secrets.Set(context.Background(), name, body.Value)
+	e, err := h.Secrets.Set(work, name, body.Value)
 	if err != nil {
 		failSecret(ctx, err)
 		return
@@ -67,8 +67,8 @@ func (h *Handler) setSecret(ctx *fasthttp.RequestCtx, name string) {
 	send(ctx, fasthttp.StatusOK, describeSecret(&e))
 }
 
-func (h *Handler) deleteSecret(ctx *fasthttp.RequestCtx, name string) {
-	if err := h.Secrets.Delete(context.Background(), name); err != nil {
+func (h *Handler) deleteSecret(work context.Context, ctx *fasthttp.RequestCtx, name string) {
+	if err := h.Secrets.Delete(work, name); err != nil {
 		failSecret(ctx, err)
 		return
 	}
@@ -76,8 +76,8 @@ func (h *Handler) deleteSecret(ctx *fasthttp.RequestCtx, name string) {
 }
 
 // rotateSecrets answers a request that Antfly does not have.
-func (h *Handler) rotateSecrets(ctx *fasthttp.RequestCtx, _ string) {
-	n, err := h.Secrets.Rotate(context.Background())
+func (h *Handler) rotateSecrets(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
+	n, err := h.Secrets.Rotate(work)
 	if err != nil {
 		failSecret(ctx, err)
 		return
@@ -92,6 +92,8 @@ func failSecret(ctx *fasthttp.RequestCtx, err error) {
 		Fail(ctx, map[keystore.Cause]int{
 			keystore.Invalid: fasthttp.StatusBadRequest, keystore.NotFound: fasthttp.StatusNotFound, keystore.Unavailable: fasthttp.StatusServiceUnavailable,
 		}[refusal.Cause], err.Error())
+	case errors.Is(err, replica.ErrForbidden):
+		Fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
 	case errors.Is(err, replica.ErrUnknown):
 		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; send the request again")
 	default:

@@ -1,6 +1,8 @@
 package antfly
 
 import (
+	"context"
+
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel/archive/backup"
@@ -29,7 +31,7 @@ type member struct {
 }
 
 // status answers with 200 in every state: otherwise "unhealthy" and "unknown" could not be read.
-func (h *Handler) status(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) status(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	health := h.Health()
 	answer := status{
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},

@@ -50,7 +50,7 @@ func newMember(n *cluster.Node) member {
 	return m
 }
 
-func (h *Handler) members(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) members(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	list := []member{}
 	if wan := string(ctx.QueryArgs().Peek("wan")); wan != "1" {
 		for _, n := range h.Agent.Nodes() {
@@ -60,7 +60,7 @@ func (h *Handler) members(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, list)
 }
 
-func (h *Handler) self(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) self(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	self := h.Agent.Self()
 	send(ctx, map[string]any{
 		"Config": map[string]any{
@@ -126,20 +126,20 @@ func idleRaft() map[string]string {
 	return stats
 }
 
-func (h *Handler) join(ctx *fasthttp.RequestCtx, addr string) {
-	if err := h.Agent.Join(context.Background(), addr); err != nil {
+func (h *Handler) join(work context.Context, ctx *fasthttp.RequestCtx, addr string) {
+	if err := h.Agent.Join(work, addr); err != nil {
 		failWith(ctx, err)
 	}
 }
 
-func (h *Handler) leave(ctx *fasthttp.RequestCtx, _ string) {
-	if err := h.Agent.Leave(context.Background()); err != nil {
+func (h *Handler) leave(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
+	if err := h.Agent.Leave(work); err != nil {
 		failWith(ctx, err)
 	}
 }
 
-func (h *Handler) forceLeave(ctx *fasthttp.RequestCtx, name string) {
-	err := h.Agent.ForceLeave(context.Background(), name, ctx.QueryArgs().Has("prune"))
+func (h *Handler) forceLeave(work context.Context, ctx *fasthttp.RequestCtx, name string) {
+	err := h.Agent.ForceLeave(work, name, ctx.QueryArgs().Has("prune"))
 	switch {
 	case errors.Is(err, cluster.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
@@ -155,7 +155,7 @@ type gauge struct {
 	Labels map[string]string
 }
 
-func (h *Handler) metrics(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) metrics(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	gauges := []gauge{{"consul.runtime.num_goroutines", float64(runtime.NumGoroutine()), map[string]string{}}}
 	if m := h.Agent.Member(); m != nil {
 		s := m.Replica().Status()

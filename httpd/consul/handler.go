@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +28,9 @@ const (
 	ForceLeavePath = AgentPrefix + "/force-leave"
 )
 
+// PermissionDenied is the body of a 403 response.
+const PermissionDenied = "Permission denied: this needs a user or a token with the role root"
+
 // datacenter is the name of the only datacenter.
 const datacenter = "dc1"
 
@@ -44,7 +48,7 @@ type Handler struct {
 type endpoint struct {
 	method, path string
 	argument     bool
-	serve        func(h *Handler, ctx *fasthttp.RequestCtx, argument string)
+	serve        func(h *Handler, work context.Context, ctx *fasthttp.RequestCtx, argument string)
 }
 
 var endpoints = []endpoint{
@@ -62,8 +66,8 @@ var endpoints = []endpoint{
 	{"GET", "/v1/operator/autopilot/health", false, (*Handler).health},
 }
 
-// Serve answers one request.
-func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
+// Serve serves one request. work carries the caller's permission: see [replica.WithPermission].
+func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
 	if OtherDatacenter(ctx.QueryArgs()) {
 		fail(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
@@ -79,7 +83,7 @@ func (h *Handler) Serve(ctx *fasthttp.RequestCtx) {
 			fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+method+" not allowed")
 			return
 		}
-		e.serve(h, ctx, argument)
+		e.serve(h, work, ctx, argument)
 		return
 	}
 	NotFound(ctx)
@@ -105,6 +109,10 @@ func fail(ctx *fasthttp.RequestCtx, status int, text string) {
 
 // failWith answers with the status of an error.
 func failWith(ctx *fasthttp.RequestCtx, err error) {
+	if errors.Is(err, replica.ErrForbidden) {
+		fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
+		return
+	}
 	status := fasthttp.StatusInternalServerError
 	if errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrNotReady) {
 		status = fasthttp.StatusServiceUnavailable

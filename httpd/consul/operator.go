@@ -22,7 +22,7 @@ func leaderAddr(r *replica.Replica) string {
 	return ""
 }
 
-func (h *Handler) leader(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) leader(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	addr := ""
 	if m := h.Agent.Member(); m != nil {
 		addr = leaderAddr(m.Replica())
@@ -30,7 +30,7 @@ func (h *Handler) leader(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, addr)
 }
 
-func (h *Handler) peers(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) peers(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	addrs := []string{}
 	if m := h.Agent.Member(); m != nil {
 		for _, s := range m.Replica().Servers() {
@@ -51,7 +51,7 @@ type server struct {
 	LastIndex       uint64
 }
 
-func (h *Handler) configuration(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) configuration(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	r := h.replica(ctx)
 	if r == nil {
 		return
@@ -75,7 +75,7 @@ func find(nodes []cluster.Node, id uint64) cluster.Node {
 	return cluster.Node{Status: cluster.Failed}
 }
 
-func (h *Handler) transfer(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) transfer(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	r := h.replica(ctx)
 	if r == nil {
 		return
@@ -101,7 +101,7 @@ func (h *Handler) transfer(ctx *fasthttp.RequestCtx, _ string) {
 	send(ctx, map[string]bool{"Success": true})
 }
 
-func (h *Handler) removePeer(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) removePeer(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	r := h.replica(ctx)
 	if r == nil {
 		return
@@ -124,7 +124,7 @@ func (h *Handler) removePeer(ctx *fasthttp.RequestCtx, _ string) {
 	case i < 0:
 		fail(ctx, fasthttp.StatusInternalServerError, `address "`+addr+`" was not found in the Raft configuration`)
 	default:
-		if err := h.Agent.RemoveMember(context.Background(), servers[i].ID); err != nil {
+		if err := h.Agent.RemoveMember(work, servers[i].ID); err != nil {
 			failWith(ctx, err)
 		}
 	}
@@ -147,7 +147,7 @@ type serverHealth struct {
 }
 
 // health answers 429 if a server is not healthy, as Consul does.
-func (h *Handler) health(ctx *fasthttp.RequestCtx, _ string) {
+func (h *Handler) health(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	r := h.replica(ctx)
 	if r == nil {
 		return

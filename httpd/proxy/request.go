@@ -98,6 +98,7 @@ func (r *Request) Head() []byte { return r.append(nil) }
 func (r *Request) append(dst []byte) []byte {
 	dst = append(append(dst, r.Header.Method()...), ' ')
 	dst = append(append(dst, r.URI...), " HTTP/1.1\r\n"...)
+	dst = append(dst, "Host: localhost\r\n"...) // the client's Host was checked here, and may not be a name of the member
 	for name, value := range r.Header.All() {
 		if !isHopByHop(string(name)) {
 			dst = append(append(append(append(dst, name...), ": "...), value...), "\r\n"...)
@@ -128,6 +129,9 @@ var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
 	fasthttp.HeaderContentLength, MarkHeader, voucherHeader, originHeader,
+	// The node that a browser connects to applies its own policy.
+	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
+	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders, fasthttp.HeaderAccessControlAllowMethods,
 }
 
 // CopyHeader copies the status and the headers of another member's response. It omits those that

@@ -122,6 +122,13 @@ func (b *Bootstrap) Status() Status {
 	return b.status()
 }
 
+// InProgress reports whether this node is creating or recovering a cluster, which does not have its users yet.
+func (b *Bootstrap) InProgress() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.last.State == Creating || b.last.State == Recovering
+}
+
 // status returns the state of this node. b.mu is held.
 func (b *Bootstrap) status() Status {
 	s, m := b.last, b.Agent.Member()

@@ -131,16 +131,27 @@ func (b *Bootstrap) read(ctx *fasthttp.RequestCtx, path string) {
 	}[path](b, ctx, m.Replica().Applied())
 }
 
-// Refuse answers a request whose sender lacks the right. Scripts that wait for the end of a bootstrap never send
-// credentials, so the answer has the state.
-func (b *Bootstrap) Refuse(ctx *fasthttp.RequestCtx, isKnown bool) {
-	status, text := fasthttp.StatusUnauthorized, "the credentials are wrong or missing; send name and password of an administrator"
-	if isKnown {
-		status, text = fasthttp.StatusForbidden, "this needs a user with the role root"
-	}
-	body := map[string]any{"error_code": "unauthorized", "description": text}
+// Deny responds to a request that is not allowed. status is 401, 403, or 503 if the permissions are unknown.
+//
+// Scripts that bootstrap a node send no credentials. So the response includes the state, they can follow an action until
+// it completes, and a POST gets the 409 that tells them that there is nothing left to do.
+func (b *Bootstrap) Deny(ctx *fasthttp.RequestCtx, status int) {
+	state := b.Status().State
+	body := map[string]any{"error_code": "unauthorized", "description": map[int]string{
+		fasthttp.StatusUnauthorized:       "the credentials are wrong or missing; send name and password of an administrator",
+		fasthttp.StatusForbidden:          "this needs a user with the role root",
+		fasthttp.StatusServiceUnavailable: "cannot check permissions: this node has not caught up with its cluster; try again later",
+	}[status]}
 	if !slices.Contains(ReadPaths, string(ctx.Path())) {
-		body["bootstrap_status"] = map[string]State{"state": b.Status().State}
+		body["bootstrap_status"] = map[string]State{"state": state}
+		switch active := state != Idle && state != Failed; {
+		case active && ctx.IsPost():
+			b.conflict(ctx)
+			return
+		case active && state != Completed && status == fasthttp.StatusServiceUnavailable:
+			send(ctx, fasthttp.StatusOK, map[string]any{"bootstrap_status": body["bootstrap_status"]})
+			return
+		}
 	}
 	if status == fasthttp.StatusUnauthorized {
 		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, `Basic realm="holdfast"`)

@@ -89,16 +89,12 @@ func (m *Member) admit(ctx context.Context, table []kernel.Member, n *Node) erro
 	return m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: n.Member, UID: n.Replaces, PeerURLs: []string{url}})
 }
 
-// changeMembers proposes a change of members. The error of a refusal is a *kernel.Error.
+// changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, op kernel.Op, member kernel.Member) error {
 	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
 		return errors.New("some members run an earlier version; upgrade all before you change the members")
 	}
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: op, Member: member})
-	if err != nil {
-		return err
-	}
-	result, err := m.replica.ProposeSetup(ctx, command) // clients of this member see nothing of it
+	result, err := m.replica.ProposeAs(ctx, &kernel.Command{Op: op, Member: member})
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

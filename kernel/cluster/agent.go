@@ -26,6 +26,8 @@ type Agent struct {
 	mux    *transport.Mux
 	gossip Gossip // nil without
 	health replica.HealthCache
+	// retained protects an idle server: see IdleAccess. It is set before StartAgent returns.
+	retained *kernel.Access
 
 	changed  chan struct{} // has a token after a change of the nodes
 	admitted chan memberIdentity
@@ -131,12 +133,14 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if restart {
 		a.logf("this server has left its cluster, and waits to be joined to one; its old data stays in %s until then", a.cfg.DataDir)
 	}
+	if restart {
+		kept = append([]string{a.cfg.DataDir}, kept...)
+	}
+	if a.retained, err = retainedAccess(kept); err != nil {
+		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; join this server from a member, or move its old data away", err)
+	}
 	if hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
-		dir := a.cfg.DataDir
-		if !restart {
-			dir = kept[0]
-		}
-		a.ignoreBootstrap(dir)
+		a.ignoreBootstrap(kept[0])
 	}
 	if a.lock = locked[0]; len(locked) > 1 {
 		a.disk = locked[1]
@@ -229,7 +233,7 @@ func (a *Agent) tend(ctx context.Context) {
 				tick.Reset(memberInterval)
 			}
 			t.logLeader(a, m)
-			t.admitServers(ctx, a, m)
+			t.admitServers(replica.Internal(ctx), a, m)
 			t.dead.remove(ctx, a, m)
 		case a.cfg.Mode == Server:
 			t.findCluster(ctx, a)

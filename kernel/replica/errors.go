@@ -20,7 +20,7 @@ var (
 	// ErrUnreadable says that the leader cannot read the command, perhaps because it runs an older version.
 	// Nothing was proposed.
 	ErrUnreadable = errors.New("the leader cannot read the command: nothing was done; upgrade all members to one version")
-	// ErrForbidden says that the rights of the caller do not allow a watch.
+	// ErrForbidden says that the caller lacks permission for a watch or a privileged command.
 	ErrForbidden = errors.New("insufficient credentials")
 	// ErrTimeout says that a read could not be confirmed in time.
 	ErrTimeout = errors.New("request timed out")

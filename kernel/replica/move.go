@@ -21,13 +21,13 @@ var ErrStillThere = errors.New("a member with this id still answers at its old a
 // at its old address. So this member asks all others, until one has made the change. The error is that
 // of the last one.
 func (r *Replica) AnnounceMove(ctx context.Context, peerURLs []string) error {
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberUpdate, Member: kernel.Member{ID: r.cfg.ID, PeerURLs: peerURLs}})
+	move := &kernel.Command{Op: kernel.OpMemberUpdate, Member: kernel.Member{ID: r.cfg.ID, PeerURLs: peerURLs}}
+	if r.batcher.isLeading() {
+		return moveOutcome(r.ProposeAs(Internal(ctx), move))
+	}
+	command, err := kernel.AppendCommand(nil, move)
 	if err != nil {
 		return err
-	}
-	if r.batcher.isLeading() {
-		result, err := r.propose(ctx, command)
-		return moveOutcome(result, err)
 	}
 	err = ErrNoLeader
 	for _, p := range r.Servers() {
@@ -108,19 +108,19 @@ func moveOutcome(result ProposeResult, err error) error {
 	return err
 }
 
-// checkMove returns an error if a member that says it has moved still answers this leader at its old
-// address. Then one of the two is a copy of the other's directory, and both could vote in one term. Only
-// a member of this cluster's lineage may move.
-func (r *Replica) checkMove(from net.Conn, command []byte) error {
+// checkMove returns the command to propose for a member that announces a move. It is encoded here because the member
+// may not know the current feature level. Only a member of this cluster's lineage may move. If the member still responds
+// to this leader at its old address, one of the two is a copy of the other's directory, and both could vote in one term.
+func (r *Replica) checkMove(from net.Conn, command []byte) ([]byte, error) {
 	if r.cfg.Mux.Peer(from).Lineage != r.cfg.Mux.Identity().Lineage {
-		return transport.ErrForeign
+		return nil, transport.ErrForeign
 	}
 	c, err := kernel.DecodeCommand(command)
 	if err != nil || c.Op != kernel.OpMemberUpdate {
-		return fmt.Errorf("%w (%w)", ErrUnreadable, errors.Join(err, errFrame))
+		return nil, fmt.Errorf("%w (%w)", ErrUnreadable, errors.Join(err, errFrame))
 	}
 	if r.batcher.isLeading() && r.answers(serverID(c.Member.ID)) {
-		return ErrStillThere
+		return nil, ErrStillThere
 	}
-	return nil
+	return r.encodeAs(Internal(context.Background()), c)
 }

@@ -19,8 +19,8 @@ type peerServerEnv struct {
 	requestTimeout  time.Duration
 	// answer answers a question between members. It returns false for an unknown kind.
 	answer func(frame) (frame, bool)
-	// checkMove returns why a member may not have moved as it says.
-	checkMove func(from net.Conn, command []byte) error
+	// checkMove returns the command to propose for a member's move, or why the move is rejected.
+	checkMove func(from net.Conn, command []byte) ([]byte, error)
 	counters  *counters
 	logf      func(format string, args ...any)
 }
@@ -120,7 +120,7 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 		case framePropose:
 			s.handlePropose(w, f)
 		case frameMove:
-			if err := s.checkMove(nc, f.body); err != nil {
+			if f.body, err = s.checkMove(nc, f.body); err != nil {
 				w.write(frame{frameBusy, f.id, []byte(err.Error())})
 				continue
 			}

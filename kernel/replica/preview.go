@@ -12,9 +12,10 @@ import (
 // logPreview caches the members, the version, the users and the roles that the cluster has according to the whole log,
 // applied or not.
 type logPreview struct {
-	mu     sync.Mutex
-	upTo   *logPosition // the value of Replica.catchUpTo for which result was computed
-	result *kernel.LogPreview
+	mu       sync.Mutex
+	upTo     *logPosition // the value of Replica.catchUpTo for which result was computed
+	result   *kernel.LogPreview
+	complete bool // result covers the whole log
 }
 
 // Members returns the members and the version of the cluster, whether or not this member serves
@@ -26,38 +27,30 @@ func (r *Replica) Members() (members []kernel.Member, version string) {
 		members, version, _ = r.Cluster()
 		return members, version
 	}
-	p := r.previewed()
+	p, _ := r.previewed(&r.preview, r.cfg.SnapshotBytes)
 	return p.Members(), p.ClusterVersion()
 }
 
-// Access returns who may do what, as far as this member knows. Until it has caught up, that comes from its disk,
-// as in Members: what was forbidden before a restart is forbidden after it. It is shared: do not modify it.
-func (r *Replica) Access() *kernel.Access {
-	if r.serving.Load() || r.caughtUp() {
-		return r.state.access.Load()
-	}
-	return r.previewed().Access()
-}
-
-func (r *Replica) previewed() *kernel.LogPreview {
-	p, end := &r.preview, r.catchUpTo.Load()
+// previewed returns the result of previewLog, which it caches in p.
+func (r *Replica) previewed(p *logPreview, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
+	end := r.catchUpTo.Load()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.upTo != end {
-		p.upTo, p.result = end, r.previewLog(end.index)
+		p.upTo = end
+		p.result, p.complete = r.previewLog(end.index, maxBytes)
 	}
-	return p.result
+	return p.result, p.complete
 }
 
-// previewLog reads the entries after the applied ones up to an index. It stops where a leader has
-// replaced them meanwhile. The log after a large snapshot may be long. Then it is not read, and the
-// members are those of the snapshot until this member has caught up.
-func (r *Replica) previewLog(end uint64) *kernel.LogPreview {
+// previewLog reads the entries after the applied ones up to an index. It stops where a leader has replaced them in the
+// meantime. If the log after the snapshot is longer than maxBytes, it returns only the snapshot's state.
+func (r *Replica) previewLog(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
 	r.state.mu.Lock()
 	preview, next := r.state.kernel.LogPreview(), uint64(r.state.kernel.AppliedIndex())+1
 	r.state.mu.Unlock()
-	if preview.ClusterVersion() != "" && r.log.BytesSince(next-1) > r.cfg.SnapshotBytes {
-		return preview
+	if preview.ClusterVersion() != "" && r.log.BytesSince(next-1) > maxBytes {
+		return preview, false
 	}
 	for ; next <= end; next++ {
 		var l raft.Log
@@ -69,9 +62,9 @@ func (r *Replica) previewLog(end uint64) *kernel.LogPreview {
 			break
 		}
 		if err != nil {
-			r.warnf("members: cannot read entry %d: %v; showing the members as of the entry before it until this member has caught up", next, err)
-			break
+			r.warnf("cannot read entry %d: %v; members and permissions are unknown beyond it until this member has caught up", next, err)
+			return preview, false
 		}
 	}
-	return preview
+	return preview, true
 }

@@ -47,7 +47,9 @@ type Replica struct {
 	// has applied them again.
 	catchUpTo atomic.Pointer[logPosition]
 	proxied   proxiedAnswers
-	preview   logPreview
+	// preview is for Members, which must be fast and skips a long log. fullPreview is for CurrentAccess.
+	preview, fullPreview logPreview
+	opened               time.Time // when Open had read the disk
 	// checkingLeader is set while connectionEnded checks whether the leader's process has exited.
 	checkingLeader atomic.Bool
 	newestSnapshot newestSnapshot
@@ -192,6 +194,7 @@ func (r *Replica) start() error {
 	if err := r.startRaft(); err != nil {
 		return errors.Join(err, r.transport.Close())
 	}
+	r.opened = time.Now()
 	r.peerServer = newPeerServer(peerServerEnv{
 		submit: r.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
 		requestTimeout: r.cfg.requestTimeout(), answer: r.answerMember, checkMove: r.checkMove, counters: r.counters, logf: r.warnf,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"holdfast/kernel"
@@ -33,7 +32,7 @@ const (
 // returns when this member has the new state.
 //
 // Errors: those of Linearizable if there is no quorum at the beginning; those of stage; a [kernel.Error] if the state
-// machine refuses; ErrOldMembers; and ErrUnknown if the outcome of the last command is unknown. After all others the store
+// machine refuses; ErrOldMembers; ErrForbidden unless the caller in ctx is [Permitted] at every step; and ErrUnknown if the outcome of the last command is unknown. After all others the store
 // is as before.
 func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
 	if r.FeatureLevel() < restoreLevel {
@@ -51,7 +50,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	var refusal *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &refusal) {
 		// The leader would give the restore up, but later. Until then there can be no other one.
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.requestTimeout())
+		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.requestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
 			err = errors.Join(err, failed)
@@ -81,17 +80,25 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 // proposeStep proposes a command of a restore. It repeats the command until its outcome is known: the state
 // machine applies each step once.
 func (r *Replica) proposeStep(ctx context.Context, c *kernel.Command) error {
-	command, err := kernel.AppendCommand(nil, c)
-	if err != nil {
+	if _, err := kernel.AppendCommand(nil, c); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
 	unknown := false // whether an earlier try may have been carried out
 	for {
-		result, err := r.Propose(ctx, slices.Clone(command))
+		result, err := r.ProposeAs(ctx, c)
 		if err == nil {
 			return stepError(c.Op, result.Err, unknown)
+		}
+		if errors.Is(err, ErrForbidden) {
+			if c.Op == kernel.OpSwap && r.Applied().Restored == c.Path {
+				return nil // an earlier attempt succeeded, and replaced the caller's permissions
+			}
+			if !unknown || c.Op == kernel.OpStage {
+				return err
+			}
+			return fmt.Errorf("restore: %w: the caller lost its permission before the retry", ErrUnknown)
 		}
 		unknown = unknown || errors.Is(err, ErrUnknown)
 		if errors.Is(err, ErrStopped) || errors.Is(err, ErrUnreadable) || ctx.Err() != nil || !r.pause(restoreRetryPause) {

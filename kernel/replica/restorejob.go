@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"holdfast/kernel"
@@ -36,7 +37,7 @@ func (r *Replica) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 		return
 	}
 	step := job.Next(kernel.RestoreStep{Member: r.cfg.ID, Anywhere: job.Anywhere})
-	command, err := kernel.AppendCommand(nil, &step)
+	command, err := r.encodeAs(Internal(context.Background()), step)
 	if err == nil {
 		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
 			if err == nil && result.Err == nil {

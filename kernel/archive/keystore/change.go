@@ -180,11 +180,7 @@ func (k *Keystore) readable(c *change) error {
 }
 
 func (c *change) propose(ctx context.Context, command kernel.Command) error {
-	wire, err := kernel.AppendCommand(nil, &command)
-	if err != nil {
-		return err
-	}
-	result, err := c.replica.Propose(ctx, wire)
+	result, err := c.replica.ProposeAs(ctx, &command)
 	if err == nil && result.Err != nil {
 		return refuse(Unavailable, "secret %s: %s", command.Path, strings.ToLower(result.Err.Cause))
 	}
