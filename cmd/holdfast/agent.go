@@ -117,6 +117,8 @@ func agentFlags(config *string) []cli.Flag {
 		text("initial-advertise-peer-urls", "", "`URL` that the other members use; default: the first of listen-peer-urls"),
 		text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 		flag("metrics-on-client-port", "answer /metrics at listen-client-urls, too, where etcd has it"),
+		text("cors", "", "comma-separated `ORIGINS` of web pages that may use the client port, or * for all; default: none"),
+		text("host-whitelist", "", "comma-separated host `NAMES` that clients without TLS may use, or * for all; default: local names on a loopback address, otherwise all"),
 		text("initial-cluster", "", "all `MEMBERS` of a static cluster, including this one: name=peer-url,name=peer-url"),
 		text("discovery", "", "`URL` of a token at a discovery service, where the members of a new cluster find each other"),
 		text("initial-cluster-state", stateNew, "`STATE` of the cluster: new, or existing if this member was added to it"),

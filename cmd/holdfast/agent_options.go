@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 	"holdfast/transport/certs"
@@ -55,6 +56,7 @@ type agentOptions struct {
 	ListenPeerURLs          []string
 	InitialAdvertisePeerURL string
 	ListenOpsURLs           []string
+	Browsers                httpd.BrowserPolicy
 	ClientMetrics           bool                    // /metrics on the client port
 	InitialCluster          []cluster.InitialMember // in the order of the flag; nil: a single member
 	Discovery               *url.URL                // of a token, or nil
@@ -121,7 +123,7 @@ func parseAgentOptions(cmd *cli.Command) (agentOptions, error) {
 	o.Discovery = p.discovery()
 	o.DeadServerAfter, o.MaxClockOffset = p.deadServerAfter(), p.maxClockOffset()
 	o.SocketDir, o.LicenseKey = p.optional("socket-dir"), p.licenseKey()
-	o.BackupDirs = p.backupDirs()
+	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
 	p.consulOptions(&o)
 	p.secretOptions(&o)
 	p.tlsOptions(&o)

@@ -73,7 +73,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
 	server := httpd.New(httpd.Config{
-		Audit: audit.writer(), OwnerFile: cluster.OwnerFile(o.DataDir), CertificateUsers: o.CertificateUsers,
+		Audit: audit.writer(), OwnerFile: cluster.OwnerFile(o.DataDir), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers,
 		Network: network, TLSNetwork: secured, Build: program.Version, Revision: program.Revision(), ClientMetrics: o.ClientMetrics, Log: log.Module("httpd"),
 		Backups: backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
 		Limits:  httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes, MaxRestoreBytes: limit.RestoreBytes},

@@ -54,12 +54,12 @@ func TestCorpus(t *testing.T) {
 	program := process.TestProgram(t)
 	t.Run("single member", func(t *testing.T) {
 		t.Parallel()
-		c := process.TestCluster(t, program, 1)
+		c := process.TestCluster(t, program, 1, "--cors", "*")
 		replay(t, c.Members[0].ClientURL, "testdata/single-differences.json")
 	})
 	t.Run("follower of three", func(t *testing.T) {
 		t.Parallel()
-		c := process.TestCluster(t, program, 3, "--election-timeout", "2000") // the roles must stay on a busy machine
+		c := process.TestCluster(t, program, 3, "--cors", "*", "--election-timeout", "2000") // the roles must stay on a busy machine
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		f, err := c.Follower(ctx)

@@ -55,7 +55,7 @@ func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*differenti
 // Holdfast gives the same answers to random scripts as etcd.
 func TestHoldfastAnswersAsEtcd(t *testing.T) {
 	a := process.TestCluster(t, process.TestEtcd(t), 1)
-	b := process.TestCluster(t, process.TestProgram(t), 1)
+	b := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*")
 	for _, m := range compare(t, a.Members[0].ClientURL, b.Members[0].ClientURL, *firstSeed, *scripts, 10) {
 		t.Errorf("etcd is a, Holdfast is b; %s", m)
 	}

@@ -136,7 +136,7 @@ var rawRequests = []struct{ name, text, differs string }{
 // does. The listed differences must occur.
 func TestRawRequests(t *testing.T) {
 	etcd := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
-	ours := process.TestCluster(t, process.TestProgram(t), 1).Members[0].ClientURL
+	ours := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*").Members[0].ClientURL
 	for n, row := range rawRequests {
 		t.Run(row.name, func(t *testing.T) {
 			text := strings.ReplaceAll(row.text, "KEY", fmt.Sprintf("raw-%d", n))
