@@ -63,18 +63,42 @@ func (s *Server) callerOf(a *kernel.Access, h *fasthttp.RequestHeader, x *reques
 }
 
 // errNoRight is etcd's refusal.
-var errNoRight = newError(codeUnauthorized, "Insufficient credentials")
+var errNoRight = newError(kernel.CodeUnauthorized, "Insufficient credentials")
 
-// checkRead returns an error if the rights in a do not allow a read.
-func (s *Server) checkRead(a *kernel.Access, h *fasthttp.RequestHeader, x *requestState) *kernel.Error {
-	if !a.Enabled {
+// checkRead returns an error if the permissions in a view do not allow a read. If they allow only a part of a directory
+// listing, it sets the request's filter.
+func (s *Server) checkRead(v *kernel.View, h *fasthttp.RequestHeader, x *requestState) *kernel.Error {
+	a, q := v.Access, &x.request
+	if q.visible = nil; !a.Enabled {
 		return nil
 	}
 	who, refused := s.callerOf(a, h, x)
-	if refused == nil && !a.MayRead(who.Roles(a), x.request.command.Path, x.request.recursive) {
-		return errNoRight
+	if refused != nil {
+		return refused
 	}
-	return refused
+	roles, path := who.Roles(a), q.command.Path
+	may := a.MayRead(roles, path)
+	switch {
+	case !allowsRead(may, q.recursive, q.trailingSlash):
+		return errNoRight
+	case !may.Below:
+		q.visible = func(child *kernel.Node) bool {
+			may := a.MayRead(roles, child.Path)
+			return may.Self || may.Below && child.Dir
+		}
+	case !may.Self:
+		// etcd also returns a key /app for "/app/*". That is safe only if the key needs no credentials.
+		if n, _ := v.Get(path); n != nil && !n.Dir && !a.MayRead([]string{kernel.GuestRole}, path).Self {
+			return errNoRight
+		}
+	}
+	return nil
+}
+
+// allowsRead reports whether a scope allows a read or watch. As in etcd, "/app/*" covers the directory only when it is
+// requested as /app/.
+func allowsRead(may kernel.Scope, recursive, trailingSlash bool) bool {
+	return may.Self && (may.Below || !recursive) || may.Below && trailingSlash
 }
 
 // checkWrite returns an error if the rights in a do not allow a write. Otherwise the command gets their revision.
@@ -89,9 +113,19 @@ func (s *Server) checkWrite(a *kernel.Access, h *fasthttp.RequestHeader, x *requ
 	if refused != nil {
 		return refused
 	}
-	roles, path := who.Roles(a), q.command.Path
-	q.hidePrevious = !a.MayRead(roles, path, false)
-	if !a.MayWrite(roles, path, q.recursive) || q.hidePrevious && (q.command.PrevValue != "" || q.command.Refresh) {
+	roles, c := who.Roles(a), &q.command
+	may := a.MayWrite(roles, c.Path)
+	allowed := may.Self && (may.Below || !q.recursive)
+	switch c.Op {
+	case kernel.OpCreateInOrder:
+		allowed = may.Below && (may.Self || q.trailingSlash)
+	case kernel.OpSet, kernel.OpCreate: // an expiring directory takes later keys with it
+		allowed = allowed && (may.Below || !c.Dir || !c.HasTTL)
+	case kernel.OpUpdate: // the kernel decides, because a key can become a directory in the meantime
+		c.Recursive = may.Below
+	}
+	q.hidePrevious = !a.MayRead(roles, c.Path).Self
+	if !allowed || q.hidePrevious && (c.PrevValue != "" || c.Refresh) {
 		return errNoRight
 	}
 	q.command.AccessRevision = a.Revision
@@ -101,7 +135,7 @@ func (s *Server) checkWrite(a *kernel.Access, h *fasthttp.RequestHeader, x *requ
 // watchRight returns how a watch is checked, now and after each change of users and roles. It is nil while
 // authentication is off: nobody knows then who watches, and the watch ends when it is switched on.
 func (s *Server) watchRight(a *kernel.Access, h *fasthttp.RequestHeader, x *requestState, path string) (func(*kernel.Access) bool, error) {
-	if !a.Enabled {
+	if x.request.dirOnly = false; !a.Enabled {
 		return nil, nil
 	}
 	who, refused := s.callerOf(a, h, x)
@@ -111,8 +145,12 @@ func (s *Server) watchRight(a *kernel.Access, h *fasthttp.RequestHeader, x *requ
 	case refused != nil:
 		return nil, refused
 	}
-	recursive := x.request.recursive
-	return func(a *kernel.Access) bool { return a.MayRead(who.Roles(a), path, recursive) }, nil
+	x.request.dirOnly = !a.MayRead(who.Roles(a), path).Self
+	recursive, slash, dirOnly := x.request.recursive, x.request.trailingSlash, x.request.dirOnly
+	return func(a *kernel.Access) bool {
+		may := a.MayRead(who.Roles(a), path)
+		return allowsRead(may, recursive, slash) && (may.Self || dirOnly)
+	}, nil
 }
 
 // isAntfly reports whether a path is of Antfly's API, whose errors are always JSON.

@@ -65,7 +65,7 @@ func TestRightsOnKeys(t *testing.T) {
 		{"ann", "GET", "/ann/%6b", 200}, {"ann", "PUT", "/ann/k?value=x", 200}, {"ann", "DELETE", "/ann/k", 200},
 		{"ann", "GET", "/annex/k", 401}, {"ann", "GET", "/none", 401}, {"ann", "GET", "/Ann/k", 401}, {"ann", "GET", "/", 401},
 		{"ann", "GET", "/ann/..%2fannex/k", 301}, {"ann", "GET", "/ann/%2e%2e/annex/k", 301}, {"ann", "GET", "//ann/k", 301}, {"ann", "GET", "/annex/k/", 401},
-		{"ann", "GET", "/ann", 401}, {"ann", "GET", "/ann/", 401}, {"ann", "GET", "/?recursive=true", 401}, {"ann", "GET", "/?wait=true&recursive=true", 401},
+		{"ann", "GET", "/ann", 401}, {"ann", "GET", "/ann/", 200}, {"ann", "GET", "/?recursive=true", 401}, {"ann", "GET", "/?wait=true&recursive=true", 401},
 		{"ann", "GET", "/annex/k?wait=true&waitIndex=1", 401}, {"ann", "DELETE", "/?recursive=true", 401}, {"ann", "POST", "/annex", 401},
 		{"", "GET", "/ann/k", 401}, {"", "PUT", "/ann/k?value=x", 401}, {"bob", "GET", "/ann/k", 401},
 		{"root", "GET", "/?recursive=true", 200},

@@ -62,7 +62,9 @@ func (x *requestState) parseKeysRequest(h *fasthttp.RequestHeader, body []byte) 
 	if refused := readParams(&x.params, h, body, x.query); refused != nil {
 		return refused
 	}
-	return x.request.parse(&x.params, keyOf(x.path), h.IsGet())
+	refused := x.request.parse(&x.params, keyOf(x.path), h.IsGet())
+	x.request.trailingSlash = x.path[len(x.path)-1] == '/'
+	return refused
 }
 
 const keysMethods = "HEAD,GET,PUT,POST,DELETE"
@@ -198,10 +200,10 @@ func (s *Server) read(ctx *fasthttp.RequestCtx, x *requestState) {
 		s.sendError(ctx, x, errorOf(err))
 		return
 	}
-	refused := s.checkRead(view.Access, &ctx.Request.Header, x)
+	refused := s.checkRead(view.View, &ctx.Request.Header, x)
 	if refused != nil && s.accessChanged(view.Access) {
 		if newer, err := s.replica.Local(); err == nil {
-			view, refused = newer, s.checkRead(newer.Access, &ctx.Request.Header, x)
+			view, refused = newer, s.checkRead(newer.View, &ctx.Request.Header, x)
 		}
 	}
 	if refused != nil {
@@ -216,7 +218,7 @@ func (s *Server) read(ctx *fasthttp.RequestCtx, x *requestState) {
 	}
 	s.getsSuccess.Add(1)
 	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)
-	w := lister{view: view.View, recursive: x.request.recursive, out: x.out[:0]}
+	w := lister{view: view.View, recursive: x.request.recursive, visible: x.request.visible, out: x.out[:0]}
 	limit := maxBuffered
 	if !node.Dir {
 		// A key is sent in one piece in any case. With a limit a large value would only be encoded
@@ -226,7 +228,7 @@ func (s *Server) read(ctx *fasthttp.RequestCtx, x *requestState) {
 	}
 	if w.list(node, limit); w.tooLong {
 		x.out = w.out[:0]
-		s.sendLarge(ctx, node, view.View, x.request.recursive)
+		s.sendLarge(ctx, node, view.View, &x.request)
 		return
 	}
 	x.out = w.out

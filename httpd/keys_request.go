@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"mime"
+	"strings"
 	"unsafe"
 
 	"github.com/valyala/fasthttp"
@@ -22,6 +23,17 @@ type keysRequest struct {
 	prevExist        bool
 	hasPrevExist     bool
 	hidePrevious     bool // the answer must not show the previous node
+	trailingSlash    bool
+	dirOnly          bool                    // a watch must not show a key at its own path
+	visible          func(*kernel.Node) bool // selects the children that a listing may show; nil: all
+}
+
+// watchedPath returns a copy of the path in the form that Replica.Watch takes.
+func (q *keysRequest) watchedPath() string {
+	if q.dirOnly && q.command.Path != "/" {
+		return q.command.Path + "/"
+	}
+	return strings.Clone(q.command.Path)
 }
 
 // watches reports whether a GET is a watch. As in etcd, a GET with wait and quorum is a read.

@@ -16,6 +16,7 @@ import (
 type lister struct {
 	view      *kernel.View
 	recursive bool
+	visible   func(*kernel.Node) bool // see keysRequest
 	out       []byte
 	limit     int
 	tooLong   bool               // the limit was passed; out is incomplete
@@ -44,7 +45,7 @@ func (w *lister) node(n *kernel.Node, withNodes bool) bool {
 func (w *lister) nodes(dir string) bool {
 	some, ok := false, true
 	w.view.Children(dir, func(child *kernel.Node) bool {
-		if child.Hidden() {
+		if child.Hidden() || w.visible != nil && !w.visible(child) {
 			return true
 		}
 		if some {
@@ -83,13 +84,14 @@ type largeListing struct {
 	node      *kernel.Node
 	view      *kernel.View
 	recursive bool
+	visible   func(*kernel.Node) bool // see keysRequest
 	// renew sets a new write deadline before each piece.
 	renew func() error
 }
 
 // sendLarge answers with a listing that may be large.
-func (s *Server) sendLarge(ctx *fasthttp.RequestCtx, n *kernel.Node, v *kernel.View, recursive bool) {
-	body := &largeListing{node: n, view: v, recursive: recursive}
+func (s *Server) sendLarge(ctx *fasthttp.RequestCtx, n *kernel.Node, v *kernel.View, q *keysRequest) {
+	body := &largeListing{node: n, view: v, recursive: q.recursive, visible: q.visible}
 	if ctx.Request.Header.IsHTTP11() {
 		conn := ctx.Conn()
 		body.renew = s.deadlineRenewer(conn, largeResponseTimeout)
@@ -125,7 +127,7 @@ func (s *Server) deadlineRenewer(c net.Conn, timeout time.Duration) func() error
 
 // WriteTo implements io.WriterTo, which fasthttp calls because of SupportsBodyWriteTo.
 func (b *largeListing) WriteTo(to io.Writer) (written int64, err error) {
-	w := lister{view: b.view, recursive: b.recursive, out: make([]byte, 0, chunkBytes+chunkBytes/4)}
+	w := lister{view: b.view, recursive: b.recursive, visible: b.visible, out: make([]byte, 0, chunkBytes+chunkBytes/4)}
 	w.emit = func(piece []byte) error {
 		if err := b.renew(); err != nil {
 			return err

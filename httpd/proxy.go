@@ -31,6 +31,8 @@ const (
 	MaxProxied = 256
 	// proxyRetryPause is the pause before a request that no member has accepted is tried again.
 	proxyRetryPause = 20 * time.Millisecond
+	// headerDirOnly passes keysRequest.dirOnly to the member that continues a watch and cannot check permissions yet.
+	headerDirOnly = "X-Holdfast-Directory-Only"
 )
 
 // newProxyClient returns a client for requests to other members. It is closed when the replica stops.
@@ -289,7 +291,8 @@ func (s *Server) proxyWatch(ctx *fasthttp.RequestCtx, x *requestState) (answered
 		}
 	}
 	q := &x.request
-	watcher, err := s.replica.WatchUnchecked(strings.Clone(q.command.Path), q.recursive, q.stream, kernel.StoreIndex(max(at[0]+1, q.waitIndex)), nil)
+	q.dirOnly = resp.Header.Get(headerDirOnly) != ""
+	watcher, err := s.replica.WatchUnchecked(q.watchedPath(), q.recursive, q.stream, kernel.StoreIndex(max(at[0]+1, q.waitIndex)), nil)
 	if err != nil {
 		return false
 	}
@@ -318,6 +321,8 @@ func (s *Server) sendPastEvents(ctx *fasthttp.RequestCtx, x *requestState) {
 	setIndices(&ctx.Response.Header, watcher.Index, watcher.LogIndex, watcher.Term)
 	if len(events) > 0 {
 		s.streamBody(ctx, &proxiedBody{from: &eventReader{events: events}})
+	} else if x.request.dirOnly {
+		ctx.Response.Header.Set(headerDirOnly, "true")
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.
 const (
-	codeUnauthorized      kernel.Code = 110
 	codePrevValueRequired kernel.Code = 201
 	codeTTLNotNumber      kernel.Code = 202
 	codeIndexNotNumber    kernel.Code = 203
@@ -27,8 +26,6 @@ const (
 
 func message(c kernel.Code) string {
 	switch c {
-	case codeUnauthorized:
-		return "The request requires user authentication"
 	case codePrevValueRequired:
 		return "PrevValue is Required in POST form"
 	case codeTTLNotNumber:
@@ -50,7 +47,7 @@ func message(c kernel.Code) string {
 // statusOf returns the HTTP status of an error code.
 func statusOf(c kernel.Code) int {
 	switch c {
-	case codeUnauthorized:
+	case kernel.CodeUnauthorized:
 		return fasthttp.StatusUnauthorized
 	case kernel.CodeKeyNotFound:
 		return fasthttp.StatusNotFound

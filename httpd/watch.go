@@ -47,7 +47,7 @@ func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path str
 		allowed, err := s.watchRight(a, h, x, path)
 		if err == nil {
 			var watcher *replica.Watcher
-			if watcher, err = s.replica.Watch(path, q.recursive, q.stream, kernel.StoreIndex(q.waitIndex), allowed); err == nil {
+			if watcher, err = s.replica.Watch(q.watchedPath(), q.recursive, q.stream, kernel.StoreIndex(q.waitIndex), allowed); err == nil {
 				return watcher, nil
 			}
 		}

@@ -72,7 +72,7 @@ func (a *Access) allows(o *Operation) bool {
 			roles = []string{t.Role}
 		}
 	}
-	below := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll
+	below := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll || o.Op == InOrder
 	for _, r := range a.Is.Roles {
 		patterns := r.Write
 		if o.Op.Reads() {

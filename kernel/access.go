@@ -168,29 +168,44 @@ func (s *State) accessError(c *Command) *Error {
 	return s.newError(CodeAccessChanged, strconv.FormatUint(s.access.Revision, 10))
 }
 
-// MayRead reports whether roles allow to read a key. below asks for everything below it, too.
-func (a *Access) MayRead(roles []string, path string, below bool) bool {
-	return a.may(roles, path, below, func(r *Role) []string { return r.Read })
+// Scope is what a set of roles may access at a path. The pattern "/app" grants Self on /app, "/app/*" grants Below, and
+// "/app*" grants both.
+type Scope struct {
+	// Self covers the key or directory at the path, and nothing in that directory.
+	Self bool
+	// Below covers every descendant of the path.
+	Below bool
 }
 
-// MayWrite reports whether roles allow to write a key. below asks for everything below it, too.
-func (a *Access) MayWrite(roles []string, path string, below bool) bool {
-	return a.may(roles, path, below, func(r *Role) []string { return r.Write })
+// MayRead returns what roles may read at a path.
+func (a *Access) MayRead(roles []string, path string) Scope {
+	return a.scope(roles, path, func(r *Role) []string { return r.Read })
 }
 
-func (a *Access) may(roles []string, path string, below bool, rights func(*Role) []string) bool {
-	return slices.ContainsFunc(roles, func(name string) bool {
+// MayWrite returns what roles may write at a path.
+func (a *Access) MayWrite(roles []string, path string) Scope {
+	return a.scope(roles, path, func(r *Role) []string { return r.Write })
+}
+
+func (a *Access) scope(roles []string, path string, patterns func(*Role) []string) (s Scope) {
+	for _, name := range roles {
 		if name == RootName {
-			return true
+			return Scope{true, true}
 		}
 		r := a.Role(name)
-		return r != nil && slices.ContainsFunc(rights(r), func(pattern string) bool {
-			if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
-				return strings.HasPrefix(path, prefix)
+		if r == nil {
+			continue
+		}
+		for _, pattern := range patterns(r) {
+			prefix, wildcard := strings.CutSuffix(pattern, "*")
+			if wildcard && strings.HasPrefix(path, prefix) {
+				return Scope{true, true}
 			}
-			return !below && path == pattern
-		})
-	})
+			s.Self = s.Self || pattern == path
+			s.Below = s.Below || wildcard && path != "/" && prefix == path+"/"
+		}
+	}
+	return s
 }
 
 // check returns an error for what no cluster may have. Nobody could switch authentication off without the

@@ -77,7 +77,7 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 }
 
 func TestRights(t *testing.T) {
-	a := &Access{Roles: []Role{{Name: "all", Read: []string{"/*"}}, {Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev*", ""}}}}
+	a := &Access{Roles: []Role{{Name: "all", Read: []string{"/*"}}, {Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev*", "", "//*"}}}}
 	for _, c := range []struct {
 		role, path        string
 		read, readBelow   bool
@@ -89,17 +89,17 @@ func TestRights(t *testing.T) {
 		{role: "dev", path: "/a", read: true},
 		{role: "dev", path: "/a/b"},
 		{role: "dev", path: "/A"},
-		{role: "dev", path: "/dev", write: true, writeBelow: true},
+		{role: "dev", path: "/dev", readBelow: true, write: true, writeBelow: true},
 		{role: "dev", path: "/dev/x", read: true, readBelow: true, write: true, writeBelow: true},
 		{role: "dev", path: "/device", write: true, writeBelow: true},
 		{role: "gone", path: "/a"},
 	} {
 		roles := []string{"none", c.role}
 		assert.Equal(t, []bool{c.read, c.readBelow, c.write, c.writeBelow}, []bool{
-			a.MayRead(roles, c.path, false), a.MayRead(roles, c.path, true), a.MayWrite(roles, c.path, false), a.MayWrite(roles, c.path, true),
+			a.MayRead(roles, c.path).Self, a.MayRead(roles, c.path).Below, a.MayWrite(roles, c.path).Self, a.MayWrite(roles, c.path).Below,
 		}, "%s on %s", c.role, c.path)
 	}
-	assert.False(t, a.MayRead(nil, "/a", false))
+	assert.Zero(t, a.MayRead(nil, "/a"))
 }
 
 func TestAccessRefused(t *testing.T) {
@@ -191,4 +191,19 @@ func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 			assert.Equal(t, l.s.Members(), preview.Members())
 		}
 	}
+}
+
+// With authentication on, only an update that was authorized for the whole subtree changes a directory's time to live.
+func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
+	l := newLeader(t)
+	l.must(set("/dir/k", "v"))
+	l.must(someAccess().Replace())
+	c := Command{Op: OpUpdate, Path: "/dir", HasTTL: true, TTLSeconds: 9, AccessRevision: 1}
+	l.must(c) // as logged by an earlier version
+	l.must(RaiseFeatureLevel(PrivilegedLevel, Lineage{1}))
+	assert.Equal(t, CodeUnauthorized, l.do(c).Err.Code)
+	c.Recursive = true
+	l.must(c)
+	c.Path, c.Recursive = "/dir/k", false
+	l.must(c)
 }

@@ -61,7 +61,8 @@ type Command struct {
 	Value string
 	// Dir makes a write create a directory. In a delete it allows an empty directory.
 	Dir bool
-	// Recursive lets a delete remove a directory that is not empty.
+	// Recursive lets a delete remove a directory that is not empty. While authentication is on, an update of a
+	// directory needs it too, because a directory's time to live applies to everything below it.
 	Recursive bool
 	// Refresh renews only the time to live: the value stays, and watchers are not notified.
 	Refresh bool

@@ -20,6 +20,7 @@ const (
 	CodeRootReadOnly Code = 107
 	CodeDirNotEmpty  Code = 108
 	CodeMemberExists Code = 109
+	CodeUnauthorized Code = 110
 	CodeInvalidField Code = 209
 	CodeEventCleared Code = 401
 	// CodeUnsafeChange is not one of etcd's. With it a leader refuses a change of members that could
@@ -55,6 +56,8 @@ func (c Code) Message() string {
 		return "Directory not empty"
 	case CodeMemberExists:
 		return "Peer address has existed"
+	case CodeUnauthorized:
+		return "The request requires user authentication"
 	case CodeInvalidField:
 		return "Invalid field"
 	case CodeEventCleared:

@@ -104,6 +104,10 @@ func (s *State) update(c *Command) (*Event, *Error) {
 	if old.Dir && c.Value != "" {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
+	// Only here is it certain whether the path is a directory. Entries of lower levels did not set the flag.
+	if old.Dir && !c.Recursive && s.access.Enabled && s.level >= PrivilegedLevel {
+		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
+	}
 	index := s.nextIndex()
 	n := *old
 	n.Deadline = s.deadline(c)

@@ -65,7 +65,7 @@ func lsCommand() *cli.Command {
 			}
 			key := "/"
 			if len(args) == 1 {
-				key = args[0]
+				key = args[0] + "/" // see client.KeyPath
 			}
 			return read(ctx, cmd, key, func(result client.Result, format string) error {
 				if format != formatSimple {

@@ -175,7 +175,7 @@ func (h *hub) notify(path string, shared *SharedEvent) {
 	}
 	kept := list[:0]
 	for _, w := range list {
-		if shared.Index >= w.next && shared.Matches(w.path, w.recursive) && !w.push(shared) {
+		if shared.Index >= w.next && w.matches(shared.Event) && !w.push(shared) {
 			w.listed = false
 			h.count--
 			continue

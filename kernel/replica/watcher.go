@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
 	"holdfast/kernel"
@@ -28,6 +29,7 @@ type Receiver interface {
 type Watcher struct {
 	path      string
 	recursive bool
+	dirOnly   bool // skip events that show a key at path
 	stream    bool // false for a long poll, which ends with its first event
 	listed    bool // guarded by the hub's lock
 	// next is a store index. Events from there on come from the hub or, while readsHistory is set,
@@ -54,7 +56,8 @@ type Watcher struct {
 }
 
 // Watch begins to watch path, from the store index since on. 0 stands for the next event. It returns
-// a *kernel.Error with code 401 if the events since then are no longer in the event history.
+// a *kernel.Error with code 401 if the events since then are no longer in the event history. A path with a
+// trailing slash watches only the directory: events that show a key of that name are skipped.
 //
 // While authentication is on, allowed decides: at the beginning, when the error is ErrForbidden, and after each
 // change of users, roles or tokens and when a token expires, when the watch ends without an error. nil allows nothing.
@@ -85,6 +88,9 @@ func (r *Replica) watch(path string, recursive, stream bool, since kernel.StoreI
 		path: path, recursive: recursive, stream: stream, hub: r.hub, allowed: allowed,
 		Index: s.kernel.Index(), LogIndex: s.kernel.AppliedIndex(), Term: r.currentRaft().CurrentTerm(), next: s.kernel.Index() + 1,
 	}
+	if path != "/" {
+		w.path, w.dirOnly = strings.CutSuffix(path, "/")
+	}
 	if check && !w.isAllowed(s.kernel.Access()) {
 		return nil, ErrForbidden
 	}
@@ -104,6 +110,13 @@ func (r *Replica) watch(path string, recursive, stream bool, since kernel.StoreI
 		return nil, err
 	}
 	return w, nil
+}
+
+func (w *Watcher) matches(e *kernel.Event) bool {
+	if !e.Matches(w.path, w.recursive) {
+		return false
+	}
+	return !w.dirOnly || e.Node.Path != w.path || e.Node.Dir && (e.Prev == nil || e.Prev.Dir)
 }
 
 func (w *Watcher) isAllowed(a *kernel.Access) bool {

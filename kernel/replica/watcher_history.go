@@ -102,7 +102,7 @@ func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	size := 0
 	w.readsHistory = false
 	refused := k.Replay(w.next, func(e *kernel.Event) bool {
-		if e.Matches(w.path, w.recursive) {
+		if w.matches(e) {
 			shared := &SharedEvent{Event: e, producedBytes: &w.hub.producedBytes}
 			if size += shared.size(); size > maxBytes && len(w.queue) > 0 {
 				w.readsHistory = true

@@ -34,7 +34,7 @@ func TestEndpoints(t *testing.T) {
 // Keys are normalized as in etcd's client.
 func TestKeyPath(t *testing.T) {
 	for key, want := range map[string]string{
-		"a": "/v2/keys/a", "/a/": "/v2/keys/a", "//a///b": "/v2/keys/a/b", "/": "/v2/keys/", "": "/v2/keys/",
+		"a": "/v2/keys/a", "/a/": "/v2/keys/a/", "//a///b": "/v2/keys/a/b", "/": "/v2/keys/", "": "/v2/keys/",
 		"/a b?c": "/v2/keys/a b?c", "../..": "/v2/keys/",
 	} {
 		assert.Equal(t, want, KeyPath(key), key)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"path"
 	"strconv"
+	"strings"
 )
 
 // Node is a key or directory in a response.
@@ -30,8 +31,15 @@ type Result struct {
 	Raw   []byte `json:"-"` // the response as the server sent it
 }
 
-// KeyPath returns the URL path of a key. Missing, repeated and trailing slashes do not matter.
-func KeyPath(key string) string { return "/v2/keys" + CleanKey(key) }
+// KeyPath returns the URL path of a key. Missing and repeated slashes do not matter. A trailing slash is kept, because
+// the permission "/app/*" covers /app/ but not /app.
+func KeyPath(key string) string {
+	clean := CleanKey(key)
+	if clean != "/" && strings.HasSuffix(key, "/") {
+		clean += "/"
+	}
+	return "/v2/keys" + clean
+}
 
 // CleanKey returns the key in the form that the store uses.
 func CleanKey(key string) string { return path.Clean("/" + key) }
@@ -48,8 +56,11 @@ func (c *Client) GetKey(ctx context.Context, key string, query url.Values) (Resu
 // WriteKey sends a PUT, POST or DELETE for a key. See [Client.Write] for its
 // errors.
 func (c *Client) WriteKey(ctx context.Context, method, key string, query, form url.Values) (Result, error) {
-	if method == http.MethodDelete {
+	switch method {
+	case http.MethodDelete:
 		form = nil
+	case http.MethodPost:
+		key += "/"
 	}
 	answer, err := c.Write(ctx, method, KeyPath(key), query, form)
 	if err != nil {

@@ -29,6 +29,9 @@ type Watcher struct {
 // below. With afterIndex 0 it starts now, otherwise with the first event after that index. It
 // sends no request before the first call of Next.
 func (c *Client) Watch(key string, recursive bool, afterIndex uint64) *Watcher {
+	if recursive {
+		key += "/" // see KeyPath
+	}
 	w := &Watcher{client: c, key: key, recursive: recursive}
 	if afterIndex > 0 {
 		w.waitIndex = afterIndex + 1

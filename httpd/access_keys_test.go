@@ -1,0 +1,165 @@
+package httpd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// scopeSetup creates users whose permissions end at /app, begin below it, or include both.
+func scopeSetup() [][2]string {
+	changes := [][2]string{{"users/root", `{"user":"root","password":"root"}`}, {"roles/guest", `{"role":"guest"}`}}
+	for name, patterns := range map[string]string{"self": `"/app","/app/open"`, "below": `"/app/*"`, "both": `"/app","/app/*"`} {
+		changes = append(changes,
+			[2]string{"roles/" + name, fmt.Sprintf(`{"role":%q,"permissions":{"kv":{"read":[%s],"write":[%[2]s]}}}`, name, patterns)},
+			[2]string{"users/" + name, fmt.Sprintf(`{"user":%q,"password":%[1]q,"roles":[%[1]q]}`, name)})
+	}
+	return append(changes, [2]string{"enable", ""})
+}
+
+func scoped(t *testing.T) *fixture {
+	f := newFixture(t, Limits{})
+	for _, change := range scopeSetup() {
+		f.setAuth("PUT", change[0], change[1])
+	}
+	return f
+}
+
+// keysAs sends a request such as "PUT /a?value=x".
+func (f *fixture) keysAs(user, line string) (status int, body string) {
+	method, target, _ := strings.Cut(line, " ")
+	c := f.dial()
+	defer c.Close()
+	resp, body := c.ask(method, "/v2/keys"+target, "", as(user))
+	return resp.StatusCode, body
+}
+
+// A permission on exactly /app reaches nothing below it, and "/app/*" does not reach a key /app.
+func TestPermissionScopes(t *testing.T) {
+	f := scoped(t)
+	const none, key, dir, expiring = "", "PUT /app?value=secret", "PUT /app/k?value=secret", "PUT /app?dir=true&ttl=999"
+	for _, r := range []struct {
+		state, request    string
+		self, below, both int
+	}{
+		{dir, "PUT /app?dir=true&prevExist=true&ttl=999", 401, 401, 200},
+		{dir, "PUT /app/?prevExist=true&ttl=999", 401, 401, 200},
+		{dir, "PUT /app?prevExist=true&refresh=true&ttl=999", 401, 401, 200},
+		{dir, "PUT /app?prevExist=true&recursive=true&ttl=999", 401, 401, 200},
+		{dir, "PUT /app?refresh=true&ttl=999", 403, 401, 403},
+		{dir, "PUT /app?prevIndex=1&ttl=999", 403, 401, 403},
+		{expiring, "PUT /app?prevExist=true", 401, 401, 200},
+		{none, "PUT /app?dir=true&ttl=999", 401, 401, 201},
+		{none, "PUT /app?dir=true&prevExist=false&ttl=999", 401, 401, 201},
+		{key, "PUT /app?dir=true&refresh=true&ttl=999", 401, 401, 200},
+		{none, "PUT /app?dir=true", 201, 401, 201},
+		{dir, "DELETE /app?dir=true", 403, 401, 403},
+		{dir, "DELETE /app/?recursive=true", 401, 401, 200},
+		{key, "DELETE /app/?recursive=true", 401, 401, 200},
+		{dir, "POST /app", 401, 401, 201},
+		{dir, "POST /app/", 401, 201, 201},
+		{none, "POST /app/?dir=true", 401, 201, 201},
+
+		{none, "PUT /app?prevExist=false&ttl=999", 201, 401, 201},
+		{key, "PUT /app?prevExist=true&ttl=999", 200, 401, 200},
+		{key, "PUT /app?prevExist=true&refresh=true&ttl=999", 200, 401, 200},
+		{key, "PUT /app?prevValue=secret&refresh=true&ttl=999", 200, 401, 200},
+		{key, "PUT /app/?value=x", 200, 401, 200},
+
+		{dir, "GET /app", 200, 401, 200},
+		{dir, "GET /app/", 200, 200, 200},
+		{dir, "GET /app/?recursive=true&quorum=true", 401, 200, 200},
+		{none, "GET /app/", 404, 404, 404},
+		{key, "GET /app/", 200, 401, 200},
+		{key, "HEAD /app/", 200, 401, 200},
+		{key, "GET /app/?recursive=true", 401, 401, 200},
+	} {
+		for user, want := range map[string]int{"self": r.self, "below": r.below, "both": r.both} {
+			f.keysAs("root", "DELETE /app?recursive=true")
+			if r.state != none {
+				status, _ := f.keysAs("root", r.state)
+				require.Equal(t, 201, status)
+			}
+			_, before := f.keysAs("root", "GET /?recursive=true")
+			status, body := f.keysAs(user, r.request)
+			assert.Equal(t, want, status, "%s after %q as %s: %s", r.request, r.state, user, body)
+			if r.state == dir && user == "self" {
+				assert.NotContains(t, body, "/app/k", r.request)
+				_, after := f.keysAs("root", "GET /?recursive=true")
+				assert.Equal(t, before, after, r.request)
+			}
+		}
+	}
+}
+
+// A listing shows only the readable children, also when it is streamed.
+func TestListingIsFiltered(t *testing.T) {
+	f := scoped(t)
+	f.keysAs("root", "PUT /app/secret?value=x")
+	for _, size := range []int{1, maxBuffered} {
+		f.dial().ask("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, as("root"))
+		_, body := f.keysAs("self", "GET /app")
+		assert.True(t, strings.Contains(body, "/app/open"))
+		assert.False(t, strings.Contains(body, "/app/secret"))
+	}
+}
+
+// etcd's test for its issue 5182 reads a key /app with "/app/*" while guests may read everything.
+func TestPublicKeyWithTrailingSlash(t *testing.T) {
+	f := scoped(t)
+	f.keysAs("root", "PUT /app?value=bar")
+	f.setAuth("PUT", "roles/guest", `{"role":"guest","grant":{"kv":{"read":["/*"]}}}`)
+	_, body := f.keysAs("below", "GET /app/")
+	assert.Contains(t, body, `"value":"bar"`)
+}
+
+// A watch of /app/ with "/app/*" never shows a key /app: not live, not from the history, and not on a member that has
+// another member authorize the watch.
+func TestDirectoryWatchSkipsKey(t *testing.T) {
+	c := newTrio(t)
+	for _, change := range scopeSetup() {
+		resp, body := c.ask(1, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		require.Less(t, resp.StatusCode, 300, body)
+	}
+	c.ask(3, "GET", "/v2/keys/?quorum=true", "", as("root")) // member 3 has applied the changes
+	c.members[3].Replica().StopServing()
+	var watches []io.Reader
+	watch := func(member int, query string) {
+		conn := c.dial(member)
+		conn.send(request("GET", "/v2/keys/app/?wait=true&recursive=true"+query, "", as("below")))
+		resp := conn.head("GET")
+		require.Equal(t, 200, resp.StatusCode)
+		watches = append(watches, resp.Body)
+	}
+	watch(1, "")
+	watch(3, "")
+	for _, r := range [][2]string{{"PUT", "?value=secret"}, {"DELETE", ""}, {"PUT", "?value=secret"}, {"PUT", "?dir=true"}, {"PUT", "/k?value=x"}} {
+		resp, body := c.ask(1, r[0], "/v2/keys/app"+r[1], "", as("root"))
+		require.Less(t, resp.StatusCode, 300, body)
+	}
+	watch(1, "&waitIndex=1")
+	watch(3, "&waitIndex=1")
+	for i, body := range watches {
+		event, err := io.ReadAll(body)
+		require.NoError(t, err)
+		assert.Contains(t, string(event), `"key":"/app/k"`, "watch %d", i)
+	}
+}
+
+// A watch that could show the key /app ends when only "/app/*" remains.
+func TestWatchLosesKey(t *testing.T) {
+	f := scoped(t)
+	c := f.dial()
+	c.send(request("GET", "/v2/keys/app/?wait=true&recursive=true", "", as("both")))
+	resp := c.head("GET")
+	require.Equal(t, 200, resp.StatusCode)
+	f.setAuth("PUT", "roles/both", `{"role":"both","revoke":{"kv":{"read":["/app"]}}}`)
+	f.keysAs("root", "PUT /app?value=secret")
+	rest, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	assert.Empty(t, rest)
+}
