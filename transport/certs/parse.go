@@ -1,13 +1,39 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
+
+// decodePEM returns all blocks of a PEM file, and the text outside them. pem.Decode silently skips a damaged block; here that
+// is an error.
+func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte, err error) {
+	begin := []byte("-----BEGIN")
+	for {
+		block, rest := pem.Decode(content)
+		if block == nil {
+			outside = append(outside, content...)
+			break
+		}
+		outside = append(outside, content[:bytes.LastIndex(content[:len(content)-len(rest)], begin)]...)
+		blocks, content = append(blocks, block), rest
+	}
+	if bytes.Contains(outside, begin) || bytes.Contains(outside, []byte("-----END")) {
+		return nil, nil, fmt.Errorf("%s: a PEM block is damaged or truncated; replace the file", name)
+	}
+	return blocks, outside, nil
+}
+
+// isText reports whether b has no control characters other than white space. DER always has some.
+func isText(b []byte) bool {
+	return !slices.ContainsFunc(b, func(c byte) bool { return c < '\t' || c > '\r' && c < ' ' })
+}
 
 func readAuthorities(name string) ([]*x509.Certificate, error) {
 	content, err := readFile(name)
@@ -17,15 +43,19 @@ func readAuthorities(name string) ([]*x509.Certificate, error) {
 	return parseCertificates(name, content)
 }
 
-// parseCertificates returns the certificates of a PEM file. There is at least one.
+// parseCertificates returns the certificates of a PEM file. There is at least one. Bundles often contain comments and
+// private keys, so those are allowed.
 func parseCertificates(name string, content []byte) (list []*x509.Certificate, err error) {
-	for {
-		var block *pem.Block
-		if block, content = pem.Decode(content); block == nil {
-			break
+	blocks, outside, err := decodePEM(name, content)
+	if err != nil {
+		return nil, err
+	}
+	for _, block := range blocks {
+		if strings.HasSuffix(block.Type, "PRIVATE KEY") || strings.HasSuffix(block.Type, "PARAMETERS") {
+			continue
 		}
 		if block.Type != "CERTIFICATE" {
-			continue
+			return nil, fmt.Errorf("%s: a PEM block of type %q would be ignored; remove it from this file", name, block.Type)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -33,58 +63,75 @@ func parseCertificates(name string, content []byte) (list []*x509.Certificate, e
 		}
 		list = append(list, c)
 	}
-	if list == nil {
+	switch {
+	case list == nil:
 		return nil, fmt.Errorf("%s: there is no certificate in it; name a PEM file with BEGIN CERTIFICATE", name)
+	case !isText(outside):
+		return nil, fmt.Errorf("%s: there is binary data outside the PEM blocks; convert all certificates to PEM", name)
 	}
 	return list, nil
 }
 
-// revocationList has the revoked certificates of one authority. A nil list has none.
-type revocationList struct {
-	issuer  []byte
-	serials map[string]struct{}
-}
+// revocationList is a set of revoked certificates.
+type revocationList map[certificateID]bool
+
+type certificateID struct{ issuer, serial string }
 
 var errRevoked = errors.New("the certificate is revoked")
 
-// readRevocations reads a list in PEM or DER. It must be signed by one of the authorities.
-func readRevocations(name string, authorities []*x509.Certificate) (*revocationList, error) {
-	parsed, err := parseRevocations(name)
+// readRevocations reads all lists of a file. Each must be signed by one of the authorities.
+func readRevocations(name string, authorities []*x509.Certificate) (revocationList, error) {
+	lists, err := parseRevocations(name)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return parsed.CheckSignatureFrom(a) == nil }) {
-		return nil, fmt.Errorf("%s: none of the trusted authorities has signed this list; name the list of your authority", name)
+	revoked := revocationList{}
+	for _, list := range lists {
+		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
+			return nil, fmt.Errorf("%s: none of the trusted authorities has signed the list of %q; remove it, or add its issuer to the CA file", name, list.Issuer)
+		}
+		for _, entry := range list.RevokedCertificateEntries {
+			revoked[certificateID{string(list.RawIssuer), entry.SerialNumber.String()}] = true
+		}
 	}
-	list := &revocationList{issuer: parsed.RawIssuer, serials: map[string]struct{}{}}
-	for _, entry := range parsed.RevokedCertificateEntries {
-		list.serials[entry.SerialNumber.String()] = struct{}{}
-	}
-	return list, nil
+	return revoked, nil
 }
 
-func parseRevocations(name string) (*x509.RevocationList, error) {
-	content, err := readFile(name)
+// parseRevocations returns the lists in a file of PEM blocks or concatenated DER. There is at least one. Anything else in
+// the file is an error, because it could be a list that would not take effect.
+func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
+	der, err := readFile(name)
 	if err != nil {
 		return nil, err
 	}
-	if block, _ := pem.Decode(content); block != nil {
-		content = block.Bytes
+	if isText(der) {
+		blocks, outside, err := decodePEM(name, der)
+		if err != nil {
+			return nil, err
+		}
+		if len(bytes.TrimSpace(outside)) > 0 {
+			return nil, fmt.Errorf("%s: there is text outside the PEM blocks; name a file with only lists of revoked certificates (CRL)", name)
+		}
+		der = nil
+		for _, block := range blocks {
+			der = append(der, block.Bytes...)
+		}
 	}
-	parsed, err := x509.ParseRevocationList(content)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w; name a list of revoked certificates (CRL)", name, err)
+	for len(der) > 0 || lists == nil {
+		list, err := x509.ParseRevocationList(der)
+		if err != nil {
+			return nil, fmt.Errorf("%s: list %d: %w; name a file with only lists of revoked certificates (CRL), all PEM or all DER", name, len(lists)+1, err)
+		}
+		lists, der = append(lists, list), der[len(list.Raw):]
 	}
-	return parsed, nil
+	return lists, nil
 }
 
-// check returns an error if a certificate of the connection's peer is revoked.
-func (l *revocationList) check(state tls.ConnectionState) error {
-	if l == nil {
-		return nil
-	}
-	for _, c := range state.PeerCertificates {
-		if _, revoked := l.serials[c.SerialNumber.String()]; revoked && string(c.RawIssuer) == string(l.issuer) {
+// check returns an error if a certificate of the connection's peer is revoked. That includes an intermediate CA that the
+// peer did not send because it is in the CA file.
+func (l revocationList) check(state tls.ConnectionState) error {
+	for _, c := range slices.Concat(state.PeerCertificates, slices.Concat(state.VerifiedChains...)) {
+		if l[certificateID{string(c.RawIssuer), c.SerialNumber.String()}] {
 			return fmt.Errorf("%w: %q, serial number %x", errRevoked, c.Subject.CommonName, c.SerialNumber)
 		}
 	}

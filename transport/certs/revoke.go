@@ -22,12 +22,22 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 		return fmt.Errorf("%s: not a certificate of this authority: %w; only its own can be revoked", certFile, err)
 	}
 	list := &x509.RevocationList{Number: big.NewInt(0), ThisUpdate: time.Now(), NextUpdate: a.certificate.NotAfter}
+	var others []byte // the lists of other authorities stay as they are
 	if _, err := os.Stat(listFile); !errors.Is(err, fs.ErrNotExist) {
-		before, err := parseRevocations(listFile)
+		lists, err := parseRevocations(listFile)
 		if err != nil {
 			return err
 		}
-		list.RevokedCertificateEntries, list.Number = before.RevokedCertificateEntries, before.Number
+		for _, old := range lists {
+			if old.CheckSignatureFrom(a.certificate) != nil {
+				others = append(others, encodeList(old.Raw)...)
+				continue
+			}
+			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, old.RevokedCertificateEntries...)
+			if old.Number != nil && old.Number.Cmp(list.Number) > 0 {
+				list.Number = old.Number
+			}
+		}
 	}
 	list.Number = new(big.Int).Add(list.Number, big.NewInt(1))
 	list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
@@ -38,8 +48,12 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 	}
 	// A member that reads the file at this moment gets the old or the new list.
 	next := listFile + ".new"
-	if err := writeNew(next, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: content}), 0o644); err != nil {
+	if err := writeNew(next, append(encodeList(content), others...), 0o644); err != nil {
 		return err
 	}
 	return os.Rename(next, listFile)
+}
+
+func encodeList(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})
 }

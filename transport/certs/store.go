@@ -61,7 +61,7 @@ type stamp struct {
 type loaded struct {
 	certificate    *tls.Certificate // nil: none
 	authorities    *x509.CertPool   // nil: those of the operating system
-	revoked        *revocationList
+	revoked        revocationList
 	server, client *tls.Config
 }
 

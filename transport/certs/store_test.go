@@ -160,7 +160,7 @@ func TestWrongFiles(t *testing.T) {
 		{Options{CertFile: path("future.crt"), KeyFile: path("future.key")}, "check this machine's clock"},
 		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("text")}, "text: there is no certificate in it"},
 		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("text")}, "text: "},
-		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")}, "none of the trusted authorities has signed this list"},
+		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")}, "none of the trusted authorities has signed the list of"},
 	} {
 		_, err := Open(row.o)
 		require.ErrorContains(t, err, row.want)
