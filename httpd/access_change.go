@@ -105,8 +105,10 @@ func (s *Server) serveAuthSwitch(ctx *fasthttp.RequestCtx, x *requestState) {
 			return nil, refusef(fasthttp.StatusConflict, "already disabled")
 		case next.Enabled && a.User(kernel.RootName) == nil:
 			return nil, refusef(fasthttp.StatusConflict, "No root user available, please create one")
-		case next.Enabled && a.Role(kernel.GuestRole) == nil:
-			return next.WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}), nil
+		case !next.Enabled:
+			next.WasEnabled = s.replica.FeatureLevel() >= kernel.PrivilegedLevel
+		case !a.WasEnabled && a.Role(kernel.GuestRole) == nil:
+			return next.WithoutRole(kernel.GuestRole).WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}), nil
 		}
 		return &next, nil
 	})

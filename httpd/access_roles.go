@@ -118,6 +118,7 @@ func (s *Server) putRole(ctx *fasthttp.RequestCtx, x *requestState, name string)
 			return nil, refusef(fasthttp.StatusConflict, "Role %s already exists.", name)
 		case creates:
 			out = kernel.Role{Name: name, Read: in.Permissions.KV.Read, Write: in.Permissions.KV.Write}
+			a = a.WithoutRole(name) // earlier versions left references to deleted roles behind
 		case old == nil:
 			return nil, noRole(name)
 		default:

@@ -18,12 +18,13 @@ type token struct {
 	ID      string     `json:"id"`
 	Role    string     `json:"role"`
 	Expires *time.Time `json:"expires,omitempty"`
+	Creator string     `json:"creator,omitempty"`
 	// Token is the text that proves it. It is only in the answer that creates it.
 	Token string `json:"token,omitempty"`
 }
 
 func describeToken(t *kernel.Token) token {
-	d := token{ID: t.ID, Role: t.Role}
+	d := token{ID: t.ID, Role: t.Role, Creator: t.Creator}
 	if t.Expires != 0 {
 		at := time.Unix(int64(t.Expires), 0).UTC()
 		d.Expires = &at
@@ -81,6 +82,14 @@ func (s *Server) createToken(ctx *fasthttp.RequestCtx, x *requestState) {
 	if !s.changeAccess(ctx, x, func(a *kernel.Access) (*kernel.Access, error) {
 		if roleNamed(a, in.Role) == nil {
 			return nil, noRole(in.Role)
+		}
+		h := &ctx.Request.Header
+		if a.Enabled && s.replica.FeatureLevel() >= kernel.PrivilegedLevel && !credentials.IsOwner(s.ownerFile, authorizationOf(h, x)) {
+			who, err := s.identify(a, h, x)
+			if err != nil {
+				return nil, err
+			}
+			created.Creator = who.TokenCreator(a)
 		}
 		return a.WithToken(created, uint64(time.Now().Unix())), nil
 	}) {

@@ -30,8 +30,7 @@ type describedUser struct {
 	Roles []role `json:"roles,omitempty"`
 }
 
-// describeUser leaves out roles that do not exist any longer. etcd answers 404 then, so that its users cannot be
-// changed with etcdctl.
+// describeUser leaves out references to deleted roles, which earlier versions kept.
 func describeUser(a *kernel.Access, u *kernel.User) describedUser {
 	d := describedUser{User: u.Name}
 	for _, name := range u.AllRoles() {
@@ -143,6 +142,11 @@ func (s *Server) putUser(ctx *fasthttp.RequestCtx, x *requestState, name string)
 			out, err = newUser(old, &in, hash)
 		} else {
 			out, err = changedUser(old, &in, hash)
+		}
+		for _, role := range slices.Concat(in.Roles, in.Grant) {
+			if err == nil && roleNamed(a, role) == nil {
+				err = noRole(role) // the grant would take effect unnoticed when such a role is created
+			}
 		}
 		return a.WithUser(out), err
 	}) {

@@ -125,7 +125,7 @@ func (o *Operation) turns(from, to *kernel.Access) bool {
 		if want.Enabled = o.Op == PutAccess; want.Enabled == from.Enabled {
 			return false
 		}
-		if want.Enabled && from.Role(kernel.GuestRole) == nil {
+		if want.Enabled && !from.WasEnabled && from.Role(kernel.GuestRole) == nil {
 			want = *want.WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}})
 		}
 	case o.Op == PostAccess:

@@ -24,6 +24,9 @@ type Access struct {
 	Revision uint64
 	// Enabled says that authentication is on. Otherwise everybody has all rights.
 	Enabled bool
+	// WasEnabled says that authentication has been disabled since the user root was created. Enabling it again does not
+	// create a guest role. It needs PrivilegedLevel.
+	WasEnabled bool
 	// Users and Roles are ordered by name, Tokens by id.
 	Users  []User
 	Roles  []Role
@@ -80,10 +83,13 @@ func (a *Access) Role(name string) *Role {
 func compareUser(u User, name string) int { return strings.Compare(u.Name, name) }
 func compareRole(r Role, name string) int { return strings.Compare(r.Name, name) }
 
-// WithUser returns a copy in which a user was added or replaced.
+// WithUser returns a copy in which a user was added or replaced. Without the root role, the user's tokens are revoked.
 func (a *Access) WithUser(u User) *Access {
 	next := *a
 	next.Users = replaced(a.Users, u, u.Name, compareUser)
+	if !slices.Contains(u.AllRoles(), RootName) {
+		return next.withoutTokens(func(t Token) bool { return t.Creator == u.Name })
+	}
 	return &next
 }
 
@@ -105,18 +111,24 @@ func replaced[T any](list []T, element T, name string, compare func(T, string) i
 	return slices.Insert(list, i, element)
 }
 
-// WithoutUser returns a copy without a user.
+// WithoutUser returns a copy without a user and the tokens that the user created.
 func (a *Access) WithoutUser(name string) *Access {
-	next := *a
+	next := a.withoutTokens(func(t Token) bool { return t.Creator == name })
 	next.Users = slices.DeleteFunc(slices.Clone(a.Users), func(u User) bool { return u.Name == name })
-	return &next
+	next.WasEnabled = a.WasEnabled && name != RootName
+	return next
 }
 
-// WithoutRole returns a copy without a role. Its users keep its name, as in etcd.
+// WithoutRole returns a copy without a role, its tokens and its grants, so that a later role of that name starts unused.
 func (a *Access) WithoutRole(name string) *Access {
-	next := *a
+	next := a.withoutTokens(func(t Token) bool { return t.Role == name })
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
-	return &next
+	next.Users = slices.Clone(a.Users)
+	for i := range next.Users {
+		u := &next.Users[i]
+		u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return role == name })
+	}
+	return next
 }
 
 // Replace returns the command that puts a in place of the Access from which it was copied. It is refused

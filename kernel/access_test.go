@@ -35,12 +35,12 @@ func TestAccess(t *testing.T) {
 	assert.NotNil(t, before.Access.User("ann"), "earlier views keep what they had")
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		a := s.View().Access
-		assert.Equal(t, &Access{Revision: 2, Enabled: true, Users: first.Users[1:], Roles: first.Roles[1:], Tokens: first.Tokens}, a)
+		assert.Equal(t, &Access{Revision: 2, Enabled: true, Users: first.Users[1:], Roles: first.Roles[1:], Tokens: first.Tokens[1:]}, a)
 		assert.Nil(t, a.User("ann"))
 		assert.Nil(t, a.Role("dev"))
 		assert.Equal(t, StoreIndex(0), s.Index())
 	}
-	l.must(l.s.Access().WithUser(first.Users[0]).WithRole(first.Roles[0]).WithRole(first.Roles[0]).Replace())
+	l.must(l.s.Access().WithUser(first.Users[0]).WithRole(first.Roles[0]).WithRole(first.Roles[0]).WithToken(first.Tokens[0], 0).Replace())
 	assert.Equal(t, hash, l.s.Snapshot().StateHash(), "the revision is not part of it")
 }
 
@@ -206,4 +206,13 @@ func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
 	l.must(c)
 	c.Path, c.Recursive = "/dir/k", false
 	l.must(c)
+}
+
+func TestLaterAccessFieldsSurviveSnapshots(t *testing.T) {
+	l := newLeader(t)
+	a := someAccess()
+	a.WasEnabled, a.Tokens[0].Creator = true, "ann"
+	l.must(a.Replace())
+	a.Revision = 1
+	assert.Equal(t, a, restored(t, snapshotBytes(t, l.s)).Access())
 }

@@ -7,6 +7,8 @@ import (
 
 const (
 	accessEnabled = 1 << iota
+	accessWasEnabled
+	accessCreators
 	accessFlagsEnd
 )
 
@@ -15,6 +17,12 @@ func (a *Access) append(b []byte) []byte {
 	flags := byte(0)
 	if a.Enabled {
 		flags = accessEnabled
+	}
+	if a.WasEnabled {
+		flags |= accessWasEnabled
+	}
+	if a.hasCreators() {
+		flags |= accessCreators
 	}
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
@@ -31,6 +39,9 @@ func (a *Access) append(b []byte) []byte {
 		t := &a.Tokens[i]
 		b = appendString(appendString(appendString(b, t.ID), t.Hash), t.Role)
 		b = binary.AppendUvarint(b, t.Expires)
+		if flags&accessCreators != 0 {
+			b = appendString(b, t.Creator)
+		}
 	}
 	return b
 }
@@ -90,7 +101,10 @@ func (r *reader) access() *Access {
 		last = role.Name
 		a.Roles = append(a.Roles, role)
 	}
-	a.Tokens = r.tokens()
+	a.WasEnabled, a.Tokens = flags&accessWasEnabled != 0, r.tokens(flags&accessCreators != 0)
+	if a.hasCreators() != (flags&accessCreators != 0) {
+		r.fail("creators of tokens")
+	}
 	if err := a.check(); err != nil && r.err == nil {
 		r.err = err
 	}

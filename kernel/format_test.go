@@ -126,7 +126,7 @@ func formatSecret(t *testing.T) string {
 }
 
 func formatAccess(t *testing.T) string {
-	a := &Access{Revision: 7, Enabled: true, Users: []User{{Name: "root", Password: "\x01\x02", Roles: []string{"root"}}}, Roles: []Role{{Name: "guest", Read: []string{"/*"}}}, Tokens: []Token{{"id", "\x03", "guest", 300}}}
+	a := &Access{Revision: 7, Enabled: true, Users: []User{{Name: "root", Password: "\x01\x02", Roles: []string{"root"}}}, Roles: []Role{{Name: "guest", Read: []string{"/*"}}}, Tokens: []Token{{"id", "\x03", "guest", 300, ""}}}
 	return example(t, appendAccess(nil, recordAccess, a), []field{
 		{"A, revision 7", "A\x07"},
 		{"flags: authentication is on", "\x01"},

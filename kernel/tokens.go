@@ -13,6 +13,8 @@ type Token struct {
 	Role string
 	// Expires is a Unix time in seconds, 0 for never. It is compared with wall clocks, and not by the state machine.
 	Expires uint64
+	// Creator is the user who must keep the root role for the token to stay valid, or "" for none. It needs PrivilegedLevel.
+	Creator string
 }
 
 func compareToken(t Token, id string) int { return strings.Compare(t.ID, id) }
@@ -27,17 +29,20 @@ func (a *Access) Token(id string) *Token {
 
 // WithToken returns a copy in which a token was added. Those that have expired before now are removed.
 func (a *Access) WithToken(t Token, now uint64) *Access {
-	next := *a
-	next.Tokens = slices.DeleteFunc(slices.Clone(a.Tokens), func(old Token) bool { return old.ID == t.ID || old.Expires != 0 && old.Expires <= now })
+	next := a.withoutTokens(func(old Token) bool { return old.ID == t.ID || old.Expires != 0 && old.Expires <= now })
 	i, _ := slices.BinarySearchFunc(next.Tokens, t.ID, compareToken)
 	next.Tokens = slices.Insert(next.Tokens, i, t)
-	return &next
+	return next
 }
 
 // WithoutToken returns a copy without a token.
 func (a *Access) WithoutToken(id string) *Access {
+	return a.withoutTokens(func(t Token) bool { return t.ID == id })
+}
+
+func (a *Access) withoutTokens(revoke func(Token) bool) *Access {
 	next := *a
-	next.Tokens = slices.DeleteFunc(slices.Clone(a.Tokens), func(t Token) bool { return t.ID == id })
+	next.Tokens = slices.DeleteFunc(slices.Clone(a.Tokens), revoke)
 	return &next
 }
 
@@ -51,9 +56,16 @@ func (a *Access) NextExpiry(now uint64) (at uint64) {
 	return at
 }
 
-func (r *reader) tokens() (list []Token) {
+func (a *Access) hasCreators() bool {
+	return slices.ContainsFunc(a.Tokens, func(t Token) bool { return t.Creator != "" })
+}
+
+func (r *reader) tokens(withCreators bool) (list []Token) {
 	for range r.count(MaxAccessBytes) {
-		t := Token{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.uvarint()}
+		t := Token{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.uvarint(), ""}
+		if withCreators {
+			t.Creator = r.string(MaxNameBytes, true)
+		}
 		if t.ID == "" || len(list) > 0 && t.ID <= list[len(list)-1].ID {
 			r.fail("order of tokens")
 			return nil

@@ -56,3 +56,15 @@ func (i Identity) Roles(a *kernel.Access) []string {
 	}
 	return nil
 }
+
+// TokenCreator returns the kernel.Token.Creator for a token that this identity creates. Tokens inherit it. The user root
+// cannot lose its role, so its tokens have none.
+func (i Identity) TokenCreator(a *kernel.Access) string {
+	if t := a.Token(i.name); i.isToken && t != nil {
+		return t.Creator
+	}
+	if i.name == kernel.RootName {
+		return ""
+	}
+	return i.name
+}
