@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd/credentials"
 	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
@@ -124,7 +125,11 @@ func (s *Server) sendAuthSwitch(ctx *fasthttp.RequestCtx, x *requestState) {
 		s.deny(ctx, x, accessUnknown)
 		return
 	}
-	sendJSON(ctx, map[string]bool{"enabled": a.Enabled})
+	status := map[string]any{"enabled": a.Enabled}
+	if a.Enabled && ctx.QueryArgs().Has("guest") { // without it, the response is exactly etcd's
+		status["guest_access"] = credentials.GuestAccessOf(a)
+	}
+	sendJSON(ctx, status)
 }
 
 // beginAuth sets the headers of a response about users and roles. If the method is not one of methods, it responds with

@@ -83,9 +83,9 @@ func (s *Server) createToken(ctx *fasthttp.RequestCtx, x *requestState) {
 		if roleNamed(a, in.Role) == nil {
 			return nil, noRole(in.Role)
 		}
-		h := &ctx.Request.Header
-		if a.Enabled && s.replica.FeatureLevel() >= kernel.PrivilegedLevel && !credentials.IsOwner(s.ownerFile, authorizationOf(h, x)) {
-			who, err := s.identify(a, h, x)
+		c := newCaller(&ctx.Request.Header, x)
+		if a.Enabled && s.replica.FeatureLevel() >= kernel.PrivilegedLevel && !credentials.IsOwner(s.ownerFile, c.authorization) {
+			who, err := s.identify(a, c)
 			if err != nil {
 				return nil, err
 			}

@@ -34,9 +34,10 @@ func statusCommand() *cli.Command {
 
 // clusterStatus is the answer to /api/v1/status.
 type clusterStatus struct {
-	Health  string   `json:"health"`
-	Causes  []string `json:"causes"`
-	Members []struct {
+	Health      string      `json:"health"`
+	Causes      []string    `json:"causes"`
+	GuestAccess guestAccess `json:"guest_access"`
+	Members     []struct {
 		Name    string `json:"name"`
 		UID     uint64 `json:"uid"`
 		Address string `json:"address"`
@@ -96,6 +97,9 @@ func printStatus(cmd *cli.Command, s *clusterStatus) error {
 		if err := table.Flush(); err != nil {
 			return err
 		}
+	}
+	if notice := s.GuestAccess.notice(); notice != "" {
+		text.WriteString("\n" + notice)
 	}
 	return write(cmd.Root().Writer, text.Bytes())
 }

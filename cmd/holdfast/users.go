@@ -15,25 +15,6 @@ import (
 
 // The commands for users, roles and authentication are those of etcdctl with ETCDCTL_API=2.
 
-func authCommand() *cli.Command {
-	change := func(name, usage, method, done string) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, Action: func(ctx context.Context, cmd *cli.Command) error {
-			if _, err := program.Arguments(cmd, 0, 0); err != nil {
-				return err
-			}
-			return changeAccess(ctx, cmd, method, "enable", nil, done)
-		}}
-	}
-	return &cli.Command{
-		Name: "auth", Category: categoryCluster,
-		Usage: "switch authentication on and off",
-		Commands: []*cli.Command{
-			change("enable", "from now on requests need rights; there must be a user root", http.MethodPut, "Authentication Enabled"),
-			change("disable", "everybody may do everything again", http.MethodDelete, "Authentication Disabled"),
-		},
-	}
-}
-
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
 		return []cli.Flag{&cli.StringSliceFlag{Name: "roles", Usage: "comma-separated `ROLES`", Local: true}}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd/credentials"
 	"holdfast/kernel/archive/backup"
 	"holdfast/kernel/replica"
 )
@@ -19,6 +20,8 @@ type status struct {
 	Members     []member            `json:"members"`
 	// Restore is the last restore of tables, null without one, and while authentication is on.
 	Restore *backup.RestoreProgress `json:"restore"`
+	// GuestAccess is present while authentication is on.
+	GuestAccess *credentials.GuestAccess `json:"guest_access,omitempty"`
 }
 
 type member struct {
@@ -37,6 +40,7 @@ func (h *Handler) status(_ context.Context, ctx *fasthttp.RequestCtx, _ string) 
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},
 	}
 	if v := h.Applied(); v != nil {
+		answer.GuestAccess = credentials.GuestAccessOf(v.Access)
 		// Everybody may ask for the status, and the restore names tables. With users, GET /restore has it for root.
 		if answer.AuthEnabled = v.Access.Enabled; !answer.AuthEnabled {
 			answer.Restore = backup.LastRestore(v)
