@@ -82,7 +82,7 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	}
 	line(rootPassword, client("", "user", "add", "root")...)
 	line("", client("", "auth", "enable")...)
-	line("", client("root:"+rootPassword, "role", "revoke", "guest", "--path", "/*", "--readwrite")...)
+	line("", client("root:"+rootPassword, "role", "remove", "guest")...)
 	line("", client("root:"+rootPassword, "role", "add", "patroni")...)
 	line("", client("root:"+rootPassword, "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
 	line(patroniPassword, client("root:"+rootPassword, "user", "add", "patroni")...)
