@@ -22,7 +22,7 @@ func (s *Server) SetAgent(a *cluster.Agent) {
 	} else {
 		s.bootstrap.Store(s.newBootstrap(a))
 	}
-	s.consul.Store(&consul.Handler{Agent: a, Version: s.build, Revision: s.revision})
+	s.consul.Store(&consul.Handler{Agent: a, Credential: joinCredential, Version: s.build, Revision: s.revision})
 	s.antfly.Store(&antfly.Handler{Agent: a, Secrets: s.secrets, Health: s.Health, Applied: s.applied, Backups: s.backups, Restores: s.restores})
 }
 

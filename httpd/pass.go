@@ -53,7 +53,7 @@ func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte)
 		var stop func()
 		work, stop = whileConnected(ctx)
 		defer stop()
-		// The kernel of a frozen server keeps its connections open. Only gossip tells that it has failed.
+		// The kernel of a frozen server keeps its connections open. Only the list of servers shows that it has failed.
 		r.KeepWaiting = func(server string) bool { return work.Err() == nil && slices.Contains(a.ServerURLs(), server) }
 	}
 	limited, cancel := context.WithTimeout(work, passTime)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,44 +19,70 @@ import (
 
 	"holdfast/httpd/proxy"
 	"holdfast/kernel/cluster"
+	"holdfast/transport"
 )
 
-// directory is the gossip of a client agent whose servers are members of a trio.
+// directory is the gossip and the peer network of a client agent whose servers are members of a trio. The agent hears
+// of only the listed servers, and reaches only their peer ports.
 type directory struct {
 	cluster.Gossip // has no other calls
-	mu             sync.Mutex
-	servers        []int
+	transport.Network
+	t       *testing.T
+	agent   *cluster.Agent
+	changed func()
+	mu      sync.Mutex
+	servers []int
 }
 
 func (d *directory) Nodes() (nodes []cluster.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, i := range d.servers {
-		nodes = append(nodes, cluster.Node{
-			Role: cluster.RoleServer, Status: cluster.Alive, Cluster: 1, PeerAddr: fmt.Sprintf("n%d:2380", i), ClientURLs: []string{fmt.Sprintf("http://h%d:2379", i)},
-		})
+		nodes = append(nodes, cluster.Node{Role: cluster.RoleServer, Status: cluster.Alive, Cluster: 1, PeerAddr: fmt.Sprintf("n%d:2380", i)})
 	}
 	return nodes
 }
 
+func (d *directory) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if !slices.ContainsFunc(d.Nodes(), func(n cluster.Node) bool { return n.PeerAddr == addr }) {
+		return nil, transport.ErrRefused
+	}
+	return d.Network.Dial(ctx, addr)
+}
+
+// set changes the list, and waits until the agent uses exactly these servers.
 func (d *directory) set(servers ...int) {
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.servers = servers
+	d.mu.Unlock()
+	d.changed()
+	var want []string
+	for _, i := range servers {
+		want = append(want, fmt.Sprintf("http://h%d:2379", i))
+	}
+	require.Eventually(d.t, func() bool {
+		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool { return strings.HasPrefix(u, "https:") }))
+	}, answerTimeout, time.Millisecond)
 }
 
 func (d *directory) Update(cluster.Node) {}
+func (d *directory) Forget(string)       {}
 func (d *directory) Close() error        { return nil }
 
 // clientAgent starts a client agent at h4, which dial(4) connects to.
 func (c *trio) clientAgent(servers ...int) *directory {
-	d := &directory{servers: servers}
 	host := c.network.Host("h4")
+	d := &directory{Network: host, t: c.t}
 	a, err := cluster.StartAgent(context.Background(), cluster.Config{
-		Name: "agent", Mode: cluster.Client, Network: host, ListenPeer: []string{"h4:2380"}, PeerURL: "http://h4:2380",
-		StartGossip: func(cluster.GossipConfig) (cluster.Gossip, error) { return d, nil },
+		Name: "agent", Mode: cluster.Client, Network: d, ListenPeer: []string{"h4:2380"}, PeerURL: "http://h4:2380",
+		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
+			d.changed = cfg.Changed
+			return d, nil
+		},
 	})
 	require.NoError(c.t, err)
+	d.agent = a
+	d.set(servers...)
 	ln, err := host.Listen("h4:2379")
 	require.NoError(c.t, err)
 	s, served := New(Config{Network: host}), make(chan error, 1)

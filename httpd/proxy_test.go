@@ -37,6 +37,7 @@ type trio struct {
 
 type one struct {
 	*cluster.Member
+	node   *cluster.Agent
 	server *Server
 	served chan error
 }
@@ -89,7 +90,7 @@ func (c *trio) start(i int) {
 	http := c.network.Host(fmt.Sprintf("h%d", i))
 	ln, err := http.Listen(addr)
 	require.NoError(c.t, err)
-	o := &one{Member: m, server: New(Config{Replica: m.Replica(), Network: http, TLSNetwork: c.tlsClients}), served: make(chan error, 1)}
+	o := &one{Member: m, node: a, server: New(Config{Replica: m.Replica(), Network: http, TLSNetwork: c.tlsClients}), served: make(chan error, 1)}
 	o.server.SetAgent(a)
 	go func() { o.served <- o.server.Serve(ln) }()
 	if c.tlsServer != nil {
@@ -105,7 +106,7 @@ func (c *trio) stop(i int) {
 	}
 	_ = o.server.Shutdown(context.Background()) // a test may have left a request hanging
 	require.NoError(c.t, <-o.served)
-	require.NoError(c.t, o.Close())
+	require.NoError(c.t, o.node.Close())
 }
 
 func (c *trio) ready(i int) {

@@ -203,7 +203,6 @@ func (s *Server) SetReplica(r *replica.Replica) {
 	if s.networks.HTTP != nil {
 		s.proxyClient = s.newProxyClient()
 	}
-	s.answerNodes(r)
 	s.hasReplica.Store(true)
 	go antfly.CarryOnRestores(r, s.restores)
 }

@@ -20,7 +20,7 @@
 //
 //	offset  size  field
 //	0       4     magic, "HFST"
-//	4       1     protocol: 1 raft, 2 member (requests between members), 3 reserved;
+//	4       1     protocol: 1 raft, 2 member (requests between members), 3 reserved, 4 gossip, 5 node;
 //	              in an answer 0 served, 1 refused because the peer belongs to
 //	              another cluster; docs/format-peer.md has the others
 //	5       1     version of the preamble, 2

@@ -31,6 +31,8 @@ var (
 	ErrOtherSecret = errors.New("it has another --encrypt key than this node; start both with the same --encrypt KEY")
 	// ErrPassedOn means that both ends know the secret, and somebody is between them.
 	ErrPassedOn = errors.New("somebody passes on what the two nodes say to each other; if the network translates addresses, start all with --peer-auto-tls")
+	// ErrAgentCertificate means that the certificate of a client agent was used for something that only members may do.
+	ErrAgentCertificate = errors.New("an agent certificate cannot act as a member; issue the certificates of servers without --agent")
 	// ErrNoLineage is wrapped together with ErrForeign if the cluster ids are equal and one of the
 	// two members has no lineage yet. Usually that member is about to get the other's.
 	ErrNoLineage = errors.New("one has no lineage yet")

@@ -263,6 +263,10 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	if err != nil {
 		return p, err
 	}
+	if IsAgent(c) && p.proto != ProtoGossip && p.proto != ProtoNode {
+		answerLast(c, appendPreamble(nil, onlyMembers, ClusterIdentity{}))
+		return p, ErrAgentCertificate
+	}
 	self := m.Identity()
 	foreign := self.Check(p.peer, p.proto)
 	if p.withIdentity {

@@ -23,8 +23,9 @@ const (
 	protoReserved Proto = 3 // not used
 
 	ProtoGossip Proto = 4 // the streams of gossip, whose packets come over UDP
+	ProtoNode   Proto = 5 // status queries and admission: see kernel/cluster/rpc.go
 
-	protoEnd Proto = 5
+	protoEnd Proto = 6
 )
 
 // String returns the name of the protocol.
@@ -36,6 +37,8 @@ func (p Proto) String() string {
 		return "member"
 	case ProtoGossip:
 		return "gossip"
+	case ProtoNode:
+		return "node"
 	}
 	return fmt.Sprintf("protocol %d", byte(p))
 }
@@ -58,12 +61,14 @@ const (
 	otherSecret   = 5
 	passedOn      = 6
 	withoutTLS    = 7
+	onlyMembers   = 8
 )
 
 // refusals are the answers to who has not said yet to which cluster it belongs.
 var refusals = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
 	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, passedOn: ErrPassedOn,
+	onlyMembers: ErrAgentCertificate,
 }
 
 // refusalOf returns the error for a refusal that begins with head, of at least five bytes. For all else it returns nil.
@@ -122,24 +127,29 @@ func readPreamble(r io.Reader) (preamble, error) {
 // DialProto opens a connection to the peer port at addr for proto. Both ends exchange their
 // identities; peer is that of the other end. If the peer belongs to another cluster, the error
 // wraps [ErrForeign]. If the peer does not serve proto it closes the connection: the first read then
-// returns io.EOF.
+// returns io.EOF. A peer with an agent certificate may serve only gossip; for other protocols the error
+// wraps [ErrAgentCertificate].
 //
 // Peers of an earlier build close a connection whose preamble they do not know. A member with a
 // lineage has no such peers. A member without one dials again, with the preamble of earlier builds,
 // and then returns the zero ClusterIdentity.
 func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
+	greet := func(c net.Conn, preamble []byte) error {
+		if proto != ProtoGossip && IsAgent(c) {
+			return ErrAgentCertificate
+		}
+		_, err := c.Write(preamble)
+		return err
+	}
 	c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) (err error) {
-		if _, err = c.Write(appendPreamble(nil, proto, self)); err == nil {
+		if err = greet(c, appendPreamble(nil, proto, self)); err == nil {
 			peer, err = readAnswer(c, self)
 		}
 		return err
 	})
 	if self.Lineage == ([16]byte{}) && closedByPeer(err) {
 		peer = ClusterIdentity{}
-		c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) error {
-			_, err := c.Write(appendPreambleV1(nil, proto))
-			return err
-		})
+		c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) error { return greet(c, appendPreambleV1(nil, proto)) })
 	}
 	if err != nil {
 		return nil, peer, fmt.Errorf("transport: dial %s for %v: %w", addr, proto, err)

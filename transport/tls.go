@@ -17,6 +17,8 @@ type TLSConfig struct {
 	Server func() *tls.Config
 	// Client returns the configuration for dialled connections. Without it Dial fails.
 	Client func() *tls.Config
+	// PeerPort marks the connections of peers with an agent certificate: see [IsAgent].
+	PeerPort bool
 	// Optional accepts connections without TLS, too, and dials again without it if TLS fails. So members can begin
 	// to use TLS one after the other. It protects from nobody who can change what the network carries.
 	Optional bool
@@ -61,6 +63,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		cfg.ServerName = host
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
+	secured.peerPort = n.cfg.PeerPort
 	err = secured.shake(ctx)
 	if err == nil {
 		return secured, nil
@@ -90,7 +93,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Server(raw, l.cfg.Server()) })
-	secured.optional, secured.refused = l.cfg.Optional, l.cfg.Refused
+	secured.optional, secured.refused, secured.peerPort = l.cfg.Optional, l.cfg.Refused, l.cfg.PeerPort
 	return secured, nil
 }
 

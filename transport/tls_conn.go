@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/transport/certs"
 )
 
 var (
@@ -32,7 +34,9 @@ type tlsConn struct {
 	optional bool // the peer may speak without TLS
 	refused  func(peer net.Addr, cause error)
 	state    atomic.Int32
-	name     string // the common name of the peer's certificate
+	name     string // the user that the peer's certificate names
+	agent    bool   // the peer has an agent certificate
+	peerPort bool   // see TLSConfig.PeerPort
 
 	mu sync.Mutex // held during writes
 	// encrypted is how many of the next bytes to write are in out already.
@@ -52,7 +56,7 @@ func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
 }
 
 // PeerName returns the common name of the verified certificate of a connection's peer. It is empty without
-// TLS, without a certificate, and before the handshake.
+// TLS, without a certificate, before the handshake, and for member and agent certificates, which are not users.
 func PeerName(c net.Conn) string {
 	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsShaken {
 		return t.name
@@ -66,13 +70,37 @@ func IsTLS(c net.Conn) bool {
 	return ok && t.state.Load() == tlsShaken
 }
 
+// agentAddr is the remote address of a peer with an agent certificate. The address carries this mark because every
+// wrapper of a connection passes it through, so no wrapper can make an agent look like a member.
+type agentAddr struct{ net.Addr }
+
+// RemoteAddr implements net.Conn.
+func (c *tlsConn) RemoteAddr() net.Addr {
+	if c.state.Load() == tlsShaken && c.agent {
+		return agentAddr{c.Conn.RemoteAddr()}
+	}
+	return c.Conn.RemoteAddr()
+}
+
+// IsAgent reports whether the other end of a peer connection has presented an agent certificate. On an accepted
+// connection the result is valid after the first Read.
+func IsAgent(c net.Conn) bool {
+	_, ok := c.RemoteAddr().(agentAddr)
+	return ok
+}
+
 // shake makes the handshake.
 func (c *tlsConn) shake(ctx context.Context) error {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err
 	}
 	if state := c.ConnectionState(); len(state.VerifiedChains) > 0 {
-		c.name = state.PeerCertificates[0].Subject.CommonName
+		switch leaf := state.PeerCertificates[0]; certs.KindOf(leaf) {
+		case certs.Agent:
+			c.agent = c.peerPort
+		case certs.User:
+			c.name = leaf.Subject.CommonName
+		}
 	}
 	c.out.established.Store(true)
 	c.state.Store(tlsShaken)

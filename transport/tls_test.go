@@ -127,6 +127,37 @@ func TestPeerName(t *testing.T) {
 	require.Empty(t, PeerName(local))
 }
 
+// Only a user certificate names a user. The peer port recognizes an agent certificate, and the client port does not.
+func TestCertificateKinds(t *testing.T) {
+	path := func(dir, name string) string { return filepath.Join(dir, name) }
+	dir := t.TempDir()
+	ca, err := certs.NewAuthority("test")
+	require.NoError(t, err)
+	require.NoError(t, ca.Save(path(dir, "ca.crt"), path(dir, "ca.key")))
+	authority, err := certs.OpenAuthority(path(dir, "ca.crt"), path(dir, "ca.key"))
+	require.NoError(t, err)
+	for kind, user := range map[certs.Kind]string{certs.User: "root", certs.Member: "", certs.Agent: ""} {
+		own := t.TempDir()
+		o := certs.Options{CertFile: path(own, "crt"), KeyFile: path(own, "key"), CAFile: path(dir, "ca.crt"), VerifyClients: true}
+		issued, err := authority.Issue(kind, "root", []string{"n1"})
+		require.NoError(t, err)
+		require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
+		store, err := certs.Open(o)
+		require.NoError(t, err)
+		for _, peerPort := range []bool{false, true} {
+			nw := shaking{TLS(NewMemory().Host("n1"), TLSConfig{Server: store.Server, Client: store.Client, PeerPort: peerPort})}
+			l, err := nw.Listen("n1:0")
+			require.NoError(t, err)
+			a, b := connect(t, nw, l)
+			for _, c := range []net.Conn{a, b} {
+				require.Equal(t, user, PeerName(c), kind)
+				require.Equal(t, peerPort && kind == certs.Agent, IsAgent(struct{ net.Conn }{c}), kind)
+			}
+			require.NoError(t, l.Close())
+		}
+	}
+}
+
 // A client that speaks HTTP without TLS gets the answer that etcd gives, and the server is told.
 func TestPlainHTTPOnATLSPort(t *testing.T) {
 	m := NewMemory()

@@ -129,6 +129,7 @@ func agentFlags(config *string) []cli.Flag {
 		number("bootstrap-expect", 0, "create the cluster when this `NUMBER` of servers with this flag know each other"),
 		text("join", "", "comma-separated peer `ADDRESSES` of other nodes to join at the start; fails if none answers"),
 		text("retry-join", "", "the same, but try until one answers; a host name may stand for several `ADDRESSES`"),
+		text("join-credential-file", "", "`FILE` with USER:PASSWORD or a token with the role root, which admits this server to a cluster with authentication"),
 		text("dead-server-after", "", "remove a member that has not answered for this `TIME`, such as 72h; default: never"),
 		text("backup-dirs", "", "comma-separated `DIRECTORIES` where backups may be kept; default: only S3"),
 		encryptFlag(text),

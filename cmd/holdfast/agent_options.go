@@ -70,15 +70,16 @@ type agentOptions struct {
 	LogFormat               string // logText or logJSON
 	AuditLog                string // a file, "-", or ""
 
-	Mode            cluster.Mode
-	Bootstrap       bool
-	BootstrapExpect int
-	DeadServerAfter time.Duration // 0: not set
-	MaxClockOffset  time.Duration
-	SocketDir       string
-	LicenseKey      ed25519.PublicKey // nil: licences are not looked at
-	Join, RetryJoin []string          // host:port
-	Encrypt         [][]byte          // keys, gossip.KeyBytes long, or nil for no key; see encryptFlag
+	Mode              cluster.Mode
+	Bootstrap         bool
+	BootstrapExpect   int
+	DeadServerAfter   time.Duration // 0: not set
+	MaxClockOffset    time.Duration
+	SocketDir         string
+	LicenseKey        ed25519.PublicKey // nil: licences are not looked at
+	Join, RetryJoin   []string          // host:port
+	JoinAuthorization string            // from --join-credential-file, in the form of the HTTP header
+	Encrypt           [][]byte          // keys, gossip.KeyBytes long, or nil for no key; see encryptFlag
 
 	TLS     certs.Options // for clients
 	AutoTLS bool          // make the certificate

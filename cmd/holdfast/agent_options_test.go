@@ -102,11 +102,11 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
 		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5,
 		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
-		BackupDirs: []string{"/srv/backup"},
+		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t",
 	}
 	config := func(o agentOptions) cluster.Config {
 		c := memberConfig(o, nil, nil)
-		c.Fatal, c.Log, c.StartGossip = nil, nil, nil // no two functions are equal
+		c.Fatal, c.Log, c.StartGossip, c.LookupHost = nil, nil, nil, nil // no two functions are equal
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {

@@ -52,7 +52,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	if err != nil {
 		return err
 	}
-	service := startService(ctx, log, o.settings, audit)
+	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen())
 	network := transport.TCP()
 	secured, err := clientTLS(&o, network, log)
 	if err != nil {
@@ -179,13 +179,7 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
 		HistoryEvents: o.HistoryEvents, Log: log.Module("cluster"), Build: program.Version,
 		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
-		StartGossip: func(c cluster.GossipConfig) (cluster.Gossip, error) {
-			var addrs []string
-			for _, u := range o.ListenPeerURLs {
-				addrs = append(addrs, listenAddr(u))
-			}
-			return gossip.Start(c, addrs, o.Encrypt)
-		},
+		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
 		Replica: replica.Config{
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},
@@ -198,6 +192,10 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 	}
 	for _, u := range o.ListenPeerURLs {
 		c.ListenPeer = append(c.ListenPeer, listenAddr(u))
+	}
+	if o.Mode != cluster.Static || o.Encrypt != nil {
+		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
+		c.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) { return gossip.Start(c, options) }
 	}
 	tune(&c.Replica)
 	if o.Discovery == nil {

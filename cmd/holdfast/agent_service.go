@@ -35,14 +35,16 @@ type service struct {
 	waiting atomic.Pointer[cluster.Agent]  // of an idle server or a client agent
 	member  atomic.Pointer[cluster.Member] // nil before it has started
 
+	openPeerPort bool // the peer port requires no credential, and there has been no warning yet
+
 	ready  bool // the service manager knows that the start is complete
 	status string
 }
 
 // startService starts the service of a node with these settings. It ends with ctx, which ends when the node
 // begins to stop.
-func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog) *service {
-	s := &service{log: log, settings: settings, audit: audit}
+func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool) *service {
+	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort}
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
 	go s.run(ctx, hangups)
@@ -86,6 +88,11 @@ func (s *service) look(tick *time.Ticker) {
 			change(m)
 		}
 		s.changes = nil
+		if s.openPeerPort && m.Replica().Applied().Access.Enabled {
+			s.openPeerPort = false
+			s.log.Warnf("authentication is on, but the peer port requires no credential, so anyone who can reach it has root's permissions; " +
+				"use --encrypt or peer certificates: see docs/tls.md")
+		}
 	}
 	ready, status := s.describe()
 	var changes []string

@@ -38,9 +38,10 @@ func certCommand() *cli.Command {
 				},
 			},
 			{
-				Name: "issue", Usage: "make a certificate: NAME.crt and NAME.key", ArgsUsage: "NAME [HOST...]", Flags: []cli.Flag{dir},
-				Description: "A member needs its host names and addresses, as they are in its URLs. A client needs\n" +
-					"none. NAME is the name of the user for which the certificate stands.",
+				Name: "issue", Usage: "make a certificate: NAME.crt and NAME.key", ArgsUsage: "NAME [HOST...]",
+				Flags: []cli.Flag{dir, &cli.BoolFlag{Name: "agent", Usage: "issue it for a client agent, which cannot act as a member", Local: true}},
+				Description: "Without hosts, the certificate is for the user NAME. With the host names and addresses of a\n" +
+					"node's URLs, it is for a member, and gives full control of the cluster. Add --agent for a client agent.",
 				Action: issueAction,
 			},
 			{
@@ -65,11 +66,20 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 			return program.Usage(cmd, "%q is not a host; write a name or an address like 10.0.0.1", host)
 		}
 	}
+	kind := certs.User
+	switch {
+	case cmd.Bool("agent") && len(args) == 1:
+		return program.Usage(cmd, "--agent needs the hosts of the client agent; add the addresses in its URLs")
+	case cmd.Bool("agent"):
+		kind = certs.Agent
+	case len(args) > 1:
+		kind = certs.Member
+	}
 	authority, err := openAuthority(cmd)
 	if err != nil {
 		return err
 	}
-	issued, err := authority.Issue(name, args[1:])
+	issued, err := authority.Issue(kind, name, args[1:])
 	return saveCertificate(cmd, name, issued, err)
 }
 

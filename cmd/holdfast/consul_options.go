@@ -1,8 +1,10 @@
 package main
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 
 	"holdfast/kernel/cluster"
@@ -41,9 +43,35 @@ func (p *optionParser) consulOptions(o *agentOptions) {
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
 		p.fail("initial-cluster", "a node with --server or --client gets its cluster from others", "leave out one of the two")
 	}
+	o.JoinAuthorization = p.joinAuthorization(o)
 	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
 		o.Name = urlHost(o.InitialAdvertisePeerURL)
 	}
+}
+
+// joinAuthorization reads the join credential. A member does not need it, so the file may be deleted after the join.
+func (p *optionParser) joinAuthorization(o *agentOptions) string {
+	const flag = "join-credential-file"
+	path := p.optional(flag)
+	if path == "" {
+		return ""
+	}
+	content, err := os.ReadFile(path)
+	line, _, _ := strings.Cut(string(content), "\n")
+	line = strings.TrimSuffix(line, "\r")
+	switch {
+	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
+		p.fail(flag, "it is used only by a server that joins others", "add --server, and --join or --retry-join")
+	case err != nil && cluster.HasMember(o.DataDir):
+		return ""
+	case err != nil:
+		p.fail(flag, err.Error(), "specify a file that this user can read")
+	case line == "":
+		p.fail(flag, "its first line is empty", "write USER:PASSWORD or a token into it")
+	case strings.Contains(line, ":"):
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(line))
+	}
+	return "Bearer " + line
 }
 
 func (p *optionParser) bootstrapExpect() int {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -42,6 +43,12 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 		keys = append(keys, key)
 	}
 	return keys
+}
+
+// peerPortIsOpen reports whether the peer port accepts nodes that present neither a certificate nor a key.
+func (o *agentOptions) peerPortIsOpen() bool {
+	hasKey := len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
+	return !hasKey && o.PeerTLSUse != peerTLSRequire
 }
 
 // withSecret returns a network whose nodes prove that they know the key of --encrypt.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -120,8 +121,15 @@ func peerNetwork(o *agentOptions, network transport.Network, log *logs.Logger) (
 	if err != nil {
 		return nil, err
 	}
+	switch isAgent := store.Kind() == certs.Agent; {
+	case isAgent && o.Mode != cluster.Client:
+		return nil, fmt.Errorf("--peer-cert-file %s: %w", options.CertFile, transport.ErrAgentCertificate)
+	case !isAgent && o.Mode == cluster.Client && options.CertFile != "":
+		log.Warnf("this client agent has a member certificate, so anyone who can read %s controls the cluster; "+
+			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
+	}
 	network = transport.TLS(network, transport.TLSConfig{
-		Server: store.Server, Client: store.Client, Optional: optional,
+		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
 		Plain: func(addr string, cause error) {
 			log.Trouble(fmt.Sprintf("TLS: the member at %s is reached without it", addr), cause)
 		},

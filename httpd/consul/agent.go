@@ -127,7 +127,7 @@ func idleRaft() map[string]string {
 }
 
 func (h *Handler) join(work context.Context, ctx *fasthttp.RequestCtx, addr string) {
-	if err := h.Agent.Join(work, addr); err != nil {
+	if err := h.Agent.Join(work, addr, h.Credential(ctx)); err != nil {
 		failWith(ctx, err)
 	}
 }

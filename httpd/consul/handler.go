@@ -40,6 +40,8 @@ const typeText = "text/plain; charset=utf-8"
 type Handler struct {
 	// Agent is this node's part in the cluster.
 	Agent *cluster.Agent
+	// Credential returns the credentials of a request to join.
+	Credential func(*fasthttp.RequestCtx) cluster.Credential
 	// Version and Revision are those of the program.
 	Version, Revision string
 }
@@ -116,6 +118,9 @@ func failWith(ctx *fasthttp.RequestCtx, err error) {
 	status := fasthttp.StatusInternalServerError
 	if errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrNotReady) {
 		status = fasthttp.StatusServiceUnavailable
+	}
+	if errors.Is(err, cluster.ErrNoConsent) {
+		status = fasthttp.StatusForbidden
 	}
 	fail(ctx, status, err.Error())
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd/credentials"
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
@@ -105,6 +107,8 @@ type Bootstrap struct {
 	NotReady func() string
 	// Restore replaces the store by that of an archive.
 	Restore func(path string) error
+	// OverTLS reports whether a request arrived over TLS.
+	OverTLS func(*fasthttp.RequestCtx) bool
 	// Version is that of the program.
 	Version string
 	Logf    func(format string, args ...any)
@@ -168,7 +172,7 @@ func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
 const actionTime = 2 * time.Minute
 
 // start begins an action, unless another one runs or this node has a cluster.
-func (b *Bootstrap) start(action string, body []byte) (refused *Problem, busy bool) {
+func (b *Bootstrap) start(action string, body []byte, overTLS bool) (refused *Problem, busy bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s := b.status().State; s != Idle && s != Failed {
@@ -186,6 +190,7 @@ func (b *Bootstrap) start(action string, body []byte) (refused *Problem, busy bo
 		b.end(refused)
 		return refused, false
 	}
+	r.overTLS = overTLS
 	b.Agent.Go(func(ctx context.Context) { b.run(ctx, action, r) })
 	return nil, false
 }
@@ -323,7 +328,7 @@ func (b *Bootstrap) join(ctx context.Context, r *request) error {
 		return err
 	}
 	b.proceed(Joining)
-	if err := b.enter(ctx, r, cluster.Entry{Through: through, Labels: r.labels()}); err != nil {
+	if err := b.enter(ctx, r, cluster.Entry{Through: through, Credential: r.credential(), Labels: r.labels()}); err != nil {
 		return err
 	}
 	return b.waitReady(ctx)

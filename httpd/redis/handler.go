@@ -74,7 +74,7 @@ func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bo
 		b.validate(ctx, action)
 		return
 	}
-	problem, busy := b.start(action, ctx.PostBody())
+	problem, busy := b.start(action, ctx.PostBody(), b.OverTLS(ctx))
 	switch {
 	case busy:
 		b.conflict(ctx)
@@ -106,6 +106,7 @@ func (b *Bootstrap) validate(ctx *fasthttp.RequestCtx, action string) {
 	s := Status{State: Idle, StartTime: timestamp()}
 	r, warnings, problem := parseRequest(action, ctx.PostBody())
 	if problem == nil {
+		r.overTLS = b.OverTLS(ctx)
 		problem = problemOf(b.tryChecks(action, r))
 	}
 	s.Warnings, s.EndTime = warnings, timestamp()

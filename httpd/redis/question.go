@@ -2,36 +2,19 @@ package redis
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"holdfast/httpd/credentials"
 	"holdfast/kernel"
+	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
 )
-
-// Before a node joins, it asks a member about the cluster, at the port between members. If the cluster has users, it
-// first proves that it has the password of an administrator: see package credentials.
-
-// question is asked twice: without a proof for the challenge, and with it for the cluster.
-type question struct {
-	User  string `json:"user"`
-	Nonce []byte `json:"nonce,omitempty"`
-	Proof []byte `json:"proof,omitempty"`
-}
-
-// answer has one of the two.
-type answer struct {
-	Challenge *credentials.Challenge `json:"challenge,omitempty"`
-	Denied    bool                   `json:"denied,omitempty"`
-	Cluster   *clusterInfo           `json:"cluster,omitempty"`
-}
 
 // clusterInfo is what a node has to know for the checks before it joins.
 type clusterInfo struct {
@@ -61,36 +44,13 @@ const (
 	labelExternal  = "external-addresses"
 )
 
-// Answer answers the question of a node that wants to join.
-func (b *Bootstrap) Answer(r *replica.Replica, text []byte) ([]byte, error) {
-	var q question
-	if err := json.Unmarshal(text, &q); err != nil {
-		return nil, errors.New("not a question that this version knows")
-	}
+// Describe returns what a node checks before it joins the cluster of r. See [cluster.JoinHandler].
+func (b *Bootstrap) Describe(r *replica.Replica) ([]byte, error) {
 	health := b.Health()
 	if !health.Serves() {
 		return nil, fmt.Errorf("its cluster is not ready: %s", health.Message())
 	}
-	var a answer
-	switch access := r.Access(); {
-	case !access.Enabled:
-		a.Cluster = b.clusterInfo(r, &health)
-	case len(q.Proof) == 0:
-		challenge := b.Users.Challenge(access, q.User, time.Now())
-		a.Challenge = &challenge
-	default:
-		err := b.Users.CheckProof(access, q.User, q.Nonce, q.Proof, time.Now())
-		user := access.User(q.User)
-		switch {
-		case errors.Is(err, credentials.ErrBusy):
-			return nil, err
-		case err != nil || !slices.Contains(user.AllRoles(), kernel.RootName):
-			a.Denied = true
-		default:
-			a.Cluster = b.clusterInfo(r, &health)
-		}
-	}
-	return json.Marshal(a)
+	return json.Marshal(b.clusterInfo(r, &health))
 }
 
 func (b *Bootstrap) clusterInfo(r *replica.Replica, health *replica.Health) *clusterInfo {
@@ -124,7 +84,7 @@ func (b *Bootstrap) askCluster(ctx context.Context, r *request) (info *clusterIn
 			tried = []attempt{{r.Cluster.Name, err.Error()}}
 		}
 		for _, addr := range addrs {
-			info, offset, err := b.ask(ctx, addr, r.Credentials.Username, r.Credentials.Password)
+			info, offset, err := b.ask(ctx, addr, r.credential())
 			var refused *Problem
 			if err == nil || errors.As(err, &refused) {
 				return info, addr, offset, err
@@ -143,11 +103,10 @@ func (b *Bootstrap) askCluster(ctx context.Context, r *request) (info *clusterIn
 		"no node of the cluster answers: %s; name the peer address of a node that is up, by default port 2380", strings.Join(reasons, "; "))
 }
 
-// cause returns the innermost error, without what was done: the address stands beside it. A node without a cluster
-// accepts the connection, and says nothing.
+// cause returns the innermost error, without what was done: the address stands beside it.
 func cause(err error) string {
-	if errors.Is(err, replica.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) {
-		return "no answer; perhaps this node has no cluster yet"
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "no response"
 	}
 	for inner := errors.Unwrap(err); inner != nil; inner = errors.Unwrap(err) {
 		var refused syscall.Errno
@@ -162,32 +121,30 @@ func cause(err error) string {
 // askTime limits how long a node is waited for.
 const askTime = 3 * time.Second
 
-func (b *Bootstrap) ask(ctx context.Context, addr, user, password string) (info *clusterInfo, offset time.Duration, err error) {
+func (b *Bootstrap) ask(ctx context.Context, addr string, credential cluster.Credential) (info *clusterInfo, offset time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	q := question{User: user}
-	for range 2 {
-		text, err := json.Marshal(q)
-		if err != nil {
-			return nil, 0, err
-		}
-		asked := b.now()
-		got, err := b.Agent.Ask(ctx, addr, text)
-		if err != nil {
-			return nil, 0, err
-		}
-		var a answer
-		if err := json.Unmarshal(got, &a); err != nil {
-			return nil, 0, fmt.Errorf("its answer is not one that this version knows: %w", err)
-		}
-		switch {
-		case a.Cluster != nil:
-			halfway := asked.Add(b.now().Sub(asked) / 2)
-			return a.Cluster, halfway.Sub(time.Unix(0, a.Cluster.UnixNano)), nil
-		case a.Challenge == nil || a.Denied:
-			return nil, 0, failed(AccessDenied, nil, "%s: the cluster refuses the credentials; send name and password of a user with the role root", addr)
-		}
-		q.Nonce, q.Proof = a.Challenge.Nonce, a.Challenge.Prove(password)
+	asked := b.now()
+	description, err := b.Agent.DescribeCluster(ctx, addr, credential)
+	switch {
+	case errors.Is(err, cluster.ErrNoConsent):
+		return nil, 0, failed(AccessDenied, nil, "%s: the cluster refuses the credentials; send name and password of a user with the role root", addr)
+	case errors.Is(err, cluster.ErrClearText):
+		return nil, 0, wrongField("credentials", "%v", err)
+	case err != nil:
+		return nil, 0, err
 	}
-	return nil, 0, errors.New("it sends one challenge after another")
+	info = new(clusterInfo)
+	if err := json.Unmarshal(description, info); err != nil {
+		return nil, 0, fmt.Errorf("its answer is not one that this version knows: %w", err)
+	}
+	// The member read its clock between the two readings here, after it had checked the password.
+	there, responded := time.Unix(0, info.UnixNano), b.now()
+	return info, min(max(0, asked.Sub(there)), responded.Sub(there)), nil
+}
+
+// credential returns the join credential of a request.
+func (r *request) credential() cluster.Credential {
+	basic := base64.StdEncoding.EncodeToString([]byte(r.Credentials.Username + ":" + r.Credentials.Password))
+	return cluster.Credential{Authorization: "Basic " + basic, NeedsTLS: r.overTLS}
 }

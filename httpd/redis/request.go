@@ -47,6 +47,8 @@ type request struct {
 	RecoveryFilename string   `json:"recovery_filename"`
 	MaxRetries       *uint    `json:"max_retries"`
 	RetryTime        *float64 `json:"retry_time"` // seconds
+
+	overTLS bool // the request arrived over TLS
 }
 
 // texts is a list of strings. One alone may come without the list.

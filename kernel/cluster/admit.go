@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/replica"
 )
 
 // logLeader logs a change of the leader.
@@ -37,56 +38,73 @@ func (m *Member) nameOf(id uint64) string {
 	return formatID(id)
 }
 
-// admitServers adds idle servers to the cluster, while this member leads it. The replica makes one
-// change after the other, and refuses one that could cost the cluster its quorum.
-func (t *tending) admitServers(ctx context.Context, a *Agent, m *Member) {
-	if t.leader != m.id {
-		return
-	}
-	table, version, _ := m.replica.Cluster()
-	if version == "" {
-		return // the cluster is being created
-	}
-	for _, n := range a.gossip.Nodes() {
-		if !n.idle() || n.Waits || n.Member == 0 || slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == n.Member }) {
-			continue
-		}
-		if err := m.admit(ctx, table, &n); err != nil {
-			if t.refused[n.Member] != err.Error() && ctx.Err() == nil {
-				a.warnf("%s is not added yet: %v", n.label(), err)
-			}
-			if len(t.refused) >= kernel.MaxMembers {
-				clear(t.refused)
-			}
-			t.refused[n.Member] = err.Error()
-			continue
-		}
-		delete(t.refused, n.Member)
-		a.logf("added peer %s (%s, member %016x), starting replication", n.PeerAddr, n.Name, n.Member)
-	}
+// lists reports whether this member has applied the addition of a member.
+func (m *Member) lists(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
 }
 
-// admit adds an idle server. If the table has another member at its address, that one has lost its data:
-// this server runs in its place. It is removed first, unless it still answers, and so is the member that the
-// server replaces.
-func (m *Member) admit(ctx context.Context, table []kernel.Member, n *Node) error {
-	url := "http://" + n.PeerAddr
+// catchUp waits until this member has the cluster's current members and permissions.
+func (m *Member) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if _, err := m.replica.Linearizable(ctx); err != nil {
+		return fmt.Errorf("the cluster is not ready: %w", err)
+	}
+	return nil
+}
+
+// admit adds the idle server with an ID and a peer address, on behalf of the caller in ctx, and returns the member ID
+// that the server must use. A member that "member add" created at that address is consent enough, and supplies the ID.
+// Otherwise the error is replica.ErrForbidden if authentication is on and the caller is not root.
+func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (uint64, error) {
+	table, _, _ := m.replica.Cluster()
+	url := "http://" + addr
+	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && (k.ID == id || len(k.ClientURLs) == 0) })
+	switch {
+	case added >= 0 && table[added].ID == id:
+		return id, nil
+	case added < 0 && !replica.Permitted(ctx, m.replica.Access()):
+		return 0, replica.ErrForbidden
+	}
+	n, err := a.statusOf(ctx, addr)
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("member %s cannot reach the server: %w; check its --initial-advertise-peer-urls", a.cfg.Name, err)
+	case n.Member != id || n.PeerAddr != addr || !n.idle():
+		return 0, fmt.Errorf("another node, %s, responds at this address; give each server its own --initial-advertise-peer-urls", n.label())
+	case n.Waits:
+		return 0, fmt.Errorf("the last bootstrap request of %s failed; repeat it, or run 'holdfast join' there", n.label())
+	case added >= 0 && n.Replaces == 0:
+		return table[added].ID, nil
+	}
+	if err = m.removeReplaced(ctx, table, n); err == nil {
+		err = m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}})
+	}
+	if err == nil {
+		a.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
+	} else if !m.lists(id) { // else a concurrent request has added it
+		return 0, err
+	}
+	return id, nil
+}
+
+// removeReplaced removes the member that an idle server replaces, and the member at its address, which has lost its data.
+func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *status) error {
 	for _, k := range table {
-		replaced := n.Replaces != 0 && k.UID == n.Replaces
-		if !replaced && !slices.Contains(k.PeerURLs, url) {
-			continue
-		}
-		if replaced && m.replica.Answers(k.ID) {
-			return fmt.Errorf("member %016x with uid %d answers, and only one that is lost can be replaced", k.ID, k.UID)
-		}
-		if m.replica.Answers(k.ID) {
-			return fmt.Errorf("member %016x answers at this address; give each server its own --initial-advertise-peer-urls", k.ID)
+		if !hasPeerURL(&k, "http://"+n.PeerAddr) {
+			if n.Replaces == 0 || k.UID != n.Replaces {
+				continue
+			}
+			if slices.ContainsFunc(m.replica.Health().Members, func(h replica.MemberHealth) bool { return h.ID == k.ID && h.State != replica.MemberFailed }) {
+				return fmt.Errorf("member %016x with uid %d is running, and only a lost member can be replaced", k.ID, k.UID)
+			}
 		}
 		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
 			return err
 		}
 	}
-	return m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: n.Member, UID: n.Replaces, PeerURLs: []string{url}})
+	return nil
 }
 
 // changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.

@@ -36,8 +36,15 @@ type Agent struct {
 	leaveErr error // set before ended is closed
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
-	// background ends with Close. It is nil without gossip.
+	// background ends with Close.
 	background context.Context //nolint:containedctx // for Go
+
+	joins atomic.Pointer[JoinHandler]
+	view  atomic.Pointer[clusterView] // of a client agent or an idle server; never nil
+	// surveying is a lock for updates of view and for candidates, the last responses of the servers that take
+	// part in --bootstrap-expect.
+	surveying  chan struct{}
+	candidates map[string]Node
 
 	found    atomic.Bool // an idle server has got its identity
 	mu       sync.Mutex
@@ -54,6 +61,12 @@ const (
 	memberInterval = 500 * time.Millisecond
 	// aloneTicks is after how many idleIntervals a server says that it is alone.
 	aloneTicks = 5
+	// idleSurveyTicks and clientSurveyTicks are the idleIntervals between two queries of the servers while nothing changes.
+	idleSurveyTicks   = 5
+	clientSurveyTicks = 10
+	// quietRefusals is the number of identical refusals after which an idle server logs the reason. The first ones are
+	// often transient.
+	quietRefusals = 3
 	// defaultPeerPort is the port of an address to join that has none.
 	defaultPeerPort = "2380"
 )
@@ -63,23 +76,31 @@ const (
 func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
-		stop: func() {},
+		surveying: make(chan struct{}, 1),
 	}
-	err := a.open(ctx)
-	if err == nil {
-		err = a.startGossip()
-	}
-	if err == nil && a.gossip != nil {
-		background, cancel := context.WithCancel(context.Background())
-		a.stop, a.background = cancel, background
-		a.wg.Go(func() { a.tend(background) })
-		a.wg.Go(func() { a.keepJoined(background) })
-		err = a.joinAtStart(ctx)
-	}
-	if err != nil {
+	a.view.Store(&clusterView{})
+	a.background, a.stop = context.WithCancel(context.Background())
+	if err := a.start(ctx); err != nil {
 		return nil, errors.Join(err, a.Close())
 	}
 	return a, nil
+}
+
+func (a *Agent) start(ctx context.Context) error {
+	if err := a.open(ctx); err != nil {
+		return err
+	}
+	requests := a.mux.Listener(transport.ProtoNode)
+	a.wg.Go(func() { a.serveNodes(a.background, requests) })
+	if err := a.startGossip(); err != nil {
+		return err
+	}
+	a.wg.Go(func() { a.tend(a.background) })
+	if a.gossip == nil {
+		return nil
+	}
+	a.wg.Go(func() { a.keepJoined(a.background) })
+	return a.joinAtStart(ctx)
 }
 
 // open starts the member if there is one, and otherwise only opens the peer port.
@@ -211,15 +232,16 @@ func (a *Agent) Wait(ctx context.Context) (*Member, error) {
 // Ended is closed when this node has left its cluster: the process should end.
 func (a *Agent) Ended() <-chan struct{} { return a.ended }
 
-// tend keeps this node's part in the cluster: it tells the others about itself, the leader adds new
-// servers, and an idle server looks for its cluster.
+// tend does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
+// a client agent updates its list of servers.
 func (a *Agent) tend(ctx context.Context) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
-	t := &tending{refused: map[uint64]string{}}
-	for ctx.Err() == nil {
+	t := &tending{}
+	for due := 0; ctx.Err() == nil; { // due is the tick of the next survey
 		select {
 		case <-a.changed:
+			due = min(due, t.surveyed+1) // a flood of gossip causes at most one survey per tick
 		case <-tick.C:
 			t.ticks++
 		case <-ctx.Done():
@@ -233,10 +255,16 @@ func (a *Agent) tend(ctx context.Context) {
 				tick.Reset(memberInterval)
 			}
 			t.logLeader(a, m)
-			t.admitServers(replica.Internal(ctx), a, m)
 			t.dead.remove(ctx, a, m)
+		case t.ticks < due || a.gossip == nil:
 		case a.cfg.Mode == Server:
-			t.findCluster(ctx, a)
+			if t.surveyed, due = t.ticks, t.ticks+idleSurveyTicks; t.findCluster(ctx, a) {
+				due = t.ticks + 1
+			}
+		default:
+			if t.surveyed, due = t.ticks, t.ticks+clientSurveyTicks; a.refreshServers(ctx, nil) && len(a.ServerURLs()) == 0 {
+				due = t.ticks + 1 // the cluster is being created
+			}
 		}
 		a.publish()
 	}
@@ -245,11 +273,13 @@ func (a *Agent) tend(ctx context.Context) {
 // tending is what tend remembers.
 type tending struct {
 	ticks     int
+	surveyed  int  // the tick of the last survey
 	slow      bool // there is a member
 	leader    uint64
 	dead      deadServers
-	refused   map[uint64]string // servers that could not be added, and why
-	toldAlone bool              // it has logged that it knows no others
+	refusal   string // why this idle server was last not admitted
+	refusals  int    // how often in a row
+	toldAlone bool   // it has logged that it knows no others
 }
 
 // publish tells the others what has changed about this node.
@@ -259,13 +289,13 @@ func (a *Agent) publish() {
 	same := sameNode(&now, &a.self)
 	a.self = now
 	a.mu.Unlock()
-	if !same {
+	if !same && a.gossip != nil {
 		a.gossip.Update(now)
 	}
 }
 
 func sameNode(a, b *Node) bool {
-	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Supports == b.Supports && a.Replaces == b.Replaces && a.Waits == b.Waits && a.Status == b.Status
+	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
 }
 
 // describe returns what the others should know about this node.
@@ -279,11 +309,11 @@ func (a *Agent) describe() Node {
 	}
 	a.mu.Lock()
 	m := a.member
-	n.Member, n.Supports, n.Replaces, n.Waits = a.id, a.supports, a.entry.Replaces, a.entry.failed
+	n.Member, n.Supports = a.id, a.supports
 	a.mu.Unlock()
 	if m != nil {
 		id := m.mux.Identity()
-		n.Member, n.Cluster, n.Lineage, n.Supports, n.Replaces, n.Waits = m.id, id.Cluster, id.Lineage, 0, 0, false
+		n.Member, n.Cluster, n.Lineage, n.Supports = m.id, id.Cluster, id.Lineage, 0
 		if m.leaving.Load() {
 			n.Status = Leaving
 		}
@@ -295,7 +325,7 @@ func (a *Agent) describe() Node {
 func (a *Agent) Go(f func(context.Context)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.background != nil && a.background.Err() == nil {
+	if a.background.Err() == nil {
 		a.wg.Go(func() { f(a.background) })
 	}
 }

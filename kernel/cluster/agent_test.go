@@ -83,7 +83,7 @@ func (c *servers) first(name string) *runningServer {
 
 func (r *runningServer) joins(other string) {
 	r.servers.t.Helper()
-	require.NoError(r.servers.t, r.Join(context.Background(), other))
+	require.NoError(r.servers.t, r.Join(context.Background(), other, Credential{}))
 }
 
 // votes waits until there are so many voters.
@@ -249,7 +249,7 @@ func TestSecondBootstrap(t *testing.T) {
 		from *runningServer
 		to   string
 	}{{a, "x"}, {x, "a"}, {b, "x"}} {
-		err := try.from.Join(context.Background(), try.to)
+		err := try.from.Join(context.Background(), try.to, Credential{})
 		require.ErrorIs(t, err, ErrTwoClusters)
 		require.ErrorContains(t, err, "remove raft/")
 	}
@@ -272,8 +272,8 @@ func TestWipedServerIsReplaced(t *testing.T) {
 	a.joins("b")
 	a.joins("d")
 	old := d.Member().ID()
-	err := a.Member().admit(context.Background(), tableOf(a), &Node{Name: "e", PeerAddr: "d:2380", Member: 7})
-	require.ErrorContains(t, err, "answers at this address")
+	_, err := a.admit(context.Background(), a.Member(), "d:2380", 7)
+	require.ErrorContains(t, err, "responds at this address")
 	d.end()
 	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
 	d = c.start("d", nil)

@@ -8,11 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
 )
 
 // ErrHasCluster says that this server has a cluster, or is about to get one.
@@ -22,6 +20,8 @@ var ErrHasCluster = errors.New("this server has a cluster already, or is about t
 type Entry struct {
 	// Through is the peer address of a member of the cluster to join. Without it the server makes a new cluster.
 	Through string
+	// Credential is presented to that member if its cluster requires authentication.
+	Credential Credential
 	// Data is that of a stopped member, with which the server goes on as a cluster of one. It stays where it is. Enter
 	// closes it.
 	Data *Recovery
@@ -57,15 +57,13 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.publish() // before the leader hears of this server
-	if err = a.Join(ctx, e.Through); err == nil {
+	if err = a.Join(ctx, e.Through, e.Credential); err == nil || errors.Is(err, errNotAdded) { // tend keeps trying
 		var m *Member
 		if m, err = a.awaitVote(ctx, e.Timeout); err == nil {
 			return m, nil
 		}
 	}
 	a.setEntry(Entry{failed: true}) // it must not take the place of a member that fails later, nor another one
-	a.publish()
 	return nil, err
 }
 
@@ -108,8 +106,8 @@ func (a *Agent) awaitVote(ctx context.Context, limit time.Duration) (*Member, er
 		m := a.Member()
 		switch {
 		case m == nil && limit > 0 && time.Since(began) > limit:
-			return nil, fmt.Errorf("the cluster has not added this server in %v; the log of its leader says why", limit)
-		case m != nil && slices.ContainsFunc(m.replica.Voters(), func(s replica.Server) bool { return s.ID == m.id }):
+			return nil, fmt.Errorf("the cluster has not added this server in %v; the log of this server says why", limit)
+		case m != nil && m.isVoter(m.id):
 			return m, nil
 		}
 	}
@@ -198,11 +196,6 @@ func (a *Agent) SetUnfinished(what string) error {
 		return fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
 	}
 	return nil
-}
-
-// Ask asks the node at a peer address a question: see [replica.Ask].
-func (a *Agent) Ask(ctx context.Context, addr string, question []byte) ([]byte, error) {
-	return replica.Ask(ctx, a.cfg.Network, addr, question)
 }
 
 // labelCommand returns the command for the next label of this member that the log lacks, or nil.

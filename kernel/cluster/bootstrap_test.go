@@ -71,7 +71,7 @@ func TestEnter(t *testing.T) {
 	require.ErrorContains(t, err, "has not added this server")
 	pause(t.Context(), time.Second)
 	assert.Nil(t, c.Member())
-	require.NoError(t, c.Join(t.Context(), "n1:2380"))
+	require.NoError(t, c.Join(t.Context(), "n1:2380", Credential{}))
 	eventually(t, "joined", func() bool { return c.Member() != nil })
 	for _, one := range []*Agent{c, b, a} {
 		require.NoError(t, one.Close())

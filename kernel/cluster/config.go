@@ -101,7 +101,11 @@ type Config struct {
 	// Join are peer addresses of other nodes, "host:port". A node without a cluster does not start if
 	// it reaches none of them. It tries those of RetryJoin until it reaches one.
 	Join, RetryJoin []string
-	// StartGossip starts the gossip. If it is nil, there is none.
+	// JoinCredential is presented to the members at those addresses if their cluster requires authentication.
+	JoinCredential Credential
+	// LookupHost resolves the host of an address to join. If it is nil, Network does.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// StartGossip starts the gossip. If it is nil, there is none, and this node cannot join others.
 	StartGossip func(GossipConfig) (Gossip, error)
 	// Build is the version of the program, for the other nodes.
 	Build string

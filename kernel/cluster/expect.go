@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -59,6 +60,33 @@ func countSupporters(self uint64, nodes []Node) int {
 		}
 	}
 	return count
+}
+
+// expectServers creates the cluster if the expected servers have chosen this one. Only their own responses count. Gossip
+// can delay the choice but not cause it: by reporting a cluster, or that a candidate that does not respond still runs.
+func (a *Agent) expectServers(found map[string]*status, gossiped []Node) {
+	if a.cfg.BootstrapExpect == 0 {
+		return
+	}
+	candidates := map[string]Node{}
+	for _, n := range gossiped {
+		if last, ok := a.candidates[n.PeerAddr]; ok && n.Status == Alive {
+			last.Supports = 0
+			candidates[n.PeerAddr] = last
+		}
+	}
+	for _, s := range found {
+		candidates[s.PeerAddr] = s.Node
+	}
+	a.candidates = candidates
+	clustered := slices.DeleteFunc(gossiped, func(n Node) bool { return n.Cluster == 0 || found[n.PeerAddr] != nil })
+	if !a.chooseCreator(slices.AppendSeq(append(clustered, a.describe()), maps.Values(candidates))) {
+		return
+	}
+	if first, err := a.firstIdentity(); err == nil && a.claim() {
+		a.admitted <- first
+		a.logf("bootstrap: %d servers know each other, and this one creates the cluster", a.cfg.BootstrapExpect)
+	}
 }
 
 // chooseCreator takes part in the choice. It reports whether this server is to create the cluster.

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"holdfast/kernel"
 )
 
-// Gossip tells each node which others there are. It decides nothing: who is a member is in the log.
-// Its methods may be called from any goroutine.
+// Gossip tells each node which others there are. It only suggests: any node, including a client agent, can
+// gossip anything about any other. Its methods may be called from any goroutine.
 type Gossip interface {
 	// Join contacts the node at addr, "host:port", and through it all that it knows. If one of them
 	// belongs to another cluster, it fails on both sides with an error that wraps ErrTwoClusters.
@@ -72,7 +75,8 @@ type Node struct {
 	PeerAddr string // host:port of its peer port
 	Status   NodeStatus
 	// Member is the member id of a server. It is drawn before the server belongs to a cluster.
-	Member     uint64
+	Member uint64
+	// ClientURLs are not gossiped.
 	ClientURLs []string
 	// Cluster and Lineage are zero without a cluster.
 	Cluster uint64
@@ -80,16 +84,28 @@ type Node struct {
 	// Bootstrap says that the server was started with --bootstrap.
 	Bootstrap bool
 	// Expect is the value of --bootstrap-expect, and Supports the server that is to create the cluster:
-	// see expect.go.
+	// see expect.go. Supports is not gossiped.
 	Expect   int
 	Supports uint64
-	// Replaces is the UID of the member whose place an idle server takes: see Entry.
-	Replaces uint64
-	// Waits says that an idle server is not to be added, because it could not be added as it wanted.
-	Waits bool
 	// Build is the version of the program.
 	Build string
 }
+
+// Validate returns an error if the strings of a node that came from the network are unsafe to log or display.
+func (n *Node) Validate() error {
+	for _, text := range []string{n.Name, n.PeerAddr, n.Build} {
+		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
+			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
+		}
+	}
+	if _, _, err := net.SplitHostPort(n.PeerAddr); err != nil {
+		return fmt.Errorf("node %.64q: %w", n.PeerAddr, err)
+	}
+	return nil
+}
+
+// maxNodeTextBytes limits each string of a Node.
+const maxNodeTextBytes = 512
 
 // idle reports whether a node is a server without a cluster.
 func (n *Node) idle() bool { return n.Role == RoleServer && n.Cluster == 0 && n.Status == Alive }

@@ -35,7 +35,8 @@ func (a *Agent) healthOfServers() replica.Health {
 	answers := make(chan answer, len(servers))
 	for _, s := range servers {
 		go func() {
-			h, err := replica.AskHealth(ctx, a.cfg.Network, s.PeerAddr)
+			var h replica.Health
+			err := a.call(ctx, s.PeerAddr, request{Op: opHealth}, false, &h)
 			answers <- answer{h, err}
 		}()
 	}

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,9 +17,8 @@ import (
 	"holdfast/kernel/replica"
 )
 
-// An idle server belongs to no cluster. It draws a member id and tells it by gossip. The leader of the
-// cluster that it hears from adds it to the table of members. The idle server finds itself there, and
-// only then starts its replica. So gossip never decides who is a member.
+// An idle server belongs to no cluster. It draws a member ID, and requests admission from a member that an operator
+// specified or that gossip suggests. It starts its replica only after that member has confirmed that it is in the log.
 
 // oldSuffix marks the old raft/ of a server for the moment in which a new one takes its place.
 const oldSuffix = ".being-replaced"
@@ -40,42 +41,92 @@ func (a *Agent) firstIdentity() (memberIdentity, error) {
 	return memberIdentity{Member: id, Cluster: clusterID([]uint64{id}), Voters: []replica.Server{{ID: id, Addr: addr}}}, err
 }
 
-// findCluster looks whether a cluster has added this idle server, or whether it should create one.
-func (t *tending) findCluster(ctx context.Context, a *Agent) {
-	if a.found.Load() {
-		return
-	}
-	nodes := a.gossip.Nodes()
-	if t.ticks >= aloneTicks && len(nodes) == 1 && !t.toldAlone {
+// errNoMember means that an idle server has found no member of any cluster.
+var errNoMember = errors.New("no member of a cluster is reachable")
+
+// findCluster is the periodic work of an idle server. It reports whether the next attempt should follow soon.
+func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
+	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.toldAlone {
 		t.toldAlone = true
 		a.logf("no known peers: this server waits for others; run 'holdfast join ADDRESS' here, or there with %s", a.peerAddr())
 	}
-	members := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
-		return n.Role != RoleServer || n.Cluster == 0 || n.Status != Alive
-	})
-	if len(members) > 0 {
-		t.askMember(ctx, a, members[t.ticks%len(members)].PeerAddr)
-		return
+	a.mu.Lock()
+	through, credential, choosing := a.entry.Through, a.entry.Credential, a.supports != 0
+	a.mu.Unlock()
+	err := a.requestAdmission(ctx, through, credential)
+	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
+		return choosing
 	}
-	if a.cfg.BootstrapExpect > 0 && a.chooseCreator(nodes) {
-		if first, err := a.firstIdentity(); err == nil && a.claim() {
-			a.admitted <- first
-			a.logf("bootstrap: %d servers know each other, and this one creates the cluster", a.cfg.BootstrapExpect)
-		}
+	if err.Error() != t.refusal {
+		t.refusal, t.refusals = err.Error(), 0
 	}
+	if t.refusals++; t.refusals == quietRefusals {
+		a.warnf("this server is not a member yet: %v", err)
+	}
+	return t.refusals < quietRefusals && !errors.Is(err, ErrNoConsent)
 }
 
-// askMember asks a member of a cluster whether that has added this server.
-func (t *tending) askMember(ctx context.Context, a *Agent, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	info, err := replica.AskClusterInfo(ctx, a.cfg.Network, addr)
-	own := a.memberID()
-	if err == nil && slices.ContainsFunc(info.Members, func(m kernel.Member) bool { return m.ID == own }) {
-		if a.claim() {
-			a.admitted <- memberIdentity{Member: own, Cluster: info.ClusterID, Lineage: info.Lineage}
+// requestAdmission makes one attempt to obtain an identity for this idle server: from a member, or by creating the
+// cluster with --bootstrap-expect. through is an address that an operator has specified with the credential, or "".
+// Credentials are sent only to the addresses that were specified with them, never to one that gossip suggests.
+func (a *Agent) requestAdmission(ctx context.Context, through string, credential Credential) error {
+	return a.exclusively(ctx, func() error {
+		if a.found.Load() {
+			return nil
+		}
+		named := a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)
+		if through == "" {
+			credential = a.cfg.JoinCredential
+		} else {
+			named = a.resolve(ctx, through)
+		}
+		gossiped := a.gossip.Nodes()
+		found := a.survey(ctx, slices.Concat(named, a.suggested(gossiped), slices.Collect(maps.Keys(a.candidates))))
+		addr := chooseMember(found, named, credential.Authorization != "")
+		if addr == "" {
+			a.expectServers(found, gossiped)
+			return errNoMember
+		}
+		member := found[addr]
+		view := a.view.Load().with(member)
+		a.view.Store(&view)
+		if !slices.Contains(named, addr) {
+			credential = Credential{}
+		}
+		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage}
+		err := a.callAs(ctx, addr, request{Op: opAdmit, Member: a.memberID(), PeerAddr: a.peerAddr()}, credential, &id.Member)
+		switch {
+		case errors.Is(err, ErrNoConsent):
+			return adviseConsent(err, a.peerAddr())
+		case err == nil && id.Member == 0:
+			return fmt.Errorf("%s returned no member ID", addr)
+		case err == nil && a.claim():
+			a.admitted <- id
+		}
+		return err
+	})
+}
+
+// adviseConsent adds to ErrNoConsent how root admits the server at a peer address.
+func adviseConsent(err error, addr string) error {
+	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
+		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
+}
+
+// chooseMember returns the address of a random member among the nodes that responded, or "". If a member responded at
+// one of the named addresses, it chooses within that cluster, and with onlyNamed among those addresses.
+func chooseMember(found map[string]*status, named []string, onlyNamed bool) string {
+	i := slices.IndexFunc(named, func(addr string) bool { return found[addr] != nil && found[addr].Cluster != 0 })
+	var addrs []string
+	for addr, s := range found {
+		if s.Cluster != 0 && (i < 0 || s.Cluster == found[named[i]].Cluster && (!onlyNamed || slices.Contains(named, addr))) {
+			addrs = append(addrs, addr)
 		}
 	}
+	if len(addrs) == 0 {
+		return ""
+	}
+	return addrs[mathrand.IntN(len(addrs))]
 }
 
 // memberID returns the id of this server.
@@ -116,7 +167,7 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 		return nil, err
 	}
 	a.mu.Lock()
-	a.member = m
+	a.member, a.entry.Credential = m, Credential{}
 	a.mu.Unlock()
 	a.wake()
 	a.awaitExpected(ctx, m)

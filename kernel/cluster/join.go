@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/kernel/replica"
+	"holdfast/transport"
 )
 
 const (
@@ -21,12 +22,18 @@ const (
 	settleTime = 5 * time.Second
 )
 
-var errNoGossip = errors.New("this process has no gossip")
+var (
+	errNoGossip = errors.New("this member belongs to a static cluster, which runs no gossip; add a server with 'holdfast member add', " +
+		"or run 'holdfast join' on the new node with the peer address of this member")
+	errNotAdded = errors.New("the server was not added")
+)
 
-// Join joins this node and all that it knows to those that the node at addr knows. Port 2380 is the
-// default. It does not matter which side joins the other. If one side has a cluster, that adds the
-// servers of the other; Join waits a few seconds until they vote.
-func (a *Agent) Join(ctx context.Context, addr string) error {
+// Join joins this node and the node at addr, and all nodes that either has found. Port 2380 is the default. If one of
+// the two is a member and the other an idle server, Join adds that server and waits a few seconds until it votes.
+//
+// While authentication is on, that needs root's consent. On a member it comes from the caller in ctx. An idle server
+// sends the credential to addr. Without consent the error wraps ErrNoConsent.
+func (a *Agent) Join(ctx context.Context, addr string, credential Credential) error {
 	if a.gossip == nil {
 		return errNoGossip
 	}
@@ -36,43 +43,100 @@ func (a *Agent) Join(ctx context.Context, addr string) error {
 	a.mu.Lock()
 	a.entry.failed = false
 	a.mu.Unlock()
-	if err := a.gossip.Join(ctx, addr); err != nil {
+	peer, err := a.contact(ctx, addr)
+	if err != nil {
 		return err
 	}
-	a.wake()
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
-	for !a.settled() && ctx.Err() == nil {
-		pause(ctx, retryPause)
+	var reason error
+	for ; ctx.Err() == nil; pause(ctx, idleInterval/2) {
+		done, err := a.settle(ctx, addr, peer, credential)
+		if done || errors.Is(err, ErrNoConsent) || errors.Is(err, ErrClearText) {
+			return err
+		}
+		if ctx.Err() == nil || err == nil || reason == nil {
+			reason = err
+		}
 	}
-	if !a.settled() {
-		a.warnf("join: %s is known now, but not all servers vote yet; the leader adds them when a majority answers it", addr)
+	// While authentication is off, an idle server keeps requesting admission by itself.
+	auth := a.ClusterRequiresAuth()
+	if s := a.status(); s.Cluster != 0 {
+		auth = s.Auth || !s.Ready
 	}
+	if reason != nil && auth {
+		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
+	}
+	a.warnf("join: %s is known now, but not all servers vote yet; the leader adds them when a majority answers it", addr)
 	return nil
 }
 
-// settled reports whether all servers that run vote in one cluster, or none has a cluster.
-func (a *Agent) settled() bool {
-	var servers []Node
-	for _, n := range a.gossip.Nodes() {
-		if n.Role == RoleServer && n.Status == Alive {
-			servers = append(servers, n)
+// contact joins the gossip of the node at addr, if it runs any. It returns the status of that node, which is empty if
+// the node has an agent certificate.
+func (a *Agent) contact(ctx context.Context, addr string) (*status, error) {
+	var peer *status
+	var err error
+	for _, to := range a.resolve(ctx, addr) {
+		if peer, err = a.statusOf(ctx, to); err == nil {
+			break
 		}
 	}
-	if !slices.ContainsFunc(servers, func(n Node) bool { return n.Cluster != 0 }) {
-		return true
+	if peer == nil || peer.Gossip {
+		if err := a.gossip.Join(ctx, addr); err != nil {
+			return nil, err
+		}
 	}
+	switch {
+	case err != nil && !errors.Is(err, transport.ErrAgentCertificate):
+		return nil, fmt.Errorf("join %s: %w", addr, err)
+	case peer == nil:
+		peer = &status{}
+	}
+	if err := checkMerge(append(a.servers(), a.describe()), []Node{peer.Node}); err != nil {
+		return nil, fmt.Errorf("join %s: %w", addr, err)
+	}
+	if a.cfg.Mode == Client {
+		a.refreshServers(ctx, peer)
+	}
+	a.wake()
+	return peer, nil
+}
+
+// settle makes one attempt to add the idle servers among this node and peer, which is at addr. It reports whether
+// nothing is left to wait for.
+func (a *Agent) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
 	m := a.Member()
-	if m == nil {
-		return a.cfg.Mode == Client && !slices.ContainsFunc(servers, func(n Node) bool { return n.Cluster == 0 })
-	}
-	voters := m.replica.Voters()
-	for _, n := range servers {
-		if !slices.ContainsFunc(voters, func(v replica.Server) bool { return v.ID == n.Member }) {
-			return false
+	switch {
+	case a.cfg.Mode == Client:
+		if peer.idle() && a.ClusterRequiresAuth() { // a client agent cannot relay root's consent
+			return false, adviseConsent(ErrNoConsent, peer.PeerAddr)
 		}
+		return true, nil
+	case m == nil:
+		if err = a.requestAdmission(ctx, addr, credential); errors.Is(err, errNoMember) && peer.Cluster == 0 {
+			return true, nil
+		}
+		return false, err
+	case !peer.idle():
+		return m.isVoter(m.id), nil
+	case !m.lists(peer.Member):
+		if err = m.catchUp(ctx); err != nil {
+			return false, err
+		}
+		id, err := a.admit(ctx, m, peer.PeerAddr, peer.Member)
+		if errors.Is(err, replica.ErrForbidden) {
+			err = adviseConsent(ErrNoConsent, peer.PeerAddr)
+		}
+		if err != nil {
+			return false, err
+		}
+		peer.Member = id
 	}
-	return true
+	return m.isVoter(peer.Member), nil
+}
+
+func (m *Member) isVoter(id uint64) bool {
+	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
 }
 
 // joinAtStart joins the nodes of Config.Join. It is enough to reach one. A member that restarts may be
@@ -80,7 +144,7 @@ func (a *Agent) settled() bool {
 func (a *Agent) joinAtStart(ctx context.Context) error {
 	var errs error
 	for _, addr := range a.cfg.Join {
-		err := a.gossip.Join(ctx, addr)
+		_, err := a.contact(ctx, addr)
 		if err == nil {
 			return nil
 		}
@@ -103,8 +167,10 @@ func (a *Agent) keepJoined(ctx context.Context) {
 	for ctx.Err() == nil {
 		lost, hasCluster := a.lostNodes(retry)
 		for _, addr := range lost {
-			err := a.gossip.Join(ctx, addr)
-			if err == nil && slices.Contains(retry, addr) {
+			var err error
+			if !slices.Contains(a.cfg.RetryJoin, addr) || retry == nil {
+				err = a.gossip.Join(ctx, addr)
+			} else if _, err = a.contact(ctx, addr); err == nil {
 				retry = nil
 			}
 			if err == nil || ctx.Err() != nil || reason == err.Error() || !errors.Is(err, ErrTwoClusters) && a.Member() != nil {

@@ -144,13 +144,16 @@ func reasonOf(err error) error {
 // ForceLeave removes a member that does not answer, by its name, member id or address. With prune, or if it was a
 // client agent, it also forgets the node.
 func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
-	nodes := a.Nodes()
+	if a.cfg.Mode == Client && a.gossip != nil {
+		a.refreshServers(ctx, nil) // the servers may just have removed the node
+	}
+	nodes, m := a.Nodes(), a.Member()
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
 		return name != n.Name && name != n.PeerAddr && !strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
 	})
 	running := slices.ContainsFunc(nodes, func(n Node) bool {
 		isFound := slices.ContainsFunc(found, func(f Node) bool { return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member })
-		return isFound && n.Status != Left && a.reaches(ctx, n.PeerAddr)
+		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && a.reaches(ctx, n.PeerAddr)
 	})
 	switch {
 	case len(found) == 0:
@@ -161,12 +164,9 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		return fmt.Errorf("%w: %s answers; run 'holdfast leave' there", ErrAlive, found[0].label())
 	}
 	n := found[0]
-	if m := a.Member(); m != nil && n.Role == RoleServer {
-		table, _, _ := m.replica.Cluster()
-		if slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == n.Member }) {
-			if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: n.Member}); err != nil {
-				return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
-			}
+	if m != nil && m.lists(n.Member) {
+		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: n.Member}); err != nil {
+			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
 	}
 	if (prune || n.Role != RoleServer) && a.gossip != nil {

@@ -32,6 +32,15 @@ func (b *memoryGossip) start(cfg GossipConfig) (Gossip, error) {
 	return n, nil
 }
 
+// forge adds a claim about a node to the pool of the node at addr, or replaces the node's own. Any node of a pool can do that.
+func (b *memoryGossip) forge(addr string, claim Node) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	pool := b.nodes[addr].pool
+	b.nodes[claim.PeerAddr] = &gossipNode{all: b, cfg: GossipConfig{Changed: func() {}}, node: claim, pool: pool}
+	b.tell(pool)
+}
+
 // poolOf returns the nodes of a pool. The caller holds mu.
 func (b *memoryGossip) poolOf(pool int) (nodes []Node) {
 	for _, n := range b.nodes {

@@ -3,24 +3,32 @@ package cluster
 import (
 	"cmp"
 	"slices"
-
-	"holdfast/kernel"
 )
 
-// Nodes returns all nodes, sorted by name. Members that gossip does not know have failed, and members that
-// were removed have left.
+// Nodes returns all nodes, sorted by name. The names, IDs and addresses of members come from the log. Gossip adds their
+// status, and the other nodes. A member queries the members that gossip does not list.
 func (a *Agent) Nodes() []Node {
-	self := a.describe()
-	nodes := []Node{self}
+	self, m := a.describe(), a.Member()
+	var others, members []Node
 	if a.gossip != nil {
-		for _, n := range a.gossip.Nodes() {
-			if n.PeerAddr != self.PeerAddr {
-				nodes = append(nodes, n)
-			}
-		}
+		others = slices.DeleteFunc(a.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
 	}
-	if m := a.Member(); m != nil {
-		nodes = m.compare(nodes)
+	switch {
+	case m != nil:
+		members = slices.DeleteFunc(m.nodes(), func(n Node) bool { return n.Member == self.Member })
+		a.observeMembers(members, others)
+	case a.cfg.Mode == Client:
+		members = a.view.Load().members
+	}
+	nodes := append([]Node{self}, members...)
+	others = slices.DeleteFunc(others, func(o Node) bool {
+		return o.Member != 0 && slices.ContainsFunc(nodes, func(n Node) bool { return n.Member == o.Member })
+	})
+	nodes = append(nodes, others...)
+	for i := range nodes {
+		if m != nil && m.replica.MemberRemoved(nodes[i].Member) {
+			nodes[i].Status = Left
+		}
 	}
 	slices.SortFunc(nodes, func(a, b Node) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.PeerAddr, b.PeerAddr))
@@ -28,21 +36,31 @@ func (a *Agent) Nodes() []Node {
 	return nodes
 }
 
-// compare corrects what gossip knows by what the log has.
-func (m *Member) compare(nodes []Node) []Node {
-	table, version := m.replica.Members() // also before this member has a leader
-	if version == "" {
-		return nodes
-	}
-	nodes = dropFormerAddresses(nodes, table)
-	id := m.mux.Identity()
-	for i := range nodes {
-		if m.replica.MemberRemoved(nodes[i].Member) {
-			nodes[i].Status = Left
+// observeMembers sets the status of members, from gossip or else from their own responses.
+func (a *Agent) observeMembers(members, gossiped []Node) {
+	var unknown []string
+	for i := range members {
+		if n := &members[i]; n.in(gossiped) != nil && len(n.ClientURLs) > 0 {
+			n.observe(n.in(gossiped))
+		} else {
+			unknown = append(unknown, n.PeerAddr)
 		}
 	}
+	found := a.survey(a.background, unknown)
+	for i := range members {
+		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
+			n.Name = s.Name // it may not be in the log yet
+			n.observe(&s.Node)
+		}
+	}
+}
+
+// nodes returns the members in the log, with the status Failed.
+func (m *Member) nodes() (nodes []Node) {
+	table, _ := m.replica.Members() // also before this member has a leader
+	id := m.mux.Identity()
 	for _, k := range table {
-		if slices.ContainsFunc(nodes, func(n Node) bool { return n.Member == k.ID }) || len(k.PeerURLs) == 0 {
+		if len(k.PeerURLs) == 0 {
 			continue
 		}
 		addr, err := hostPort(k.PeerURLs[0])
@@ -57,24 +75,23 @@ func (m *Member) compare(nodes []Node) []Node {
 	return nodes
 }
 
-// dropFormerAddresses removes members that have failed at one address and are known at another one: they have moved.
-func dropFormerAddresses(nodes []Node, table []kernel.Member) []Node {
-	current := func(n *Node) bool {
-		i := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == n.Member })
-		return i < 0 || hasPeerURL(&table[i], "http://"+n.PeerAddr)
+// in returns the entry of a member in a list, or nil.
+func (n *Node) in(list []Node) *Node {
+	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
+		return &list[i]
 	}
-	return slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
-		return n.Status != Alive && !current(&n) && slices.ContainsFunc(nodes, func(o Node) bool {
-			return o.Member == n.Member && o.PeerAddr != n.PeerAddr && (o.Status == Alive || current(&o))
-		})
-	})
+	return nil
+}
+
+// observe copies the fields that the log does not contain.
+func (n *Node) observe(from *Node) {
+	n.Status, n.Bootstrap, n.Expect, n.Build = from.Status, from.Bootstrap, from.Expect, from.Build
 }
 
 // Self returns this node.
 func (a *Agent) Self() Node { return a.describe() }
 
-// ServerURLs returns the client URLs of the servers that a client agent can ask. Those of other nodes are
-// not returned: they answer themselves, or have no cluster.
+// ServerURLs returns the client URLs of the servers to which a client agent forwards requests. It is empty on other nodes.
 func (a *Agent) ServerURLs() (urls []string) {
 	for _, n := range a.servers() {
 		urls = append(urls, n.ClientURLs...)
@@ -82,14 +99,12 @@ func (a *Agent) ServerURLs() (urls []string) {
 	return urls
 }
 
-// servers returns the servers that a client agent can ask, sorted by address.
+// servers returns the running servers of a client agent, sorted by address.
 func (a *Agent) servers() []Node {
-	if a.cfg.Mode != Client || a.gossip == nil {
+	if a.cfg.Mode != Client {
 		return nil
 	}
-	nodes := slices.DeleteFunc(a.gossip.Nodes(), func(n Node) bool { return n.Role != RoleServer || n.Cluster == 0 || n.Status != Alive })
-	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
-	return nodes
+	return slices.DeleteFunc(slices.Clone(a.view.Load().members), func(n Node) bool { return n.Status != Alive })
 }
 
 // Lacks says why a node without a replica cannot answer.

@@ -49,8 +49,6 @@ func (r *Replica) answerMember(f frame) (answer frame, known bool) {
 		return r.answerHealth(f), true
 	case frameAskVoucher:
 		return r.answerVoucher(f), true
-	case frameAsk:
-		return r.answerQuestion(f), true
 	}
 	return frame{}, false
 }

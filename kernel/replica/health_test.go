@@ -108,11 +108,9 @@ func TestOnlyTheLeaderAnswersAsLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.leader()
 	for i, r := range c.live {
-		answer := r.answerHealth(frame{frameAskHealth, 1, []byte{healthAsLeader}})
+		answer := r.answerHealth(frame{frameAskHealth, 1, nil})
 		require.Equal(t, i == leader, answer.kind == frameHealth)
-		h, err := AskHealth(t.Context(), c.memory.Host("client"), c.peers[i].Addr)
-		require.NoError(t, err)
+		h := r.Health()
 		require.Equal(t, Healthy, h.State, h.Message())
 	}
-	require.Equal(t, byte(frameRefused), c.live[(leader+1)%3].answerHealth(frame{frameAskHealth, 1, nil}).kind)
 }

@@ -9,25 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel"
 	"holdfast/transport"
 )
 
-// The bodies of frameAskHealth.
-const (
-	healthAsLeader = 0 // what the member knows as the leader; others refuse
-	healthOfAny    = 1 // its Health, for which it may ask the leader
-)
-
-// AskHealth asks the member with the peer address addr for the health of its cluster.
-func AskHealth(ctx context.Context, nw transport.Network, addr string) (Health, error) {
-	h, _, err := askHealth(ctx, nw, addr, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}, healthOfAny)
-	return h, err
-}
-
-// askHealth also returns whether the member answered, perhaps only that it does not know this question.
-func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, what byte) (h Health, answered bool, err error) {
-	got, peer, err := requestOnNewConn(ctx, nw, addr, self, frameAskHealth, []byte{what})
+// askHealth queries the leader at addr. It also returns whether the member answered, perhaps only that it does not know this question.
+func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity) (h Health, answered bool, err error) {
+	got, peer, err := requestOnNewConn(ctx, nw, addr, self, frameAskHealth, nil)
 	answered = peer.Cluster != 0
 	if err != nil {
 		return h, answered, err
@@ -44,16 +31,10 @@ func askHealth(ctx context.Context, nw transport.Network, addr string, self tran
 // answerHealth answers frameAskHealth. What a leader knows needs no further question, so members never ask
 // in a circle.
 func (r *Replica) answerHealth(f frame) frame {
-	var h Health
-	switch {
-	case len(f.body) == 1 && f.body[0] == healthOfAny:
-		h = r.Health()
-	case r.Status().LeaderID == r.cfg.ID:
-		h = r.healthAsLeader()
-	default:
+	if r.Status().LeaderID != r.cfg.ID {
 		return frame{frameRefused, f.id, []byte(ErrNoLeader.Error())}
 	}
-	body, err := json.Marshal(h)
+	body, err := json.Marshal(r.healthAsLeader())
 	if err != nil {
 		return frame{frameRefused, f.id, []byte(err.Error())}
 	}
@@ -70,7 +51,7 @@ func (r *Replica) healthOfLeader(leader uint64) Health {
 	}
 	ctx, cancel := r.electionContext()
 	defer cancel()
-	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity(), healthAsLeader)
+	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity())
 	switch {
 	case err == nil:
 		return answer

@@ -61,6 +61,13 @@ func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) 
 	return c, nil
 }
 
+// isMember reports whether the peer of an accepted connection has sent this cluster's ID. Until a cluster has a
+// lineage, it may have members of an earlier build, which send none.
+func (r *Replica) isMember(c net.Conn) bool {
+	self := r.cfg.Mux.Identity()
+	return r.cfg.Mux.Peer(c).Cluster == self.Cluster || self.Lineage == kernel.Lineage{}
+}
+
 // logRefusedPeer logs that a peer was refused.
 func (r *Replica) logRefusedPeer(peer net.Addr, cause error) {
 	logForeign(r.cfg.Log, fmt.Sprintf("peer %s refused, nothing was taken from it", hostOf(peer)), cause)

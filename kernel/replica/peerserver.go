@@ -21,8 +21,10 @@ type peerServerEnv struct {
 	answer func(frame) (frame, bool)
 	// checkMove returns the command to propose for a member's move, or why the move is rejected.
 	checkMove func(from net.Conn, command []byte) ([]byte, error)
-	counters  *counters
-	logf      func(format string, args ...any)
+	// isMember reports whether a peer has identified itself as a member of this cluster.
+	isMember func(net.Conn) bool
+	counters *counters
+	logf     func(format string, args ...any)
 }
 
 // peerServer answers the requests of other members: writes and read indices on the leader,
@@ -115,6 +117,10 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 		f, err := readFrame(br)
 		if err != nil {
 			return
+		}
+		if f.kind != frameAskClusterInfo && f.kind != frameAskRemoved && !s.isMember(nc) {
+			w.write(frame{frameRefused, f.id, []byte("only members of this cluster may send this request")})
+			continue
 		}
 		switch f.kind {
 		case framePropose:

@@ -18,16 +18,15 @@ const (
 )
 
 const (
-	framePropose        = 1  // body: a command
-	frameReadIndex      = 2  // no body
-	frameAskClusterInfo = 3  // no body
-	frameHash           = 4  // body: a log index (uvarint)
-	frameLastCommitted  = 5  // body: like frameIndex, the last entry that the sender knows to be committed
-	frameAskRemoved     = 6  // body: a member id (8 bytes)
-	frameMove           = 7  // body: a command with the new peer URLs of the sender; answered like framePropose
-	frameAskHealth      = 8  // body: healthAsLeader or healthOfAny
-	frameAskVoucher     = 9  // body: a voucher
-	frameAsk            = 10 // body: a question, see Ask
+	framePropose        = 1 // body: a command
+	frameReadIndex      = 2 // no body
+	frameAskClusterInfo = 3 // no body
+	frameHash           = 4 // body: a log index (uvarint)
+	frameLastCommitted  = 5 // body: like frameIndex, the last entry that the sender knows to be committed
+	frameAskRemoved     = 6 // body: a member id (8 bytes)
+	frameMove           = 7 // body: a command with the new peer URLs of the sender; answered like framePropose
+	frameAskHealth      = 8 // no body; only the leader responds
+	frameAskVoucher     = 9 // body: a voucher
 	frameResult         = 16
 	frameRefused        = 17 // body: why; nothing was done
 	frameUnknown        = 18 // body: why; the outcome is unknown
@@ -41,7 +40,6 @@ const (
 	frameRemoved        = 26 // body: a Removal
 	frameHealth         = 27 // body: a Health in JSON
 	frameVouched        = 28 // body: the name of a user
-	frameAnswer         = 29 // body: the answer to a question
 )
 
 var errFrame = errors.New("bad frame")

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/transport"
 )
 
 func TestAnswersCrossTheWire(t *testing.T) {
@@ -83,4 +84,18 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 	_, err := c.live[(lead+1)%3].Propose(context.Background(), []byte{99, 0, 0, 0})
 	require.ErrorIs(t, err, ErrUnreadable)
 	require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
+}
+
+// A peer that has not identified itself as a member may only query the members.
+func TestUnidentifiedPeerCannotPropose(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[c.leader()]
+	self := r.cfg.Mux.Identity()
+	self.Lineage = kernel.Lineage{1}
+	r.cfg.Mux.SetIdentity(self)
+	for _, kind := range []byte{framePropose, frameReadIndex, frameHash, frameLastCommitted, frameMove, frameAskHealth, frameAskVoucher} {
+		got, _, err := requestOnNewConn(t.Context(), c.memory.Host("other"), c.peers[0].Addr, transport.ClusterIdentity{FeatureLevel: 1}, kind, nil)
+		require.NoError(t, err)
+		require.ErrorContains(t, got.refusal(), "only members of this cluster", "kind %d", kind)
+	}
 }

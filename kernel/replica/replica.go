@@ -62,7 +62,6 @@ type Replica struct {
 	diverged        atomic.Pointer[divergence]             // nil unless members have different states, see compareHashes
 	health          HealthCache
 	vouchers        vouchers
-	answerer        atomic.Pointer[func([]byte) ([]byte, error)] // see AnswerWith
 	// conflict is set while the log refuses what a leader sends, see logConflict.
 	conflict atomic.Pointer[contradiction]
 	// pendingStore knows whether the disk of a leader has stopped to answer.
@@ -197,7 +196,7 @@ func (r *Replica) start() error {
 	r.opened = time.Now()
 	r.peerServer = newPeerServer(peerServerEnv{
 		submit: r.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
-		requestTimeout: r.cfg.requestTimeout(), answer: r.answerMember, checkMove: r.checkMove, counters: r.counters, logf: r.warnf,
+		requestTimeout: r.cfg.requestTimeout(), answer: r.answerMember, checkMove: r.checkMove, isMember: r.isMember, counters: r.counters, logf: r.warnf,
 	}, r.cfg.Mux.Listener(transport.ProtoMember))
 	for _, run := range []func(){
 		r.batcher.run, r.readIndexer.run, r.takeSnapshots, r.restartRaftWhenAsked, r.deliverCommitNotices, r.audit, r.exchangeCommitted, r.manageMembers, r.catchUpAtStart,

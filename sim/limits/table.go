@@ -40,7 +40,6 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("httpd", kind, "accessLevel"),
 	fixed("httpd/credentials", answered, "maxRunning", "MaxWaiting", "MaxWaitingPerClient"),
 	fixed("httpd/credentials", kind, "alphabet", "tokenIDChars"),
-	fixed("httpd/credentials", answered, "timeBytes", "proofTime"),
 	fixed("httpd/redis", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs", "maxWarnings"),
 	fixed("kernel", kind, "OpMemberAdd", "OpMemberRemove", "OpSet", "OpCompareAndDelete", "OpLabel", "labelLevel", "accessFlagsEnd", "stepFlagsEnd", "swapOverwrite", "actionEnd", "nodeFlagsEnd", "eventFlagsEnd"),
 	fixed("kernel", format, "blockHeadBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "ChunkBytes", "MaxValueBytes"),

@@ -59,10 +59,37 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	return &Authority{pair.Leaf, key}, nil
 }
 
+// Kind is what a certificate is for. It is stored as an organizational unit (OU) of the subject.
+type Kind string
+
+// The kinds of certificates.
+const (
+	// User is any certificate without one of the other OUs. The peer port accepts it as a member's if it is
+	// valid for servers, as the member certificates of other CAs are.
+	User Kind = ""
+	// Member permits everything on the peer port, and never names a user.
+	Member Kind = "holdfast-member"
+	// Agent permits only gossip and status queries on the peer port, and never names a user.
+	Agent Kind = "holdfast-agent"
+)
+
+// KindOf returns the kind of a certificate.
+func KindOf(c *x509.Certificate) Kind {
+	for _, kind := range []Kind{Agent, Member} {
+		if slices.Contains(c.Subject.OrganizationalUnit, string(kind)) {
+			return kind
+		}
+	}
+	return User
+}
+
 // Issue issues a certificate with a common name. With hosts, names or addresses, it is one for a server at
 // these. Each is one for clients, too: members connect to each other.
-func (a *Authority) Issue(name string, hosts []string) (Issued, error) {
+func (a *Authority) Issue(kind Kind, name string, hosts []string) (Issued, error) {
 	template := newTemplate(name, certificateLife)
+	if kind != User {
+		template.Subject.OrganizationalUnit = []string{string(kind)}
+	}
 	if template.NotAfter.After(a.certificate.NotAfter) {
 		template.NotAfter = a.certificate.NotAfter
 	}

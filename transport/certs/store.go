@@ -79,6 +79,14 @@ func (s *Store) Server() *tls.Config { return s.now().server }
 // Client returns the configuration for a connection that is dialled now.
 func (s *Store) Client() *tls.Config { return s.now().client }
 
+// Kind returns the kind of the store's own certificate.
+func (s *Store) Kind() Kind {
+	if own := s.now().certificate; own != nil {
+		return KindOf(own.Leaf)
+	}
+	return User
+}
+
 // now reads the files again if they have changed.
 func (s *Store) now() *loaded {
 	s.mu.Lock()

@@ -34,7 +34,7 @@ func (a *Authority) issueFiles(t *testing.T, dir, name string) Options {
 	if name != "user" {
 		hosts = []string{"127.0.0.1", "localhost"}
 	}
-	issued, err := a.Issue(name, hosts)
+	issued, err := a.Issue(User, name, hosts)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 	return o

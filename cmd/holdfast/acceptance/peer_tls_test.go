@@ -67,7 +67,7 @@ func peerCertificate(t *testing.T, dir string) []string {
 	require.NoError(t, ca.Save(path("ca.crt"), path("ca.key")))
 	authority, err := certs.OpenAuthority(path("ca.crt"), path("ca.key"))
 	require.NoError(t, err)
-	member, err := authority.Issue("member", []string{"127.0.0.1"})
+	member, err := authority.Issue(certs.Member, "member", []string{"127.0.0.1"})
 	require.NoError(t, err)
 	require.NoError(t, member.Save(path("member.crt"), path("member.key")))
 	return []string{"--peer-cert-file", path("member.crt"), "--peer-key-file", path("member.key"), "--peer-trusted-ca-file", path("ca.crt")}

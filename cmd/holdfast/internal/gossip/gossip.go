@@ -31,15 +31,24 @@ type Gossip struct {
 	nodes *nodes
 }
 
-// Start starts the gossip of a node. listen has the host:port of its peer ports, where it also listens
-// for packets. It encrypts with the first of the keys, and understands all. An empty key stands for what is not
-// encrypted, and so does an empty list.
-func Start(cfg cluster.GossipConfig, listen []string, keys [][]byte) (*Gossip, error) {
+// Options configure how gossip is sent.
+type Options struct {
+	// Listen has the host:port of the peer ports, where the node also listens for UDP packets.
+	Listen []string
+	// Keys are all accepted, and the first one encrypts. An empty key, or an empty list, stands for no encryption.
+	Keys [][]byte
+	// RequireTLS is set if the peer port requires TLS. Unencrypted UDP would bypass that, so it is neither sent nor
+	// accepted: without a key, packets use peer connections.
+	RequireTLS bool
+}
+
+// Start starts the gossip of a node.
+func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	n := &nodes{cfg: cfg, known: map[string]cluster.Node{}}
 	if err := n.setSelf(cfg.Self); err != nil {
 		return nil, err
 	}
-	t, err := newTransport(cfg, listen)
+	t, err := newTransport(cfg, o)
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +56,10 @@ func Start(cfg cluster.GossipConfig, listen []string, keys [][]byte) (*Gossip, e
 	mc.Name, mc.Transport = cfg.Self.PeerAddr, t
 	mc.Delegate, mc.Events, mc.Merge, mc.Alive = n, n, n, n
 	mc.TCPTimeout = joinTime
+	mc.EnableCompression = false // see filter.go
 	mc.Logger = log.New(&logFilter{logf: cfg.Logf}, "", 0)
 	var list *memberlist.Memberlist
-	if err = useKeys(mc, keys); err == nil {
+	if err = useKeys(mc, o.Keys); err == nil {
 		list, err = memberlist.Create(mc)
 	}
 	if err != nil {
@@ -95,7 +105,7 @@ func explain(err error) error {
 	if first := errors.Unwrap(err); first != nil {
 		err = first // memberlist returns a list of errors
 	}
-	text := err.Error()
+	text := printable(err.Error())
 	if _, cause, found := strings.Cut(text, cluster.ErrTwoClusters.Error()); found {
 		return fmt.Errorf("%w%s", cluster.ErrTwoClusters, cause) // memberlist keeps only the text
 	}

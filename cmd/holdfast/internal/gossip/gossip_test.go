@@ -34,11 +34,17 @@ type peer struct {
 
 func start(t *testing.T, node cluster.Node, keys ...[]byte) *peer {
 	t.Helper()
+	return startWith(t, node, Options{Keys: keys})
+}
+
+func startWith(t *testing.T, node cluster.Node, o Options) *peer {
+	t.Helper()
 	network := transport.TCP()
 	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	p := &peer{t: t, addr: ln.Addr().String(), mux: transport.NewMux(ln, transport.ClusterIdentity{})}
 	node.PeerAddr, node.Status = p.addr, cluster.Alive
+	o.Listen = []string{p.addr}
 	p.Gossip, err = Start(cluster.GossipConfig{
 		Self: node, Streams: p.mux.Listener(transport.ProtoGossip), Changed: func() {},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
@@ -60,7 +66,7 @@ func start(t *testing.T, node cluster.Node, keys ...[]byte) *peer {
 			defer p.mu.Unlock()
 			fmt.Fprintf(&p.log, format+"\n", args...)
 		},
-	}, []string{p.addr}, keys)
+	}, o)
 	require.NoError(t, err)
 	t.Cleanup(p.end)
 	return p
@@ -100,13 +106,22 @@ func (p *peer) logged(parts ...string) {
 func joins(from, to *peer) error { return from.Join(context.Background(), to.addr) }
 
 // Nodes learn of each other through a third, with all that they say about themselves, and learn of
-// changes, leaves and failures.
+// changes, leaves and failures, with and without UDP.
 func TestNodes(t *testing.T) {
-	said := cluster.Node{
-		Name: "a", Role: cluster.RoleServer, Member: 1<<63 + 5, ClientURLs: []string{"http://a:1", "http://a:2"},
-		Cluster: 7, Lineage: kernel.Lineage{1, 2}, Bootstrap: true, Expect: 3, Supports: 9, Build: "1.0",
+	for name, o := range map[string]Options{"udp": {}, "streams": {RequireTLS: true}, "encrypted": {RequireTLS: true, Keys: [][]byte{testKey}}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testNodes(t, o)
+		})
 	}
-	a, b, c := start(t, said, nil), start(t, cluster.Node{Name: "b", Role: cluster.RoleServer}, nil), start(t, cluster.Node{Name: "c", Role: cluster.RoleClient}, nil)
+}
+
+func testNodes(t *testing.T, o Options) {
+	said := cluster.Node{
+		Name: "a", Role: cluster.RoleServer, Member: 1<<63 + 5,
+		Cluster: 7, Lineage: kernel.Lineage{1, 2}, Bootstrap: true, Expect: 3, Build: "1.0",
+	}
+	a, b, c := startWith(t, said, o), startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer}, o), startWith(t, cluster.Node{Name: "c", Role: cluster.RoleClient}, o)
 	require.NoError(t, joins(a, b))
 	require.NoError(t, joins(c, b))
 	said.PeerAddr, said.Status = a.addr, cluster.Alive
@@ -187,14 +202,9 @@ func TestNobodyThere(t *testing.T) {
 	require.ErrorContains(t, a.Join(context.Background(), "127.0.0.1"), "write it as HOST:PORT")
 }
 
-// What nodes say about themselves has to fit into a packet. Client URLs are left out, but not the first.
+// What nodes say about themselves has to fit into a packet.
 func TestLongMeta(t *testing.T) {
-	long := cluster.Node{Name: "a", ClientURLs: []string{"http://" + strings.Repeat("h", 100), strings.Repeat("u", 200), strings.Repeat("u", 200)}}
-	b, err := encode(long)
-	require.NoError(t, err)
-	require.Contains(t, string(b), "http://hhh")
-	long.Name = strings.Repeat("n", 500)
-	_, err = encode(long)
+	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
 	require.ErrorContains(t, err, "shorten --name")
 }
 
@@ -205,7 +215,7 @@ func TestPortInUse(t *testing.T) {
 	require.NoError(t, err)
 	mux := transport.NewMux(ln, transport.ClusterIdentity{})
 	defer mux.Close()
-	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, []string{a.addr}, nil)
+	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, Options{Listen: []string{a.addr}})
 	require.ErrorContains(t, err, "address already in use")
 	require.ErrorContains(t, err, "free the UDP port")
 }

@@ -3,6 +3,7 @@ package gossip
 import (
 	"regexp"
 	"strings"
+	"unicode"
 
 	"holdfast/kernel/cluster"
 )
@@ -16,9 +17,19 @@ type logFilter struct {
 // sender finds the peer in a line of memberlist. Its port is another one at each attempt.
 var sender = regexp.MustCompile(`from=\[?([^ ]*?)\]?:\d+`)
 
+// printable replaces control characters in memberlist's messages, which quote what other nodes have sent.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsGraphic(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
 // Write implements io.Writer. memberlist writes one line at a time.
 func (f *logFilter) Write(line []byte) (int, error) {
-	text := strings.TrimSpace(string(line))
+	text := printable(strings.TrimSpace(string(line)))
 	if strings.HasPrefix(text, "[DEBUG]") {
 		return len(line), nil // the result of our own attempts, which Join returns, too
 	}

@@ -161,43 +161,33 @@ func (n *nodes) MergeRemoteState([]byte, bool) {}
 
 // meta is what a node tells about itself. memberlist allows it 512 bytes.
 type meta struct {
-	Name       string   `json:"n"`
-	Client     bool     `json:"a,omitempty"` // a client agent
-	Leaving    bool     `json:"q,omitempty"`
-	Member     string   `json:"m,omitempty"`
-	ClientURLs []string `json:"u,omitempty"`
-	Cluster    string   `json:"c,omitempty"`
-	Lineage    string   `json:"l,omitempty"`
-	Bootstrap  bool     `json:"b,omitempty"`
-	Expect     int      `json:"e,omitempty"`
-	Supports   string   `json:"s,omitempty"`
-	Replaces   uint64   `json:"r,omitempty"`
-	Waits      bool     `json:"w,omitempty"`
-	Build      string   `json:"v,omitempty"`
+	Name      string `json:"n"`
+	Client    bool   `json:"a,omitempty"` // a client agent
+	Leaving   bool   `json:"q,omitempty"`
+	Member    string `json:"m,omitempty"`
+	Cluster   string `json:"c,omitempty"`
+	Lineage   string `json:"l,omitempty"`
+	Bootstrap bool   `json:"b,omitempty"`
+	Expect    int    `json:"e,omitempty"`
+	Build     string `json:"v,omitempty"`
 }
 
-// encode encodes a node. If it has too many client URLs, the others get the first ones.
 func encode(node cluster.Node) ([]byte, error) {
 	m := meta{
 		Name: node.Name, Client: node.Role == cluster.RoleClient, Leaving: node.Status == cluster.Leaving,
-		Member: formatID(node.Member), ClientURLs: node.ClientURLs, Cluster: formatID(node.Cluster),
-		Bootstrap: node.Bootstrap, Expect: node.Expect, Supports: formatID(node.Supports), Replaces: node.Replaces, Waits: node.Waits, Build: node.Build,
+		Member: formatID(node.Member), Cluster: formatID(node.Cluster), Bootstrap: node.Bootstrap, Expect: node.Expect, Build: node.Build,
 	}
 	if node.Lineage != (kernel.Lineage{}) {
 		m.Lineage = node.Lineage.String()
 	}
-	for {
-		b, err := json.Marshal(m)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("gossip: %w", err)
-		case len(b) <= memberlist.MetaMaxSize:
-			return b, nil
-		case len(m.ClientURLs) < 2:
-			return nil, fmt.Errorf("gossip: name and client URL take %d bytes, and %d fit; shorten --name or --advertise-client-urls", len(b), memberlist.MetaMaxSize)
-		}
-		m.ClientURLs = m.ClientURLs[:len(m.ClientURLs)-1]
+	b, err := json.Marshal(m)
+	if err == nil && len(b) > memberlist.MetaMaxSize {
+		err = fmt.Errorf("the description of this node has %d bytes, and the limit is %d; shorten --name", len(b), memberlist.MetaMaxSize)
 	}
+	if err != nil {
+		return nil, fmt.Errorf("gossip: %w", err)
+	}
+	return b, nil
 }
 
 func decode(from *memberlist.Node) (cluster.Node, error) {
@@ -206,8 +196,8 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 		return cluster.Node{}, fmt.Errorf("node %.64q: %w; only nodes of holdfast can join", from.Name, err)
 	}
 	node := cluster.Node{
-		Name: strings.Clone(m.Name), Role: cluster.RoleServer, PeerAddr: from.Name, Status: cluster.Alive, ClientURLs: m.ClientURLs,
-		Bootstrap: m.Bootstrap, Expect: m.Expect, Replaces: m.Replaces, Waits: m.Waits, Build: m.Build,
+		Name: strings.Clone(m.Name), Role: cluster.RoleServer, PeerAddr: from.Name, Status: cluster.Alive,
+		Bootstrap: m.Bootstrap, Expect: m.Expect, Build: m.Build,
 	}
 	if m.Client {
 		node.Role = cluster.RoleClient
@@ -218,7 +208,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	for _, id := range []struct {
 		text string
 		to   *uint64
-	}{{m.Member, &node.Member}, {m.Cluster, &node.Cluster}, {m.Supports, &node.Supports}} {
+	}{{m.Member, &node.Member}, {m.Cluster, &node.Cluster}} {
 		if id.text == "" {
 			continue
 		}
@@ -233,7 +223,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 			return node, fmt.Errorf("node %.64q: %w", from.Name, err)
 		}
 	}
-	return node, nil
+	return node, node.Validate()
 }
 
 func formatID(id uint64) string {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -14,13 +16,21 @@ import (
 	"holdfast/kernel/cluster"
 )
 
-// maxPacketBytes is the longest packet of UDP.
-const maxPacketBytes = 65536
+const (
+	// maxPacketBytes is the longest packet of UDP.
+	maxPacketBytes = 65536
+	// packetStream is the first byte of a stream that carries one packet. No memberlist message begins with it.
+	packetStream = 0xf0
+	// maxStreams limits the streams that are being read, and separately the packets that are being sent as streams.
+	maxStreams = 64
+)
 
 // packetTransport implements memberlist.Transport on UDP sockets and the streams of the peer port.
 type packetTransport struct {
 	cfg     cluster.GossipConfig
-	udp     []*net.UDPConn // at least one
+	filter  *filter
+	udp     []*net.UDPConn
+	sending chan struct{} // a token for each packet that is being sent as a stream; nil if packets use UDP
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	stop    chan struct{}
@@ -28,9 +38,19 @@ type packetTransport struct {
 	wg      sync.WaitGroup
 }
 
-func newTransport(cfg cluster.GossipConfig, listen []string) (*packetTransport, error) {
-	t := &packetTransport{cfg: cfg, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), stop: make(chan struct{})}
-	for _, text := range listen {
+func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error) {
+	f, err := newFilter(o.Keys)
+	if err != nil {
+		return nil, fmt.Errorf("gossip: %w", err)
+	}
+	t := &packetTransport{cfg: cfg, filter: f, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), stop: make(chan struct{})}
+	if o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0) {
+		t.sending = make(chan struct{}, maxStreams)
+	}
+	if o.RequireTLS && len(f.keys) == 0 {
+		o.Listen = nil
+	}
+	for _, text := range o.Listen {
 		addr, err := net.ResolveUDPAddr("udp", text)
 		var udp *net.UDPConn
 		if err == nil {
@@ -41,13 +61,13 @@ func newTransport(cfg cluster.GossipConfig, listen []string) (*packetTransport, 
 			return nil, errors.Join(err, t.Shutdown())
 		}
 		t.udp = append(t.udp, udp)
-		t.wg.Go(func() { t.readPackets(udp) })
+		t.wg.Go(func() { t.readPackets(udp, !o.RequireTLS) })
 	}
 	t.wg.Go(t.acceptStreams)
 	return t, nil
 }
 
-func (t *packetTransport) readPackets(udp *net.UDPConn) {
+func (t *packetTransport) readPackets(udp *net.UDPConn, allowPlain bool) {
 	buffer := make([]byte, maxPacketBytes)
 	for {
 		n, from, err := udp.ReadFromUDP(buffer)
@@ -57,28 +77,85 @@ func (t *packetTransport) readPackets(udp *net.UDPConn) {
 		case err != nil || n == 0:
 			continue // an ICMP message about an earlier packet
 		}
-		packet := &memberlist.Packet{Buf: append([]byte(nil), buffer[:n]...), From: from, Timestamp: time.Now()}
-		select {
-		case t.packets <- packet:
-		case <-t.stop:
-			return
-		}
+		t.deliver(slices.Clone(buffer[:n]), from, allowPlain)
+	}
+}
+
+// deliver passes a packet to memberlist if it is safe to decode.
+func (t *packetTransport) deliver(packet []byte, from net.Addr, allowPlain bool) {
+	if !t.filter.allowsPacket(packet, allowPlain) {
+		return
+	}
+	select {
+	case t.packets <- &memberlist.Packet{Buf: packet, From: from, Timestamp: time.Now()}:
+	case <-t.stop:
 	}
 }
 
 func (t *packetTransport) acceptStreams() {
+	reading := make(chan struct{}, maxStreams)
 	for {
 		c, err := t.cfg.Streams.Accept()
 		if err != nil {
 			return // closed
 		}
 		select {
-		case t.streams <- c:
-		case <-t.stop:
+		case reading <- struct{}{}:
+			t.wg.Go(func() {
+				if !t.readStream(c) {
+					_ = c.Close()
+				}
+				<-reading
+			})
+		default:
 			_ = c.Close()
-			return
 		}
 	}
+}
+
+// readStream delivers the packet in a stream, or passes the stream to memberlist and returns true.
+func (t *packetTransport) readStream(c net.Conn) (passed bool) {
+	if c.SetDeadline(time.Now().Add(joinTime)) != nil {
+		return false
+	}
+	s := t.filter.stream(c)
+	first, err := s.unread.Peek(1)
+	if err != nil {
+		return false
+	}
+	if first[0] == packetStream {
+		if packet, err := io.ReadAll(io.LimitReader(s.unread, maxPacketBytes)); err == nil {
+			t.deliver(packet[1:], c.RemoteAddr(), true)
+		}
+		return false
+	}
+	if s.check() != nil {
+		return false
+	}
+	select {
+	case t.streams <- s:
+		return true
+	case <-t.stop:
+		return false
+	}
+}
+
+// sendAsStream sends a packet in the background. Like a UDP packet, it may be lost.
+func (t *packetTransport) sendAsStream(packet []byte, addr string) {
+	select {
+	case t.sending <- struct{}{}:
+	default:
+		return
+	}
+	message := append([]byte{packetStream}, packet...)
+	go func() { // memberlist still sends during Shutdown, so t.wg cannot be used
+		defer func() { <-t.sending }()
+		if c, err := t.DialTimeout(addr, joinTime); err == nil {
+			_ = c.SetDeadline(time.Now().Add(joinTime))
+			_, _ = c.Write(message)
+			_ = c.Close()
+		}
+	}()
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport: others reach this node at its peer address.
@@ -103,6 +180,10 @@ func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 // WriteTo implements memberlist.Transport.
 func (t *packetTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	if t.sending != nil {
+		t.sendAsStream(b, addr)
+		return time.Now(), nil
+	}
 	to, err := net.ResolveUDPAddr("udp", addr)
 	if err != nil {
 		return time.Now(), err
@@ -122,7 +203,11 @@ func (t *packetTransport) PacketCh() <-chan *memberlist.Packet { return t.packet
 func (t *packetTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return t.cfg.Dial(ctx, addr)
+	c, err := t.cfg.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return t.filter.stream(c), nil
 }
 
 // StreamCh implements memberlist.Transport.
@@ -138,6 +223,9 @@ func (t *packetTransport) Shutdown() error {
 			err = errors.Join(err, udp.Close())
 		}
 		t.wg.Wait()
+		for range cap(t.sending) { // the last packets announce that this node leaves
+			t.sending <- struct{}{}
+		}
 	})
 	return err
 }

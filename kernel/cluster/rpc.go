@@ -1,0 +1,273 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/replica"
+	"holdfast/transport"
+	"holdfast/transport/fair"
+)
+
+// Nodes confirm what gossip suggests over [transport.ProtoNode]: one JSON request and one JSON response per
+// connection. Dialing this protocol fails unless the other end has member credentials, so a response may be trusted.
+
+const (
+	maxRequestBytes  = 8 << 10
+	maxResponseBytes = 1 << 20
+	// maxCalls limits concurrent requests. Beyond it, the peer with the most loses its oldest.
+	maxCalls = 256
+	// callTimeout bounds one request, including a membership change.
+	callTimeout = 10 * time.Second
+)
+
+// The operations. Client agents may use only opStatus and opHealth.
+const (
+	opStatus   = "status"
+	opHealth   = "health"
+	opAdmit    = "admit"
+	opDescribe = "describe"
+)
+
+type request struct {
+	Op string `json:"op"`
+	// Authorization is the join credential, in the form of the HTTP header.
+	Authorization string `json:"authorization,omitempty"`
+	// Member and PeerAddr identify the server to admit.
+	Member   uint64 `json:"member,omitempty"`
+	PeerAddr string `json:"peer_addr,omitempty"`
+}
+
+type response struct {
+	Error  string          `json:"error,omitempty"`
+	Denied bool            `json:"denied,omitempty"` // the request needs root's consent
+	Result json.RawMessage `json:"result,omitempty"`
+}
+
+// status is a node's description of itself and its cluster.
+type status struct {
+	Node
+	Gossip bool // the node runs gossip
+	// Replaces is [Entry.Replaces] of an idle server. Waits is set after a failed Entry: the server must not be added.
+	Replaces uint64
+	Waits    bool
+	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
+	Auth, Ready bool
+	Applied     uint64
+	Members     []Node
+}
+
+// Credential is root's password or token, which a joining server presents to a member.
+type Credential struct {
+	// Authorization has the form of the HTTP header. It is empty if there is no credential.
+	Authorization string
+	// NeedsTLS forbids sending it over a connection without TLS.
+	NeedsTLS bool
+}
+
+var (
+	// ErrNoConsent means that authentication is on and root has not approved a new member.
+	ErrNoConsent = errors.New("authentication is on, so a new server needs root's consent")
+	// ErrClearText means that a credential was not sent because the peer connection is not encrypted.
+	ErrClearText = errors.New("the credentials must not be sent in clear text, and the peer connection does not use TLS; " +
+		"start all servers with peer TLS (see docs/tls.md), or run 'holdfast join' as root on a member")
+)
+
+// JoinHandler provides the parts of a join that belong to higher layers.
+type JoinHandler struct {
+	// Authorize verifies a credential, and returns a check for [replica.WithPermission]. It returns
+	// [replica.ErrForbidden] if the credential is wrong.
+	Authorize func(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error)
+	// Describe returns the JSON for [Agent.DescribeCluster].
+	Describe func(*replica.Replica) ([]byte, error)
+}
+
+// HandleJoins sets the handler for joining servers. Until then no join credential is accepted.
+func (a *Agent) HandleJoins(h JoinHandler) { a.joins.Store(&h) }
+
+// DescribeCluster returns the result of [JoinHandler.Describe] on the member at a peer address. The error wraps
+// ErrNoConsent if authentication is on and the credential is not root's.
+func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) (description json.RawMessage, err error) {
+	err = a.callAs(ctx, addr, request{Op: opDescribe}, c, &description)
+	return description, err
+}
+
+// callAs sends a request, and repeats it with the credential only if the cluster requires one.
+func (a *Agent) callAs(ctx context.Context, addr string, q request, c Credential, result any) error {
+	err := a.call(ctx, addr, q, false, result)
+	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
+		return err
+	}
+	q.Authorization = c.Authorization
+	if err = a.call(ctx, addr, q, c.NeedsTLS, result); errors.Is(err, ErrNoConsent) {
+		return fmt.Errorf("%s rejected the credentials: %w", addr, err)
+	}
+	return err
+}
+
+func (a *Agent) call(ctx context.Context, addr string, q request, needsTLS bool, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoNode, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	if needsTLS && !transport.IsTLS(c) {
+		return ErrClearText
+	}
+	var r response
+	if err = json.NewEncoder(c).Encode(q); err == nil {
+		err = json.NewDecoder(io.LimitReader(c, maxResponseBytes)).Decode(&r)
+	}
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("no response from %s: %w", addr, ctx.Err())
+	case err != nil:
+		return fmt.Errorf("no valid response from %s: %w", addr, err)
+	case r.Denied:
+		return ErrNoConsent
+	case r.Error != "":
+		return errors.New(r.Error)
+	}
+	return json.Unmarshal(r.Result, result)
+}
+
+// statusOf queries the node at a peer address.
+func (a *Agent) statusOf(ctx context.Context, addr string) (*status, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	s := new(status)
+	if err := a.call(ctx, addr, request{Op: opStatus}, false, s); err != nil {
+		return nil, err
+	}
+	if err := s.Validate(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// serveNodes serves the requests of other nodes until ctx ends.
+func (a *Agent) serveNodes(ctx context.Context, l net.Listener) {
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
+	var mu sync.Mutex
+	var calls fair.Shares[*call]
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		c, from := &call{Conn: conn}, fair.ClientAt(conn.RemoteAddr())
+		if transport.IsAgent(conn) { // all client agents together get the share of one server
+			from = fair.Client{Host: "agents", Origin: from.Host}
+		}
+		mu.Lock()
+		if calls.Total() >= maxCalls {
+			largest, _ := calls.Largest(from)
+			for oldest := range largest {
+				calls.Remove(oldest.share)
+				a.wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
+				break
+			}
+		}
+		c.share = calls.Add(from, c, 1)
+		mu.Unlock()
+		a.wg.Go(func() {
+			a.serveNode(ctx, conn)
+			mu.Lock()
+			defer mu.Unlock()
+			calls.Remove(c.share)
+		})
+	}
+}
+
+// call is the connection of a request that is being served.
+type call struct {
+	net.Conn
+	share *fair.Share[*call]
+}
+
+func (a *Agent) serveNode(ctx context.Context, c net.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	var q request
+	if json.NewDecoder(io.LimitReader(c, maxRequestBytes)).Decode(&q) != nil {
+		return
+	}
+	var r response
+	result, err := a.handle(ctx, c, &q)
+	if err == nil {
+		r.Result, err = json.Marshal(result)
+	}
+	if err != nil {
+		r.Error, r.Denied = err.Error(), errors.Is(err, replica.ErrForbidden)
+	}
+	_ = json.NewEncoder(c).Encode(r) // the caller retries
+}
+
+func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error) {
+	m, h := a.Member(), a.joins.Load()
+	switch {
+	case q.Op == opStatus:
+		return a.status(), nil
+	case q.Op != opHealth && transport.IsAgent(c):
+		return nil, transport.ErrAgentCertificate
+	case m == nil:
+		return nil, errors.New("this node has no cluster yet")
+	case q.Op == opHealth:
+		return m.replica.Health(), nil
+	case q.Op != opAdmit && q.Op != opDescribe:
+		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Op)
+	case h == nil && (q.Op == opDescribe || q.Authorization != ""):
+		return nil, errors.New("this member is still starting; try again")
+	case q.Op == opAdmit && m.lists(q.Member): // needs no leader
+		return q.Member, nil
+	}
+	if err := m.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	if access := m.replica.Access(); access.Enabled && q.Authorization != "" {
+		allowed, err := h.Authorize(access, []byte(q.Authorization), c.RemoteAddr())
+		if err != nil {
+			host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+			a.warnf("rejected the join credentials of the node at %s: %v", host, err)
+			return nil, err
+		}
+		ctx = replica.WithPermission(ctx, allowed)
+	}
+	if q.Op == opAdmit {
+		return a.admit(ctx, m, q.PeerAddr, q.Member)
+	}
+	if !replica.Permitted(ctx, m.replica.Access()) {
+		return nil, replica.ErrForbidden
+	}
+	description, err := h.Describe(m.replica)
+	return json.RawMessage(description), err
+}
+
+func (a *Agent) status() *status {
+	s := &status{Node: a.describe(), Gossip: a.cfg.StartGossip != nil}
+	a.mu.Lock()
+	s.Replaces, s.Waits = a.entry.Replaces, a.entry.failed
+	a.mu.Unlock()
+	if m := a.Member(); m != nil && s.Cluster != 0 {
+		// Read these two first: the other fields are then at least as new.
+		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
+		s.Members = m.nodes()
+		s.Auth = m.replica.Access().Enabled
+		// A joining member has all earlier permissions once it has applied its own client URLs.
+		own := s.in(s.Members)
+		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
+	}
+	return s
+}

@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+
+	"holdfast/kernel"
+)
+
+// clusterView is what members have reported to a node that is not a member. It is replaced, never modified.
+type clusterView struct {
+	cluster uint64 // 0 before the first response
+	lineage kernel.Lineage
+	applied uint64 // the log index of the member that reported it
+	auth    bool
+	members []Node
+}
+
+// ClusterRequiresAuth reports whether authentication is on in the cluster that this client agent or idle server has
+// found, or might be. The result does not change while no member is reachable.
+func (a *Agent) ClusterRequiresAuth() bool { return a.view.Load().auth }
+
+// with returns the view after a member's response, which is ignored if it is stale.
+func (v clusterView) with(s *status) clusterView {
+	known := v.cluster == s.Cluster
+	if known && (len(s.Members) == 0 || v.lineage == s.Lineage && s.Applied < v.applied) {
+		return v
+	}
+	auth := s.Auth || !s.Ready && (v.auth || !known)
+	return clusterView{s.Cluster, s.Lineage, s.Applied, auth, slices.Clone(s.Members)}
+}
+
+// survey queries nodes concurrently, and returns the responses by address.
+func (a *Agent) survey(ctx context.Context, addrs []string) map[string]*status {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	found := map[string]*status{}
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+		wg.Go(func() {
+			if s, err := a.statusOf(ctx, addr); err == nil && s.PeerAddr != a.peerAddr() {
+				mu.Lock()
+				defer mu.Unlock()
+				found[addr] = s
+			}
+		})
+	}
+	wg.Wait()
+	return found
+}
+
+// resolve returns all addresses behind a list of "host:port".
+func (a *Agent) resolve(ctx context.Context, addrs ...string) (all []string) {
+	if a.cfg.LookupHost == nil {
+		return addrs
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	for _, addr := range addrs {
+		host, port, _ := net.SplitHostPort(addr)
+		ips, _ := a.cfg.LookupHost(ctx, host) // Gossip.Join reports a name that does not resolve
+		for _, ip := range ips {
+			all = append(all, net.JoinHostPort(ip, port))
+		}
+	}
+	return all
+}
+
+// suggested returns the addresses of other servers according to gossip. Gossip can invent any number of them, so a long
+// list is sampled.
+func (a *Agent) suggested(gossiped []Node) (addrs []string) {
+	for _, n := range gossiped {
+		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != a.peerAddr() {
+			addrs = append(addrs, n.PeerAddr)
+		}
+	}
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs[:min(len(addrs), kernel.MaxMembers)]
+}
+
+// exclusively runs f unless ctx ends first. It serializes the updates of the view.
+func (a *Agent) exclusively(ctx context.Context, f func() error) error {
+	select {
+	case a.surveying <- struct{}{}:
+		defer func() { <-a.surveying }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// refreshServers updates a client agent's list of servers. The list and its client URLs come only from members of the
+// cluster that the agent found first, or of the cluster of joined, a node that an operator has just joined. It reports
+// whether a member responded.
+func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded bool) {
+	_ = a.exclusively(ctx, func() error {
+		v, gossiped := *a.view.Load(), a.gossip.Nodes()
+		if joined != nil && joined.Cluster != 0 {
+			v = v.with(joined)
+		}
+		running := map[uint64]*status{}
+		ask := func(addrs []string) {
+			for _, s := range a.survey(ctx, addrs) {
+				if s.Cluster != 0 && s.Cluster == cmp.Or(v.cluster, s.Cluster) {
+					v, running[s.Member] = v.with(s), s
+				}
+			}
+		}
+		ask(membersToAsk(v.members, gossiped))
+		if len(running) == 0 {
+			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
+		}
+		if len(running) == 0 {
+			ask(a.suggested(gossiped))
+		}
+		if ctx.Err() != nil {
+			return nil // the servers have not failed
+		}
+		v.members = slices.Clone(v.members)
+		for i := range v.members {
+			n := &v.members[i]
+			n.Status = Failed
+			if s := running[n.Member]; s != nil {
+				n.observe(&s.Node)
+			} else if g := n.in(gossiped); g != nil {
+				n.observe(g)
+			}
+		}
+		slices.SortFunc(v.members, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
+		a.view.Store(&v)
+		responded = len(running) > 0
+		return nil
+	})
+	return responded
+}
+
+// membersToAsk returns the addresses of all members that gossip does not report as alive, and of one that it does. So
+// gossip saves requests, but cannot take a running server away from a client agent.
+func membersToAsk(members, gossiped []Node) (addrs []string) {
+	var alive []string
+	for _, n := range members {
+		if g := n.in(gossiped); g != nil && g.Status == Alive {
+			alive = append(alive, n.PeerAddr)
+		} else {
+			addrs = append(addrs, n.PeerAddr)
+		}
+	}
+	if len(alive) > 0 {
+		addrs = append(addrs, alive[rand.IntN(len(alive))])
+	}
+	return addrs
+}
