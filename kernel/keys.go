@@ -27,8 +27,8 @@ func (s *State) set(c *Command) (*Event, *Error) {
 			_, failure := s.tree.resolve(c.Path, s.index)
 			return nil, failure
 		}
-		if f := s.tree.keyAbove(c.Path); f != nil {
-			return nil, s.newError(CodeNotDir, f.Path)
+		if failure := s.checkParents(c.Path); failure != nil {
+			return nil, failure
 		}
 	} else if old.Dir {
 		return nil, s.newError(CodeNotFile, c.Path)
@@ -76,8 +76,17 @@ func (s *State) checkCreate(path string) *Error {
 	if s.tree.get(path) != nil {
 		return s.newError(CodeNodeExist, path)
 	}
-	if f := s.tree.keyAbove(path); f != nil {
-		return s.newError(CodeNotDir, f.Path)
+	return s.checkParents(path)
+}
+
+// checkParents returns an error if the missing parent directories of a new node cannot be created.
+func (s *State) checkParents(path string) *Error {
+	ancestor, missingBytes := s.tree.nearestAncestor(path)
+	if ancestor != nil && !ancestor.Dir {
+		return s.newError(CodeNotDir, ancestor.Path)
+	}
+	if s.level >= parentLimitLevel && missingBytes > parentBytes+parentFactor*len(path) {
+		return s.newError(CodeInvalidField, "the key needs too many new parent directories; create some of them first")
 	}
 	return nil
 }

@@ -96,6 +96,28 @@ func TestOperations(t *testing.T) {
 	}
 }
 
+// A write cannot create parent directories that are much larger than itself. Logs of earlier levels replay unchanged.
+func TestParentLimit(t *testing.T) {
+	long := "/" + strings.Repeat("x", 11000)
+	for _, half := range []struct{ first, second string }{{long + "/a/a/a", "/a/a/a"}, {strings.Repeat("/a", 50), strings.Repeat("/a", 50)}} {
+		for _, op := range []Op{OpSet, OpCreate, OpCreateInOrder} {
+			c := Command{Op: op, Path: half.first + half.second}
+			old := newLeader(t)
+			old.do(RaiseFeatureLevel(parentLimitLevel-1, Lineage{1}))
+			old.must(c)
+
+			l := newLeader(t)
+			l.do(RaiseFeatureLevel(parentLimitLevel, Lineage{1}))
+			failure := l.do(c).Err
+			require.NotNil(t, failure)
+			assert.Equal(t, CodeInvalidField, failure.Code)
+			assert.Zero(t, l.s.Sizes().Nodes)
+			l.must(mkdir(half.first))
+			l.must(c)
+		}
+	}
+}
+
 // TestErrors checks each error with its code, cause and index. A failed command must change
 // nothing but the log index and the history hash.
 func TestErrors(t *testing.T) {

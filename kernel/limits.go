@@ -8,6 +8,12 @@ const (
 	MaxPathBytes = 16 << 10
 	// MaxDepth is the highest number of names in a path.
 	MaxDepth = 512
+	// From feature level parentLimitLevel on, the paths of the directories that one command creates implicitly
+	// may total parentBytes plus parentFactor times the length of its own path. Each directory stores its full
+	// path, so without a limit a short request could occupy megabytes.
+	parentBytes      = 8 << 10
+	parentFactor     = 4
+	parentLimitLevel = 4
 	// MaxValueBytes is the longest value, and the longest value to compare with, in bytes.
 	MaxValueBytes = 1 << 20
 	// MaxTTLSeconds is the longest time to live: 100 years. It keeps deadlines within int64

@@ -58,17 +58,15 @@ func (t tree) resolve(path string, index StoreIndex) (*Node, *Error) {
 	return nil, &Error{CodeKeyNotFound, path, index}
 }
 
-// keyAbove returns the key that is an ancestor of path, or nil. Nothing can be created below a
-// key. The search goes upwards, because the parent exists in most cases, and all ancestors of
-// an existing directory are directories.
-func (t tree) keyAbove(path string) *Node {
+// nearestAncestor returns the deepest existing node above path, or nil for the root, and the total length of the
+// missing paths in between. The search goes upwards, because the parent exists in most cases, and all ancestors
+// of an existing node are directories.
+func (t tree) nearestAncestor(path string) (ancestor *Node, missingBytes int) {
 	for p := parentOf(path); p != "/"; p = parentOf(p) {
 		if n := t.get(p); n != nil {
-			if n.Dir {
-				return nil
-			}
-			return n
+			return n, missingBytes
 		}
+		missingBytes += len(p)
 	}
-	return nil
+	return nil, missingBytes
 }

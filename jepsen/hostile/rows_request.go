@@ -15,6 +15,7 @@ const (
 	uriTooLong  = "414 414 URI too long; shorten the key or the query"
 	noKey       = "404 100 Key not found"
 	badEscape   = `400 210 Invalid POST form: invalid URL escape "%zz"`
+	manyParents = "400 209 Invalid field: the key needs too many new parent directories; create some of them first"
 	keyTooDeep  = `413 209 Invalid field: the key is longer than 16384 bytes or deeper than 512 names`
 )
 
@@ -32,7 +33,7 @@ func requestRows() []Row {
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("X: v\r\n", 1_000) + "\r\n", "200"},
 		}),
 		requests("deep paths", 20, "each of %d times: a key 512 names deep, 513, 4,000, and 3,000 steps up", []request{
-			{put(deep(512), "value=v"), written},
+			{put(deep(512), "value=v"), manyParents},
 			{put(deep(513), "value=v"), keyTooDeep},
 			{get("/v2/keys" + strings.Repeat("/e", 4_000)), noKey},
 			{get("/v2/keys" + strings.Repeat("/..", 3_000)), "301"},
