@@ -78,10 +78,11 @@ func connectionRows() []Row {
 }
 
 // connectOnly opens all connections and counts those that were evicted and those that stay open. They come from
-// an address of their own, so the daemon must not evict the connections of other clients for them.
+// addresses of their own, so the daemon must not evict the connections of other clients for them.
 func connectOnly(ctx context.Context, s *stage, addr string) error {
-	if err := each(ctx, s.count, openBeside, func(int) error {
-		_, err := s.dialFrom(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, addr)
+	if err := each(ctx, s.count, openBeside, func(i int) error {
+		// Linux is slow to find a port once half of the ports of an address are in use.
+		_, err := s.dialFrom(&net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%2))}, addr)
 		return err
 	}); err != nil {
 		return err

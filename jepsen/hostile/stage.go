@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // answerTime is how long an attacker waits for an answer. It is longer than any limit of the daemon
@@ -54,7 +56,7 @@ func (s *stage) dial(addr string) (*net.TCPConn, error) { return s.dialFrom(nil,
 
 // dialFrom is dial from a local address, or from any if it is nil.
 func (s *stage) dialFrom(local net.Addr, addr string) (*net.TCPConn, error) {
-	c, err := (&net.Dialer{Timeout: answerTime, LocalAddr: local}).Dial("tcp", addr)
+	c, err := (&net.Dialer{Timeout: answerTime, LocalAddr: local, Control: deferPort}).Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +67,11 @@ func (s *stage) dialFrom(local net.Addr, addr string) (*net.TCPConn, error) {
 	s.conns = append(s.conns, c)
 	s.mu.Unlock()
 	return c.(*net.TCPConn), nil
+}
+
+// deferPort lets connect choose the local port. With thousands of open connections, bind takes seconds to find one.
+func deferPort(_, _ string, c syscall.RawConn) error {
+	return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
 }
 
 // hangUp closes all connections normally.
