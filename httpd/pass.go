@@ -21,7 +21,8 @@ const passTime = 7 * time.Second
 // newPassClient returns the client with which a client agent asks the servers.
 func (s *Server) newPassClient() *proxy.Client {
 	return proxy.New(proxy.Config{
-		Networks: s.networks, MaxRequests: s.limits.MaxConns, PieceTimeout: s.limits.WriteTimeout, ResponseHeaderTimeout: passTime + time.Second,
+		Networks: s.networks, MaxRequests: s.limits.MaxConns, MaxPerOrigin: s.limits.MaxConns,
+		PieceTimeout: s.limits.WriteTimeout, ResponseHeaderTimeout: passTime + time.Second,
 	})
 }
 

@@ -244,7 +244,7 @@ func TestClientAgentWaitsForBackups(t *testing.T) {
 	c := newTrio(t)
 	c.clientAgent(1)
 	c.agent.proxyClient.Close()
-	c.agent.proxyClient = proxy.New(proxy.Config{Networks: c.agent.networks, MaxRequests: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
+	c.agent.proxyClient = proxy.New(proxy.Config{Networks: c.agent.networks, MaxRequests: 1, MaxPerOrigin: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
 	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
 		began, end := c.members[1].server.longRequest(target[1])
 		client := c.dial(4)

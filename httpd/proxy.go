@@ -38,7 +38,7 @@ const (
 // newProxyClient returns a client for requests to other members. It is closed when the replica stops.
 func (s *Server) newProxyClient() *proxy.Client {
 	client := proxy.New(proxy.Config{
-		Networks: s.networks, MaxRequests: s.maxProxied(), PieceTimeout: s.limits.WriteTimeout,
+		Networks: s.networks, MaxRequests: s.maxProxied(), MaxPerOrigin: (s.maxProxied() + 1) / 2, PieceTimeout: s.limits.WriteTimeout,
 		// The other member needs up to the same request timeout, and then has to deliver its response.
 		ResponseHeaderTimeout: s.replica.RequestTimeout() + time.Second,
 	})

@@ -20,7 +20,7 @@ import (
 //	2  every member in the table knows the lineage, or will before it publishes its client URLs;
 //	   OpStage, OpSwap, OpUnstage, OpSecretSet, OpSecretDelete, OpRestoreStep and OpAccess
 //	3  OpLabel, and a UID in an OpMemberAdd
-//	4  privileged commands carry an access revision
+//	4  privileged commands carry an access revision; a limit on the parent directories that a command creates
 //
 // To add an operation, raise this number, and propose the operation only when the cluster has
 // reached it.

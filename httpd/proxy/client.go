@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"holdfast/transport/fair"
 )
 
 // Errors of Client.Do.
@@ -43,6 +45,9 @@ type Config struct {
 	Networks Networks
 	// MaxRequests limits the inflight requests, and so the connections. Further requests wait.
 	MaxRequests int
+	// MaxPerOrigin limits the requests with the same Origin, so that slow readers leave slots for other clients.
+	// Further ones fail with ErrNoMember.
+	MaxPerOrigin int
 	// ResponseHeaderTimeout is how long a member may take to send the head of its response, unless the request has KeepWaiting.
 	// PieceTimeout applies to each further piece.
 	ResponseHeaderTimeout, PieceTimeout time.Duration
@@ -55,10 +60,11 @@ type Client struct {
 
 	mu      sync.Mutex
 	closed  bool
-	last    string               // the member that answered last
-	refused map[string]time.Time // when these members may be tried again
-	open    []*conn              // all connections, in the order of their dials
-	idle    []*conn              // the idle ones of them, the longest idle first
+	origins fair.Shares[struct{}] // inflight and waiting requests
+	last    string                // the member that answered last
+	refused map[string]time.Time  // when these members may be tried again
+	open    []*conn               // all connections, in the order of their dials
+	idle    []*conn               // the idle ones of them, the longest idle first
 }
 
 // New returns a Client. Close must be called to release its connections.
@@ -89,9 +95,8 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case p.slots <- struct{}{}:
-	case <-ctx.Done():
+	release := p.acquire(ctx, fair.Client{Host: r.Origin})
+	if release == nil {
 		return nil, fmt.Errorf("%w (too many requests under way)", ErrNoMember)
 	}
 	why := errors.New("no other member is known, or all have just refused")
@@ -102,17 +107,40 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 		resp, err := p.ask(ctx, member, r)
 		p.recordResult(member, err)
 		if err == nil {
-			resp.Body = &slotBody{ReadCloser: resp.Body, release: func() { <-p.slots }}
+			resp.Body = &slotBody{ReadCloser: resp.Body, release: release}
 			return resp, nil
 		}
 		if errors.Is(err, ErrNoResponse) && !r.reads() {
-			<-p.slots
+			release()
 			return nil, err
 		}
 		why = err
 	}
-	<-p.slots
+	release()
 	return nil, fmt.Errorf("%w (%w)", ErrNoMember, why)
+}
+
+// acquire waits for a slot. It returns the function that frees it, or nil if the client cannot have one.
+func (p *Client) acquire(ctx context.Context, from fair.Client) (release func()) {
+	p.mu.Lock()
+	if p.origins.Held(from) >= p.cfg.MaxPerOrigin {
+		p.mu.Unlock()
+		return nil
+	}
+	share := p.origins.Add(from, struct{}{}, 1)
+	p.mu.Unlock()
+	forget := func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.origins.Remove(share)
+	}
+	select {
+	case p.slots <- struct{}{}:
+		return func() { forget(); <-p.slots }
+	case <-ctx.Done():
+		forget()
+		return nil
+	}
 }
 
 // inOrder returns the members with the one that answered last in front.

@@ -76,7 +76,7 @@ func (m *member) serve(c net.Conn, does string) {
 }
 
 func newClient(t *testing.T, network *transport.Memory) *Client {
-	client := New(Config{Networks: Networks{HTTP: network.Host("sender")}, MaxRequests: 2, ResponseHeaderTimeout: 10 * time.Second, PieceTimeout: 10 * time.Second})
+	client := New(Config{Networks: Networks{HTTP: network.Host("sender")}, MaxRequests: 2, MaxPerOrigin: 3, ResponseHeaderTimeout: 10 * time.Second, PieceTimeout: 10 * time.Second})
 	t.Cleanup(client.Close)
 	return client
 }
@@ -190,6 +190,26 @@ func TestMaxRequests(t *testing.T) {
 		require.NoError(t, resp.Body.Close(), "may be repeated")
 	}
 	require.Zero(t, client.Inflight())
+}
+
+// A client that does not read its responses leaves slots for others.
+func TestMaxPerOrigin(t *testing.T) {
+	network := transport.NewMemory()
+	a := newMember(t, network, "a", answers)
+	client := newClient(t, network)
+	client.cfg.MaxPerOrigin = 1
+	for _, row := range []struct {
+		origin string
+		err    error
+	}{{"slow", nil}, {"slow", ErrNoMember}, {"other", nil}} {
+		r := newRequest("GET", "")
+		r.Origin = row.origin
+		resp, err := client.Do(t.Context(), []string{a.url}, r)
+		require.ErrorIs(t, err, row.err)
+		if err == nil {
+			defer resp.Body.Close()
+		}
+	}
 }
 
 // Members whose client URLs begin with https are asked with TLS. Without certificates they are passed over.

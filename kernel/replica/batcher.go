@@ -74,7 +74,7 @@ func (b *batcher) submit(p proposal) error {
 	decoded, conditional := kernel.DecodeConditional(p.command)
 	b.mu.Lock()
 	err := b.checkOpen()
-	if err == nil && (b.waiting() >= maxQueuedCommands || b.bytes+len(p.command) > maxQueuedBytes) {
+	if err == nil && (b.waiting() >= maxQueuedCommands || countedBytes(b.bytes+len(p.command), len(p.command)) > maxQueuedBytes) {
 		err = ErrBusy
 	}
 	if err != nil {
@@ -102,6 +102,18 @@ func (b *batcher) submit(p proposal) error {
 		b.signal()
 	}
 	return nil
+}
+
+// Commands and frames of up to smallBytes may fill a queue to twice its limit in bytes. So a client that writes large
+// values does not block locks, reads and expiry.
+const smallBytes = 1 << 10
+
+// countedBytes returns how much of a queue counts against its limit when an item is added: see smallBytes.
+func countedBytes(queued, item int) int {
+	if item <= smallBytes {
+		return queued / 2
+	}
+	return queued
 }
 
 // checkOpen returns an error if proposals are not accepted now. mu is held.

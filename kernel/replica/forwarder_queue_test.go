@@ -18,8 +18,9 @@ func TestFullQueueRefusesOnlyTheNewRequest(t *testing.T) {
 		synctest.Wait() // the leader does not read it yet
 		c.out.write(frame{framePropose, 2, make([]byte, maxUnsentBytes)})
 
-		_, err := c.request(t.Context(), framePropose, nil)
+		_, err := c.request(t.Context(), framePropose, make([]byte, smallBytes+1))
 		require.Equal(t, ErrBusy, err)
+		require.True(t, c.out.tryWrite(frame{frameReadIndex, 3, nil}), "small requests still fit")
 		require.True(t, c.alive())
 		require.Empty(t, c.waiting)
 	})

@@ -44,7 +44,7 @@ func (w *frameWriter) write(f frame) {
 // tryWrite queues a frame, and reports whether there was room for it.
 func (w *frameWriter) tryWrite(f frame) bool {
 	w.mu.Lock()
-	full := len(w.buf) > maxUnsentBytes
+	full := countedBytes(len(w.buf), len(f.body)) > maxUnsentBytes
 	if !w.closed && !full {
 		w.buf = appendFrame(w.buf, f)
 	}

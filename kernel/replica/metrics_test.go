@@ -53,7 +53,8 @@ func TestRefusalsAreCounted(t *testing.T) {
 	}
 	require.ErrorIs(t, b.submit(proposal{}), ErrBusy)
 	b.queue, b.bytes = nil, maxQueuedBytes
-	require.ErrorIs(t, b.submit(proposal{command: []byte{1}}), ErrBusy)
+	require.ErrorIs(t, b.submit(proposal{command: make([]byte, smallBytes+1)}), ErrBusy)
+	require.NoError(t, b.submit(proposal{command: make([]byte, smallBytes)}), "large commands leave room for small ones")
 	require.EqualValues(t, 2, counts.queueRefused.Load())
 
 	reads := newReadIndexer(readIndexerEnv{counters: counts})

@@ -48,7 +48,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel/replica", uncompared, "redialLongest", "maxOverlapDelay", "quickWrite", "healthInterval", "lagTime", "maxExpirySeconds"),
 	fixed("kernel/replica/logs", uncompared, "quiet", "maxFaults", "maxLineBytes", "maxWhatBytes"),
 	fixed("kernel/replica", format, "maxFrameBytes"),
-	fixed("kernel/replica", kind, "restoreLevel", "lineageKnownLevel"),
+	fixed("kernel/replica", kind, "smallBytes", "restoreLevel", "lineageKnownLevel"),
 	fixed("kernel/replica", absent, "maxMemberChanges", "takeOverTimeouts"),
 	fixed("kernel/cluster", format, "maxIdentityBytes", "kernel.BuildFeatureLevel"),
 	fixed("kernel/cluster", absent, "aloneTicks", "kernel.MaxMembers"),
