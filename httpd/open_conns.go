@@ -97,7 +97,7 @@ func clientOf(ctx *fasthttp.RequestCtx) fair.Client {
 	if c, ok := ctx.Conn().(*fasthttpConn); ok {
 		return c.client
 	}
-	return fair.ClientAt(ctx.RemoteAddr())
+	return fair.Client{} // not from our listener
 }
 
 func (s *Server) removeConn(c *serverConn) {
