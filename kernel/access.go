@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -156,7 +155,7 @@ const PrivilegedLevel = 4
 
 // InternalRevision is the Command.AccessRevision of a privileged command that the cluster issues by itself, such as the
 // removal of a dead member. It is valid under any users and roles.
-const InternalRevision = math.MaxUint64
+const InternalRevision = uint64(1<<64 - 1)
 
 // Privileged reports whether a client needs the root role for an operation. OpAccess is not listed: it always specifies
 // the revision that it replaces.

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/urfave/cli/v3"
 
+	"holdfast/httpd"
 	"holdfast/kernel/cluster"
 	"holdfast/transport/certs"
 )
@@ -67,13 +68,21 @@ func TestAgentFlags(t *testing.T) {
 			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 		},
 		CertificateUsers: true, MaxClockOffset: time.Minute, SocketDir: "/run/h",
+		Browsers: httpd.BrowserPolicy{Origins: []string{"https://a.example", "http://b:1"}, Hosts: []string{"store.example", "node1.example.org"}},
 	}, optionsOf(t, "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
 		"--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "-name", "n1", "--data-dir=d", "-listen-client-urls=http://0.0.0.0:1/, http://[::1]:2",
 		"--advertise-client-urls", "http://node1.example.org:1", "--listen-peer-urls", "http://10.0.0.1:3",
 		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
 		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
 		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
-		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port"))
+		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port",
+		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
+}
+
+// Only a node on loopback addresses checks the Host header by default.
+func TestDefaultHostWhitelist(t *testing.T) {
+	assert.Equal(t, []string{"*"}, optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
+	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
 }
 
 // The command line has precedence over the environment, the environment over the file, and the
@@ -110,7 +119,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "ClientMetrics", "TLS", "AutoTLS", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
 			continue // runAgent uses them itself
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)

@@ -19,7 +19,7 @@ func TestBodies(t *testing.T) {
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetBodyString(body)
-		(&Handler{}).createBackup(&ctx, "")
+		(&Handler{}).createBackup(t.Context(), &ctx, "")
 		assert.Equal(t, fasthttp.StatusBadRequest, ctx.Response.StatusCode())
 		assert.Contains(t, string(ctx.Response.Body()), `{"error":"`+want)
 	}

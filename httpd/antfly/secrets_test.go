@@ -35,7 +35,7 @@ func ask(h *Handler, method, path, body string) (status int, answer string) {
 	ctx.Request.Header.SetMethod(method)
 	ctx.Request.SetRequestURI(path)
 	ctx.Request.SetBodyString(body)
-	h.Serve(&ctx)
+	h.Serve(context.Background(), &ctx)
 	return ctx.Response.StatusCode(), string(ctx.Response.Body())
 }
 

@@ -1,6 +1,7 @@
 package antfly
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ func TestStatusHidesTables(t *testing.T) {
 		}
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetRequestURI("/api/v1/status")
-		h.Serve(&ctx)
+		h.Serve(context.Background(), &ctx)
 		body := string(ctx.Response.Body())
 		assert.Equal(t, fasthttp.StatusOK, ctx.Response.StatusCode())
 		assert.Equal(t, !enabled, strings.Contains(body, "accounts"), body)
