@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel/cluster"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -114,4 +116,24 @@ func TestAuditLimit(t *testing.T) {
 	assert.Equal(t, maxAuditedDenialsPerHost, (<-log).Missing)
 	require.NoError(t, a.write(&auditLine{Time: now.Add(time.Second), From: "attacker:1"}))
 	assert.Zero(t, (<-log).Missing)
+}
+
+// Nodes without a replica write the audit log, too.
+func TestAuditWithoutReplica(t *testing.T) {
+	c := newTrio(t)
+	log := make(lines, 1)
+	c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }).audit = &audit{to: log}
+	c.ask(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+typeJSON)
+	assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
+
+	c = newTrio(t)
+	c.secure()
+	c.clientAgent(1)
+	c.agent.audit = &audit{to: log}
+	for _, path := range []string{"/v1/agent/leave", "/v2/keys/k"} {
+		c.ask(4, "PUT", path, "")
+		line := <-log
+		assert.Equal(t, path, line.Path)
+		assert.False(t, line.Allowed)
+	}
 }

@@ -85,6 +85,8 @@ func (s *Server) authorize(ctx *fasthttp.RequestCtx, x *requestState, need permi
 	case h == nil: // the node is starting
 	case s.clientAgent() != nil:
 		return s.authorizeAtServer(ctx, x, need, h.Agent)
+	case h.Agent.AwaitsConsent() && !isUnder(x.path, consul.JoinPath): // the cluster checks the credentials of a join
+		x.cause = errAwaitsConsent
 	default:
 		x.access = h.Agent.IdleAccess()
 	}
@@ -111,7 +113,8 @@ func (s *Server) onBehalf(parent context.Context, h *fasthttp.RequestHeader, x *
 const probeTimeout = 4 * time.Second
 
 // authorizeAtServer authorizes a request about a client agent, which stores no users. It sends the credentials to a
-// server, in a read that needs the same permission.
+// server, in a read that needs the same permission. An agent that reaches no server, and has not seen authentication
+// enabled, can be managed from its own host, so that it can be joined.
 func (s *Server) authorizeAtServer(ctx *fasthttp.RequestCtx, x *requestState, need permission, a *cluster.Agent) decision {
 	var h fasthttp.RequestHeader
 	if authorization := authorizationOf(&ctx.Request.Header, x); len(authorization) > 0 {
@@ -124,7 +127,7 @@ func (s *Server) authorizeAtServer(ctx *fasthttp.RequestCtx, x *requestState, ne
 	probe := &proxy.Request{Header: &h, URI: []byte(path), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: x.client.Host}
 	resp, err := s.proxyClient.Do(limited, servers, probe)
 	if err != nil {
-		if len(servers) == 0 && (need == anyUser || isSameHost(ctx)) {
+		if !a.ClusterRequiresAuth() && (need == anyUser || isSameHost(ctx)) {
 			return allowed
 		}
 		if x.cause = err; len(servers) == 0 {
@@ -148,7 +151,10 @@ func isSameHost(ctx *fasthttp.RequestCtx) bool {
 	return from.IsLoopback() || !from.IsUnspecified() && from.Equal(ctx.LocalIP())
 }
 
-var errNotCaughtUp = errors.New("this node has not caught up with its cluster; try again later, or use another member")
+var (
+	errNotCaughtUp   = errors.New("this node has not caught up with its cluster; try again later, or use another member")
+	errAwaitsConsent = errors.New("this server is waiting to be admitted to a cluster with authentication; run 'holdfast --username root join'")
+)
 
 // deny replaces the response to a request that was not allowed, in the format of the path's API.
 func (s *Server) deny(ctx *fasthttp.RequestCtx, x *requestState, d decision) {

@@ -87,6 +87,14 @@ var nodeStates = []struct {
 	{"idle", true, func(c *trio) (*Server, int) {
 		return c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }), 4
 	}},
+	{"awaiting consent", false, func(c *trio) (*Server, int) {
+		c.secure()
+		s := c.node(func(cfg *cluster.Config) {
+			cfg.Mode, cfg.Join = cluster.Server, []string{"n1:2380"}
+			cfg.StartGossip = func(cluster.GossipConfig) (cluster.Gossip, error) { return &directory{}, nil }
+		})
+		return s, 4
+	}},
 	{"joining", false, func(c *trio) (*Server, int) {
 		c.secure()
 		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+typeJSON)
@@ -122,10 +130,11 @@ var nodeStates = []struct {
 	}},
 	{"client agent, no server", false, func(c *trio) (*Server, int) {
 		c.secure()
-		c.clientAgent(1, 2, 3)
+		d := c.clientAgent(1, 2, 3)
 		c.stop(1)
 		c.stop(2)
 		c.stop(3)
+		d.set()
 		return c.agent, 4
 	}},
 }
@@ -281,6 +290,16 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
 			}
 		})
+	}
+}
+
+// A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
+func TestJoiningServerRejectsBootstrap(t *testing.T) {
+	c := newTrio(t)
+	c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.RetryJoin = cluster.Server, []string{"down:2380"} })
+	for _, action := range []string{"create_cluster", "recover_cluster", "validate/recover_cluster"} {
+		resp, body := c.ask(4, "POST", "/v1/bootstrap/"+action, "{}", "Content-Type: "+typeJSON)
+		assert.Equal(t, 409, resp.StatusCode, body)
 	}
 }
 

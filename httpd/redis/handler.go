@@ -70,6 +70,10 @@ func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bo
 		fail(ctx, fasthttp.StatusForbidden, "forbidden", "web pages may not do this")
 		return
 	}
+	if action != joinCluster && b.Agent.JoinsAtStart() && b.Agent.Member() == nil {
+		fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", "this server was started to join a cluster; restart it without --join and --retry-join")
+		return
+	}
 	if isValidation {
 		b.validate(ctx, action)
 		return

@@ -19,6 +19,16 @@ func (a *Agent) IdleAccess() *kernel.Access {
 	return a.retained
 }
 
+// AwaitsConsent reports whether this is a new server that was started to join a cluster with authentication, which has
+// not admitted it yet. It belongs to that cluster's operator, whose credentials it cannot check.
+func (a *Agent) AwaitsConsent() bool {
+	access := a.IdleAccess()
+	return access != nil && !access.Enabled && a.JoinsAtStart() && a.ClusterRequiresAuth()
+}
+
+// JoinsAtStart reports whether this node was configured with addresses to join.
+func (a *Agent) JoinsAtStart() bool { return len(a.cfg.Join)+len(a.cfg.RetryJoin) > 0 }
+
 // retainedAccess returns the users and roles of the first of some data directories that has authentication on.
 func retainedAccess(dirs []string) (*kernel.Access, error) {
 	for _, dir := range dirs {

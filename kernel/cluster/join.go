@@ -97,6 +97,9 @@ func (a *Agent) contact(ctx context.Context, addr string) (*status, error) {
 	}
 	if a.cfg.Mode == Client {
 		a.refreshServers(ctx, peer)
+	} else if v := a.view.Load(); v.cluster == 0 && peer.Cluster != 0 { // so that AwaitsConsent holds from the start
+		first := v.with(peer)
+		a.view.CompareAndSwap(v, &first)
 	}
 	a.wake()
 	return peer, nil
