@@ -297,7 +297,7 @@ func purityOf(t *testing.T, body string) []string {
 var topLevel = []string{
 	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
-	"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go",
+	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go",
 }
 
 // ignored are results of work, which version control ignores too.
