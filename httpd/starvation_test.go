@@ -110,14 +110,20 @@ func TestPasswordQueueBehindProxy(t *testing.T) {
 	f.dial().ask("PUT", "/v2/auth/users/root", `{"user":"root","password":"pw"}`, "Content-Type: application/json")
 	resp, _ := f.dial().ask("PUT", "/v2/auth/enable", "")
 	require.Equal(t, 200, resp.StatusCode)
+	var guesses []*conn
 	for i := range 2 * credentials.MaxWaitingPerClient {
 		guess := "Authorization: Basic " + base64.StdEncoding.EncodeToString(fmt.Append(nil, "root:", i))
 		c := f.dial()
+		guesses = append(guesses, c)
 		c.ask("GET", "/version", "") // waits for the accept: the backlog is short
 		c.send(request("GET", "/v2/auth/users", "", guess, "X-Holdfast-Client: guesser"))
 	}
 	resp, _ = f.dial().ask("GET", "/v2/auth/users", "", root, "X-Holdfast-Client: admin")
 	require.Equal(t, 200, resp.StatusCode)
+	for _, c := range guesses {
+		require.NoError(t, c.SetDeadline(time.Now().Add(answerTimeout)))
+		require.Contains(t, []int{401, 503}, c.head("GET").StatusCode)
+	}
 }
 
 // Requests for /metrics run one at a time, and cannot occupy all connections of the ops port.
