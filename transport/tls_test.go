@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -144,6 +145,11 @@ func TestCertificateKinds(t *testing.T) {
 		require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 		store, err := certs.Open(o)
 		require.NoError(t, err)
+		o.NoAgentServers = true
+		forwarder, err := certs.Open(o)
+		require.NoError(t, err)
+		err = forwarder.Client().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{store.Server().Certificates[0].Leaf}})
+		require.Equal(t, kind == certs.Agent, err != nil, "%s as the target of a forwarded request", kind)
 		for _, peerPort := range []bool{false, true} {
 			nw := shaking{TLS(NewMemory().Host("n1"), TLSConfig{Server: store.Server, Client: store.Client, PeerPort: peerPort})}
 			l, err := nw.Listen("n1:0")

@@ -102,6 +102,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 // certificates.
 func clientTLS(o *agentOptions, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	options := o.TLS
+	options.NoAgentServers = true // requests are forwarded only to members
 	options.Changed = func(err error) { logChange(log, "clients", err) }
 	if o.AutoTLS {
 		if err := selfSigned(o, &options); err != nil {

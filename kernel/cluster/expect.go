@@ -65,7 +65,7 @@ func countSupporters(self uint64, nodes []Node) int {
 // expectServers creates the cluster if the expected servers have chosen this one. Only their own responses count. Gossip
 // can delay the choice but not cause it: by reporting a cluster, or that a candidate that does not respond still runs.
 func (a *Agent) expectServers(found map[string]*status, gossiped []Node) {
-	if a.cfg.BootstrapExpect == 0 {
+	if a.cfg.BootstrapExpect == 0 || a.view.Load().cluster != 0 { // gossip cannot hide a cluster that has responded
 		return
 	}
 	candidates := map[string]Node{}

@@ -29,6 +29,8 @@ type Options struct {
 	AllowedName string
 	// Members refuses certificates that are only for clients: who may use the store may not speak as a member.
 	Members bool
+	// NoAgentServers refuses to connect to a server with an agent certificate, which could pose as a member on the same host.
+	NoAgentServers bool
 	// Tolerate, if not nil, is called with the reason when a client's certificate would be refused. The client is
 	// then accepted.
 	Tolerate func(cause error)
@@ -168,7 +170,12 @@ func (l *loaded) configure(o *Options) {
 		}
 		return l.revoked.check(state)
 	}
-	l.client.VerifyConnection = check
+	l.client.VerifyConnection = func(state tls.ConnectionState) error {
+		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {
+			return fmt.Errorf("the certificate of %q is for a client agent, not for a member", peer.Subject.CommonName)
+		}
+		return check(state)
+	}
 	switch {
 	case o.VerifyClients && o.Tolerate != nil:
 		l.server.ClientAuth = tls.RequestClientCert
