@@ -23,7 +23,7 @@ const Raft = "github.com/hashicorp/raft"
 func Folders() []string {
 	return []string{
 		"kernel/replica", "kernel/replica/logs", "kernel/cluster", "kernel/archive/backup", "kernel/archive/keystore", "wal",
-		"transport", "transport/fair", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials", "httpd/redis",
+		"transport", "transport/certs", "transport/fair", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials", "httpd/redis",
 	}
 }
 
