@@ -32,6 +32,6 @@ type lineWriter struct{ to io.Writer }
 
 // Write implements io.Writer.
 func (w lineWriter) Write(entry []byte) (int, error) {
-	_, err := io.WriteString(w.to, Escape(string(bytes.TrimSuffix(entry, []byte("\n"))))+"\n")
+	_, err := w.to.Write([]byte(Escape(string(bytes.TrimSuffix(entry, []byte("\n")))) + "\n"))
 	return len(entry), err
 }
