@@ -2,7 +2,6 @@ package httpd
 
 import (
 	"bytes"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -30,8 +29,8 @@ var (
 // acceptsHost reports whether the Host header of a request is acceptable.
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	host := unsafeString(h.Host())
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
+	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
+		host = host[:i]
 	}
 	if host == "" || host == "-" || len(p.Hosts) == 0 && !strings.Contains(host, ".") { // "-": see headNormalizer
 		return true
