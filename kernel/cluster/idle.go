@@ -113,13 +113,16 @@ func adviseConsent(err error, addr string) error {
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
 }
 
-// chooseMember returns the address of a random member among the nodes that responded, or "". If a member responded at
-// one of the named addresses, it chooses within that cluster, and with onlyNamed among those addresses.
+// chooseMember returns the address of the leader or else of a random member among the nodes that responded, or "". If
+// a member responded at one of the named addresses, it chooses within that cluster, and with onlyNamed among those addresses.
 func chooseMember(found map[string]*status, named []string, onlyNamed bool) string {
 	i := slices.IndexFunc(named, func(addr string) bool { return found[addr] != nil && found[addr].Cluster != 0 })
 	var addrs []string
 	for addr, s := range found {
 		if s.Cluster != 0 && (i < 0 || s.Cluster == found[named[i]].Cluster && (!onlyNamed || slices.Contains(named, addr))) {
+			if s.Leader {
+				return addr
+			}
 			addrs = append(addrs, addr)
 		}
 	}

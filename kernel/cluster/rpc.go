@@ -59,9 +59,9 @@ type status struct {
 	Replaces uint64
 	Waits    bool
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
-	Auth, Ready bool
-	Applied     uint64
-	Members     []Node
+	Auth, Ready, Leader bool
+	Applied             uint64
+	Members             []Node
 }
 
 // Credential is root's password or token, which a joining server presents to a member.
@@ -263,7 +263,7 @@ func (a *Agent) status() *status {
 	if m := a.Member(); m != nil && s.Cluster != 0 {
 		// Read these two first: the other fields are then at least as new.
 		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
-		s.Members = m.nodes()
+		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
 		s.Auth = m.replica.Access().Enabled
 		// A joining member has all earlier permissions once it has applied its own client URLs.
 		own := s.in(s.Members)
