@@ -9,10 +9,10 @@ import (
 	"holdfast/kernel"
 )
 
-// checkAccess checks that each change of users and roles is what one client asked for, that each confirmed change took
-// place, and that a restore puts those of its archive in place.
+// checkAccess checks that each change of users and roles is what one client with permission asked for, that each confirmed
+// change took place, and that a restore puts those of its archive in place.
 func (k *rightsCheck) checkAccess() {
-	matched, unclear := make([]bool, len(k.run.AccessChanges)), []accessState(nil)
+	matched, unclear := make([]bool, len(k.run.Management)), []accessState(nil)
 	for i := 1; i < len(k.rights); i++ {
 		before, s := k.rights[i-1], k.rights[i]
 		if s.Is.Revision != before.Is.Revision+1 { // two changes in one entry
@@ -28,20 +28,20 @@ func (k *rightsCheck) checkAccess() {
 		if cause := k.causeOf(&before, &s, matched); cause >= 0 {
 			matched[cause] = true
 		} else if k.run.Whole {
-			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no client asked for that",
+			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no client asked for that with permission",
 				s.from, s.Member, sec(s.at), before.Summary(), s.Summary())
 		}
 	}
-	for i := range k.run.AccessChanges {
-		o := &k.run.AccessChanges[i]
-		k.c.operations++
-		if o.Outcome == OK && !matched[i] && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
+	for i := range k.run.Management {
+		o := &k.run.Management[i]
+		if o.Op != Manage && o.Outcome == OK && !matched[i] && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
 			k.c.add("", o.Return, "%s was confirmed; no member ever applied it in that time", k.run.describe(o))
 		}
 	}
 	for i := range k.log.restores {
 		if e := &k.log.restores[i]; e.Table == "" {
 			k.checkRestored(k.log.at(e.Index))
+			k.checkRestorer(k.log.at(e.Index))
 		}
 	}
 }
@@ -75,12 +75,13 @@ func (s accessState) comesFrom(archive accessState) bool {
 // returned first: the others may still have happened later.
 func (k *rightsCheck) causeOf(before, s *accessState, matched []bool) int {
 	best := -1
-	for i := range k.run.AccessChanges {
-		o := &k.run.AccessChanges[i]
-		if matched[i] || o.Outcome == Fail || o.Call > s.at || o.Outcome == OK && o.Return < s.at || !o.turns(&before.Is, &s.Is) {
+	for i := range k.run.Management {
+		o := &k.run.Management[i]
+		if matched[i] || o.Op == Manage || o.Outcome == Fail || o.Call > s.at || o.Outcome == OK && o.Return < s.at ||
+			!before.allows(o) || !o.turns(&before.Is, &s.Is) {
 			continue
 		}
-		if best < 0 || o.Outcome == OK && (k.run.AccessChanges[best].Outcome != OK || o.Return < k.run.AccessChanges[best].Return) {
+		if best < 0 || o.Outcome == OK && (k.run.Management[best].Outcome != OK || o.Return < k.run.Management[best].Return) {
 			best = i
 		}
 	}

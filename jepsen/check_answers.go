@@ -59,7 +59,7 @@ func misanswered(o *Operation) string {
 		return "was answered with a contradiction: " + o.Odd
 	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // for these see checkBackups
 		return ""
-	case o.ErrorCode == codeUnauthorized && o.Status == 0: // see checkRights
+	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkRights
 		return ""
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:
 		return fmt.Sprintf("was answered with action %q, which is not that of a read", o.Action)

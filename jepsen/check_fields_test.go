@@ -16,7 +16,8 @@ var unchecked = map[string]string{
 	"Recursive": "the request", "Ways": "the request", "BackupID": "the request", "Tables": "the request", "Table": "the request", "Mode": "the request",
 	"Archive": "the request", "ArchiveEntry": "the request", "Member": "the client", "Conduct": "the client", "GaveUp": "the client",
 	"KeptConn": "the client", "EventsAt": "the client", "Error": "a text for people; what it must say is in Odd",
-	"Saved": "for backups of tables, see TestBackupsTellsApart", "Outcome": "what the client makes of the answer",
+	"SavedAccess": "for snapshots, see TestManagementTellsApart",
+	"Saved":       "for backups of tables, see TestBackupsTellsApart", "Outcome": "what the client makes of the answer",
 }
 
 // everyField makes a run whose answers have each field that an answer can have.

@@ -16,6 +16,7 @@ import (
 //   - A refusal needs rights that do not allow the request, and that its member can have had between the call
 //     and the return.
 //   - Users and roles change only as clients ask for it, see checkAccess.
+//   - Management requests have rules of their own, see managed.
 //
 // An entry can have commands before and after a change of rights. Their order is not reported, so either rights will
 // do there.
@@ -25,17 +26,22 @@ func checkRights(r *Run, _ Limits) Result {
 		return c.result()
 	}
 	k := &rightsCheck{run: r, c: c, rights: newRightsLog(r, c)}
+	k.applied = newProgress(r)
+	for i := range r.Management {
+		k.managed(&r.Management[i])
+	}
 	if len(r.Access) > 0 {
 		k.log, k.done = newEventLog(r, nil), firstWith(r.Commits)
 		k.checkAccess()
 	}
-	k.applied = newProgress(r)
 	for i := range r.History {
 		o := &r.History[i]
 		switch {
-		case o.ErrorCode == codeUnauthorized:
+		case o.Op.Manages():
+			k.managed(o)
+		case o.Denied():
 			k.refused(o)
-		case len(r.Access) == 0 || saves(o.Op) || restoring(o.Op) || o.Op == Backup: // root makes these, who may always
+		case len(r.Access) == 0:
 		case watches(o.Op):
 			k.watched(o)
 		case o.Outcome == OK || refusesByState(o.ErrorCode):

@@ -12,14 +12,14 @@ import (
 
 // ask changes users and roles as a member does it, and returns the operation.
 func (s *runBuilder) ask(o Operation, next *kernel.Access) *Operation {
-	o.Process, o.Member, o.Call, o.Outcome = 2, at1, s.now, OK
+	o.Process, o.User, o.Member, o.Call, o.Outcome = 2, Root, at1, s.now, OK
 	s.now += 10 * ms
 	require.Nil(s.t, s.entry(next.Replace())[0].Err)
 	s.now += 10 * ms
 	o.Return = s.now
 	s.now += 10 * ms
-	s.r.AccessChanges = append(s.r.AccessChanges, o)
-	return &s.r.AccessChanges[len(s.r.AccessChanges)-1]
+	s.r.Management = append(s.r.Management, o)
+	return &s.r.Management[len(s.r.Management)-1]
 }
 
 // prepare makes the users of the workload.
@@ -120,11 +120,11 @@ func TestRightsTellsApart(t *testing.T) {
 			s.r.History[len(s.r.History)-1].Events = s.watched
 		}, "shows event"},
 		{"a refusal in spite of the right", func(s *runBuilder) { s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor}) }, "was refused"},
-		{"a change that nobody asked for", func(s *runBuilder) { s.r.AccessChanges = s.r.AccessChanges[:len(s.r.AccessChanges)-1] }, "no client asked"},
+		{"a change that nobody asked for", func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] }, "no client asked"},
 		{"a change that did not take place", func(s *runBuilder) {
-			o := s.r.AccessChanges[3]
+			o := s.r.Management[3]
 			o.Call, o.Return = s.now, s.now+ms
-			s.r.AccessChanges = append(s.r.AccessChanges, o)
+			s.r.Management = append(s.r.Management, o)
 		}, "no member ever applied"},
 		{"a restore that keeps the users", func(s *runBuilder) { s.r.Access = s.r.Access[:len(s.r.Access)-len(memberNames)] }, "its archive has others"},
 		{"members that disagree", func(s *runBuilder) { s.r.Access[len(s.r.Access)-1].Is.Enabled = false }, "members disagree"},
@@ -145,7 +145,7 @@ func TestChangeInTheEntryOfARestore(t *testing.T) {
 	}
 	r := s.end()
 	assert.Empty(t, findings(t, r, "rights"))
-	r.AccessChanges = r.AccessChanges[:len(r.AccessChanges)-1]
+	r.Management = r.Management[:len(r.Management)-1]
 	assert.Len(t, findings(t, r, "rights"), 1)
 	for i := reported; i < len(r.Access); i++ {
 		r.Access[i].Is.Revision++

@@ -70,6 +70,8 @@ type Client struct {
 	form    []byte  // the parameters of the last one
 	resp    fasthttp.Response
 	archive archived
+	// beforeLastByte is called during an operation that HoldsLastByte. If it returns false the client hangs up.
+	beforeLastByte func() bool
 	// unreached reports that no connection could be made for the last operation.
 	unreached bool
 }
@@ -194,7 +196,7 @@ var errNoTurn = errors.New("the answer to an earlier request did not end")
 func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 	k := ops[0].Conduct
 	l.rng, l.reading, l.closes, l.keptWaiting = c.Rand, k.reading(c.Rand), false, false
-	sent, err := l.send(c.out, k, c.Rand)
+	sent, err := l.send(c.out, k, c.Rand, c.beforeLastByte)
 	if err == nil && k == NeverReads {
 		err = errNeverReads
 	}
@@ -217,7 +219,7 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 			o.GaveUp = l.expired || l.keptWaiting || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errNoTurn) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
 			o.KeptConn = l.used && !l.heard && !o.GaveUp
 		}
-		if k == CutsRequest && sent < c.ends[i] || errors.Is(err, errNotCarriedOut) {
+		if (k == CutsRequest || k == HoldsLastByte) && sent < c.ends[i] || errors.Is(err, errNotCarriedOut) {
 			o.Outcome = Fail
 		}
 		o.Return = c.Now()
@@ -244,6 +246,9 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	o.indices(&c.resp.Header)
 	if !c.resp.StreamBody {
 		l.closes = c.resp.ConnectionClose()
+		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden) {
+			o.ErrorCode = codeUnauthorized // each family of paths has its own form
+		}
 		switch {
 		case saves(o.Op):
 			err = o.saved(&c.resp)
@@ -251,8 +256,8 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 			return !l.closes, err
 		case o.Op == Restore:
 			return !l.closes, o.restored(&c.resp)
-		case changesAccess(o.Op):
-			return !l.closes, c.accessChanged(o)
+		case changesAccess(o.Op) || o.Op == Manage:
+			return !l.closes, c.managed(o)
 		case o.Op == Head:
 			return !l.closes, o.head(c.resp.StatusCode())
 		}

@@ -23,12 +23,18 @@ const (
 	visitor = "visitor"
 	// absent does not exist.
 	absent = "absent"
+	// impostor sends the name root with a wrong password.
+	impostor = "impostor"
 )
 
 // Authorization returns the header with which a user proves who it is. Members ignore it while authentication is
 // off.
 func Authorization(user string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+user))
+	name := user
+	if user == impostor {
+		name = Root
+	}
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+user))
 }
 
 // Token is a token as its client knows it.
@@ -46,7 +52,7 @@ func changesAccess(k Kind) bool { return k == PutAccess || k == PostAccess || k 
 
 // userFor returns who the client says it is in a request. Those about the whole store need more than others.
 func (c *Client) userFor(k Kind) string {
-	if saves(k) || k == Restore || changesAccess(k) {
+	if k.Manages() {
 		return c.Manager
 	}
 	if c.Token.Text != "" {
@@ -67,9 +73,9 @@ func (c *Client) appendAuthorization(user string) {
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)
 }
 
-// accessChanged fills in o from the answer to a change of users and roles. An error means that it is unknown what
-// was done.
-func (c *Client) accessChanged(o *Operation) error {
+// managed fills in o from the response to a change of users and roles, or to a Manage. An error means that it is unknown
+// what was done.
+func (c *Client) managed(o *Operation) error {
 	answer := &c.resp
 	switch status := answer.StatusCode(); {
 	case status == http.StatusOK || status == http.StatusCreated:
@@ -87,14 +93,14 @@ func (c *Client) accessChanged(o *Operation) error {
 	return nil
 }
 
-// Split returns the operations on keys, and those that change users and roles.
-func (h History) Split() (keys, access History) {
+// Split returns the operations on keys, and those for Run.Management.
+func (h History) Split() (keys, management History) {
 	for _, o := range h {
-		if changesAccess(o.Op) {
-			access = append(access, o)
+		if changesAccess(o.Op) || o.Op == Manage {
+			management = append(management, o)
 		} else {
 			keys = append(keys, o)
 		}
 	}
-	return keys, access
+	return keys, management
 }

@@ -29,6 +29,8 @@ const (
 	CutsRequest Conduct = "cuts-request"
 	// CutsAnswer closes the connection when it has read a part of the answer, or nothing.
 	CutsAnswer Conduct = "cuts-answer"
+	// HoldsLastByte sends the last byte of the request only after something else has happened.
+	HoldsLastByte Conduct = "holds-last-byte"
 )
 
 // GivesUp reports whether the client does without the answer, or a part of it. Then the member
@@ -111,8 +113,14 @@ func (k Conduct) reading(rng *rand.Rand) reading {
 func someBytes(rng *rand.Rand) int { return rng.IntN(16 << rng.IntN(9)) }
 
 // send sends requests and returns how many bytes of them.
-func (l *link) send(requests []byte, k Conduct, rng *rand.Rand) (sent int, err error) {
+func (l *link) send(requests []byte, k Conduct, rng *rand.Rand, beforeLastByte func() bool) (sent int, err error) {
 	switch k {
+	case HoldsLastByte:
+		if sent, err = l.conn.Write(requests[:len(requests)-1]); err != nil || !beforeLastByte() || l.pause(0) != nil {
+			return sent, cmp.Or(err, errHungUp)
+		}
+		n, err := l.conn.Write(requests[sent:])
+		return sent + n, err
 	case CutsRequest:
 		sent, err = l.conn.Write(requests[:rng.IntN(len(requests))])
 		return sent, cmp.Or(err, l.pauseInRequest(rng), errHungUp)

@@ -24,7 +24,7 @@ func (c *Client) build(o *Operation) error {
 	if err != nil {
 		return fmt.Errorf("build request: %s: %w", o.Op, err)
 	}
-	if !strings.HasPrefix(o.Key, "/") {
+	if !strings.HasPrefix(o.Key, "/") && o.Op != Manage {
 		return fmt.Errorf("build request: key %q: does not begin with a slash", o.Key)
 	}
 	path := "/v2/keys" + (&url.URL{Path: o.Key}).EscapedPath()
@@ -34,10 +34,16 @@ func (c *Client) build(o *Operation) error {
 	if changesAccess(o.Op) {
 		path = accessPath + o.Key
 	}
+	if o.Op == Manage {
+		var uri, query string
+		method, uri, _ = strings.Cut(o.Key, " ")
+		path, query, _ = strings.Cut(uri, "?")
+		c.form = append(c.form, query...)
+	}
 	c.out = append(append(append(c.out, method...), ' '), path...)
 	// The server reads parameters from the bodies of PUT and POST only, and from every URL.
 	hasBody, body, query := method == "PUT" || method == "POST", c.form, []byte(nil)
-	if !hasBody || o.in(inQuery) {
+	if !hasBody || o.in(inQuery) || o.Op == Manage {
 		body, query = nil, c.form
 	}
 	o.User = c.userFor(o.Op)

@@ -36,7 +36,7 @@ type tablesRequest struct {
 
 // backUp makes a backup of some tables, or of all. Without an answer there may be one.
 func (c *Client) backUp(id string, tables []string, limit time.Duration) Operation {
-	o := Operation{Process: c.Process, Member: c.Endpoint, Op: Backup, Key: "/", BackupID: id, Tables: tables, Outcome: Unknown, Call: c.Now()}
+	o := Operation{Process: c.Process, Member: c.Endpoint, User: c.Manager, Op: Backup, Key: "/", BackupID: id, Tables: tables, Outcome: Unknown, Call: c.Now()}
 	var answer struct {
 		Index  uint64 `json:"index"`
 		Tables []struct {
@@ -63,7 +63,7 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	for i, table := range tables {
 		ops[i] = Operation{
 			Process: c.Process + i*Places, Member: c.Endpoint, Op: RestoreTable, Key: "/", BackupID: from.id, Table: table, Mode: mode,
-			Archive: from.index, Outcome: Unknown, Call: c.Now(),
+			User: c.Manager, Archive: from.index, Outcome: Unknown, Call: c.Now(),
 		}
 	}
 	until := time.Now().Add(limit)

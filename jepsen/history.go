@@ -8,6 +8,8 @@ import (
 	"io"
 	"sort"
 	"sync"
+
+	"holdfast/kernel"
 )
 
 // Limits for a history that is read from a file.
@@ -57,12 +59,20 @@ const (
 	PutAccess    Kind = "put-access"    // PUT
 	PostAccess   Kind = "post-access"   // POST, which makes a token: Result is its id
 	DeleteAccess Kind = "delete-access" // DELETE
+
+	// Manage is any other management request. It changes nothing. Key is its method and URI: "GET /v1/agent/self".
+	Manage Kind = "manage"
 )
+
+// Manages reports whether operations of this type are management requests rather than requests for keys.
+func (k Kind) Manages() bool {
+	return saves(k) || restoring(k) || changesAccess(k) || k == Backup || k == Manage
+}
 
 // Reads reports whether operations of this type change nothing.
 func (k Kind) Reads() bool {
 	switch k {
-	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Watch, Stream, Backup:
+	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Watch, Stream, Backup, Manage:
 		return true
 	}
 	return false
@@ -175,6 +185,8 @@ type Operation struct {
 	Unsorted bool `json:"unsorted,omitempty"`
 	// Events has the events that a watch received, or those in a saved snapshot, in order.
 	Events []Event `json:"events,omitempty"`
+	// SavedAccess has the users and roles in a snapshot that a client other than root received, whatever the outcome.
+	SavedAccess *kernel.Access `json:"saved_access,omitempty"`
 	// EventsAt has the times at which Events arrived, if the client of a stream recorded them.
 	EventsAt []int64 `json:"events_at,omitempty"`
 	// EtcdIndex, RaftIndex and RaftTerm are the X- headers of the answer. For a refusal EtcdIndex
@@ -190,6 +202,9 @@ type Operation struct {
 
 // Client returns the process number of the client, which may have several operations in progress.
 func (o *Operation) Client() int { return o.Process % Places }
+
+// Denied reports whether the request was rejected for lack of permission.
+func (o *Operation) Denied() bool { return o.ErrorCode == codeUnauthorized }
 
 // Node is a node in a listing.
 type Node struct {

@@ -23,7 +23,7 @@ func (s *runBuilder) archive() archived {
 // restore puts an earlier state back, as a member does it, and returns the index of the operation.
 func (s *runBuilder) restore(from archived) int {
 	o := Operation{
-		Process: 1000 + len(s.r.History), Op: Restore, Key: "/", Outcome: OK, Member: at1, Call: s.now, Archive: from.index, ArchiveEntry: from.entry,
+		Process: 1000 + len(s.r.History), Op: Restore, User: Root, Key: "/", Outcome: OK, Member: at1, Call: s.now, Archive: from.index, ArchiveEntry: from.entry,
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c *kernel.Command) error {
 		s.now += 10 * ms

@@ -58,19 +58,9 @@ func (a *Access) allows(o *Operation) bool {
 	if !a.Is.Enabled {
 		return true
 	}
-	roles := []string{kernel.GuestRole}
-	if o.User != "" {
-		roles = nil
-	}
-	for _, u := range a.Is.Users {
-		if u.Name == o.User {
-			roles = u.Roles
-		}
-	}
-	for _, t := range a.Is.Tokens {
-		if o.User == tokenPrefix+t.ID {
-			roles = []string{t.Role}
-		}
+	roles, known := a.rolesOf(o.User)
+	if o.Op.Manages() {
+		return o.Key == healthRequest || o.Key == statusRequest && known || slices.Contains(roles, Root)
 	}
 	below := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll || o.Op == InOrder
 	for _, r := range a.Is.Roles {
@@ -86,6 +76,24 @@ func (a *Access) allows(o *Operation) bool {
 		}
 	}
 	return slices.Contains(roles, Root) || o.User == Root
+}
+
+// rolesOf returns the roles of the sender of a request, and whether it has valid credentials.
+func (a *Access) rolesOf(user string) (roles []string, known bool) {
+	for _, u := range a.Is.Users {
+		if u.Name == user {
+			return u.Roles, true
+		}
+	}
+	for _, t := range a.Is.Tokens {
+		if user == tokenPrefix+t.ID {
+			return []string{t.Role}, true
+		}
+	}
+	if user == "" {
+		roles = []string{kernel.GuestRole}
+	}
+	return roles, false
 }
 
 // Summary describes the rights of those for whom they change.

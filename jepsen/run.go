@@ -20,10 +20,10 @@ type Run struct {
 	Configurations []Configuration
 	Tables         []Table
 	Joined         []Joined
-	// Access has the users and roles of members, ordered by time. AccessChanges are the operations of clients that
-	// change them, which are not in History.
-	Access        []Access
-	AccessChanges History
+	// Access has the users and roles of members, ordered by time. Management has the operations that change
+	// them, and those of the kind Manage. They are not in History.
+	Access     []Access
+	Management History
 	// Ring is the capacity of the event ring; 0: unknown.
 	Ring int
 	// Rho is the greatest rate error of any clock (0.01 is 1 %).

@@ -58,7 +58,9 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAnswer, err)
 	}
-	o.Status = 0
+	if o.Status = 0; o.User != Root {
+		o.SavedAccess = state.Access()
+	}
 	if string(answer.Header.Peek("X-Consul-KnownLeader")) == "false" {
 		return errNoLeader
 	}

@@ -13,10 +13,11 @@ const RightsWorkload = "rights"
 
 // The chances of the client that changes rights, before a step: one in so many.
 const (
-	prepareOneIn  = 8  // to make all users and roles anew, because a restore may have taken them away
-	openOneIn     = 12 // to switch authentication off until the next preparation
-	tokenOneIn    = 4  // to make a token for the visitor, or to revoke it
-	overhearOneIn = 3  // to take a right away from a watch
+	prepareOneIn  = 8 // to make all users and roles anew, because a restore may have taken them away
+	openOneIn     = 8 // to disable authentication for a while
+	revokeOneIn   = 6 // to revoke a token with the role root
+	tokenOneIn    = 4 // to make a token for the visitor, or to revoke it
+	overhearOneIn = 3 // to take a right away from a watch
 )
 
 const (
@@ -92,8 +93,8 @@ func (r *right) change(grant bool) Operation {
 	return Operation{Op: PutAccess, Key: "/roles/" + visitor, Arg: fmt.Sprintf(`{"role":"visitor",%q:{"kv":{"read":[%q],"write":%s}}}`, what, r.pattern, write)}
 }
 
-// workRights gives rights and takes them away, with the first client. The others try what the visitor may do, and what it
-// may not.
+// workRights gives rights and takes them away, with the first client, which also runs the intruders. The others try what the
+// visitor may do, and what it may not.
 func workRights(s *session) {
 	if s.index > 0 {
 		s.visit()
@@ -102,14 +103,17 @@ func workRights(s *session) {
 	rival := s.visitor(s.ctx, rivalPlace)
 	defer rival.client.Close()
 	s.careless = careless{} // who hangs up changes little
+	intruders := s.startIntruders()
 	ready, granted := false, make([]bool, len(rights))
 	for s.next() {
 		switch {
 		case !ready || s.oneIn(prepareOneIn):
 			ready = s.prepare()
 		case s.oneIn(openOneIn):
-			s.perform(Operation{Op: DeleteAccess, Key: "/enable"})
+			intruders.reopen()
 			ready = false
+		case s.oneIn(revokeOneIn):
+			intruders.revoke()
 		case s.oneIn(tokenOneIn):
 			s.changeToken(rival)
 		default:
@@ -126,13 +130,12 @@ func workRights(s *session) {
 			}
 		}
 	}
-	s.err = errors.Join(s.err, rival.err)
+	s.err = errors.Join(s.err, rival.err, intruders.stop())
 }
 
 // visitor returns another client, which is the visitor.
 func (s *session) visitor(ctx context.Context, place int) *session {
-	v := newSession(ctx, &workload{name: RightsWorkload}, s.env, s.index)
-	v.client.Process += place * Places
+	v := newSession(ctx, &workload{name: RightsWorkload}, s.env, s.index+place*Places)
 	v.client.User, v.careless = visitor, careless{}
 	return v
 }
@@ -171,9 +174,17 @@ func (s *session) changeToken(rival *session) {
 	if token := &rival.client.Token; token.Text != "" {
 		s.whileUsed(Operation{Op: DeleteAccess, Key: "/tokens/" + token.ID}, &rights[s.rng.IntN(len(rights))], rival)
 		*token = Token{}
-	} else if o := s.perform(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"visitor"}`}); o.Outcome == OK {
-		*token = s.client.Made
+	} else {
+		*token = s.createToken(visitor)
 	}
+}
+
+// createToken returns a new token with a role, or the zero value if that fails.
+func (s *session) createToken(role string) Token {
+	if s.perform(Operation{Op: PostAccess, Key: "/tokens", Arg: fmt.Sprintf(`{"role":%q}`, role)}).Outcome != OK {
+		return Token{}
+	}
+	return s.client.Made
 }
 
 // use uses a right while it changes.

@@ -63,7 +63,7 @@ func TestRightsWorkload(t *testing.T) {
 	assert.Positive(t, done[jepsen.PostAccess])
 	assert.Positive(t, done[jepsen.DeleteAccess])
 	for _, c := range jepsen.Checkers() {
-		res := c.Check(&jepsen.Run{History: keys, AccessChanges: changes, Whole: true}, jepsen.Limits{})
+		res := c.Check(&jepsen.Run{History: keys, Management: changes, Whole: true}, jepsen.Limits{})
 		assert.NotEqual(t, jepsen.Illegal, res.Verdict, "%s: %+v", c.Name, res.Findings)
 	}
 }

@@ -45,6 +45,10 @@ const (
 	probeTableAcross         = "another leader during the restore of a table"
 	probeTableGoesOn         = "restore of a table that went on after its member had died"
 	probeBackupKept          = "backup of tables restored after its member had died"
+	probeManageJoining       = "management request to a joining member"
+	probeManageRestarting    = "management request to a restarted member without a leader"
+	probeManageRestoring     = "management request during a restore"
+	probeHeldUpload          = "upload denied after its last byte"
 )
 
 // Probes lists the names of all probes in the order of the tables. A sweep that does not reach one
@@ -58,7 +62,8 @@ func Probes() []string {
 		probeRotFound, probeWipedStart, probeHalfOpen, probeSecondInstall, probeRestartFromSnapshot, probeForeign, probeClone, probeLeaderStops,
 		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline, probeCutRequest,
 		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRefusedChange, probeRefusedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
-		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept)
+		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
+		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload)
 }
 
 // reached counts that a probe was reached.
@@ -84,6 +89,7 @@ func (w *world) countProbes(run *jepsen.Run, s *Stats) {
 	w.countSaveProbes(run)
 	w.countRestoreProbes(run)
 	w.countBackupProbes(run)
+	w.countManagementProbes(run)
 	w.countClientProbes(run.History)
 }
 

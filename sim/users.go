@@ -17,7 +17,11 @@ const (
 // drawUsers draws whether clients have users and roles, whose rights change, unless the workloads are given. Runs with an
 // earlier version have none, because it may not know them.
 func (p *Plan) drawUsers(d draws, given bool) {
-	if !given && d.at(forOptions, drawRights, 0)%costlyOneIn == 0 {
+	oneIn := uint64(costlyOneIn)
+	if p.Spares > 0 || p.Restores { // members that join and restores are the hard cases of access control
+		oneIn = 2
+	}
+	if !given && d.at(forOptions, drawRights, 0)%oneIn == 0 {
 		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
 	}
 	if slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload }) {

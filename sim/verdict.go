@@ -99,9 +99,9 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		absent[m.name] = m.absent()
 	}
-	keys, access := accountable(history, finished).Split()
+	keys, management := accountable(history, finished).Split()
 	run := &jepsen.Run{
-		History: keys, AccessChanges: access, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
+		History: keys, Management: management, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(rhoPPM) / 1e6, Tick: w.plan.Knobs.Tick,
 		QuietAt: w.plan.QuietAtNanos, End: w.now, Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
 		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),

@@ -57,8 +57,8 @@ var verbs = map[jepsen.Kind]string{ // read by key only
 	jepsen.Delete: "DELETEs", jepsen.CAD: "DELETEs", jepsen.InOrder: "POSTs to", jepsen.MakeDir: "makes the directory",
 	jepsen.Save: "snapshot of", jepsen.StaleSave: "stale snapshot of", jepsen.Restore: "restores",
 	jepsen.PutAccess: "changes users or roles by a PUT to", jepsen.DeleteAccess: "changes users or roles by a DELETE of",
-	jepsen.PostAccess: "makes a token by a POST to",
-	jepsen.Backup:     "backup of tables of", jepsen.RestoreTable: "restores a table of",
+	jepsen.PostAccess: "makes a token by a POST to", jepsen.Manage: "request",
+	jepsen.Backup: "backup of tables of", jepsen.RestoreTable: "restores a table of",
 	jepsen.RemoveDir: "removes the directory", jepsen.RemoveAll: "removes, with all below it,", jepsen.Watch: "watch of", jepsen.Stream: "watch stream of",
 }
 

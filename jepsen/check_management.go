@@ -1,0 +1,99 @@
+package jepsen
+
+import (
+	"net/http"
+	"slices"
+)
+
+// served reports whether the response shows that a management request was authorized. So do the errors that handlers return
+// for invalid requests.
+func (o *Operation) served() bool {
+	return o.Outcome == OK || o.SavedAccess != nil ||
+		slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusGone}, o.Status)
+}
+
+// managed checks the response to a management request.
+//
+//   - A snapshot must contain users and roles that allow the request for it.
+//   - Any other response needs permissions that its member may use, see oldestUsable and pending.
+//   - Root is never denied, nor is a request that all permissions of the run allow. Status 503 is always acceptable.
+//
+// For the effects of changes see checkAccess and checkRestorer.
+func (k *rightsCheck) managed(o *Operation) {
+	k.c.operations++
+	switch {
+	case o.Denied():
+		enabled := slices.ContainsFunc(k.rights, func(s accessState) bool { return s.Is.Enabled })
+		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return !s.allows(o) }) {
+			k.c.add("", o.Return, "%s as %s was denied with status %d; it was allowed throughout the run", k.run.describe(o), whoIs(o.User), o.Status)
+		}
+	case o.SavedAccess != nil && !(&Access{Is: *o.SavedAccess}).allows(o):
+		k.c.add("", o.Return, "%s as %s returned a snapshot whose own users and roles (revision %d) do not allow that",
+			k.run.describe(o), whoIs(o.User), o.SavedAccess.Revision)
+	case o.served() && o.User != Root:
+		from, to := k.applied.oldestUsable(k.run, o), lastUntil(k.applied.highest, o.Return).LogIndex
+		if !k.allow(o, from, to) && !k.pending(o) {
+			k.c.add("", o.Return, "%s as %s was served (status %d); its member must know log index %d, and no permissions from there to %d allow it: %s",
+				k.run.describe(o), whoIs(o.User), max(o.Status, http.StatusOK), from, to, k.rights.between(from, from)[0].Summary())
+		}
+	}
+}
+
+// oldestUsable returns the lowest log index whose permissions may authorize a management request. A member without a leader
+// uses its own. They include everything that it has ever applied, also before a restart, and everything that was committed
+// before it joined: until it has that, its permissions are unknown.
+func (p *progress) oldestUsable(r *Run, o *Operation) (index uint64) {
+	name := r.member(o.Member)
+	for _, j := range r.Joined {
+		if j.Member == name && j.At <= o.Call {
+			index = lastUntil(p.highest, j.At).LogIndex
+		}
+	}
+	for _, k := range p.members[name] {
+		if k.At <= o.Call {
+			index = max(index, k.LogIndex)
+		}
+	}
+	return index
+}
+
+// pending reports whether a change that would allow a request can have been in the log of its member without being committed.
+// A member without a leader cannot tell which of its entries are.
+func (k *rightsCheck) pending(o *Operation) bool {
+	opens := func(c Operation) bool {
+		if c.Call > o.Return || c.Outcome == Fail || c.Outcome == OK && c.Return < o.Call ||
+			!k.allow(&c, k.applied.oldestUsable(k.run, &c), lastUntil(k.applied.highest, c.Return).LogIndex) {
+			return false
+		}
+		archive := k.rights.between(c.ArchiveEntry, c.ArchiveEntry)[0]
+		return c.Op == DeleteAccess && c.Key == "/enable" || c.Op == Restore && !archive.empty() && archive.allows(o)
+	}
+	return slices.ContainsFunc(k.run.Management, func(c Operation) bool { return c.Op == DeleteAccess && opens(c) }) ||
+		slices.ContainsFunc(k.run.History, func(c Operation) bool { return c.Op == Restore && opens(c) })
+}
+
+// checkRestorer checks that the users and roles right before a restore allow it, whatever they were when its upload began.
+func (k *rightsCheck) checkRestorer(g *logged) {
+	before, after := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0], k.rights.between(g.LogIndex, g.LogIndex)[0]
+	own := uint64(1) // the number of revisions that the restore itself adds
+	if slices.ContainsFunc(k.restoredAt(g.LogIndex), accessState.empty) {
+		own = 0
+	}
+	if after.Is.Revision > before.Is.Revision+own {
+		return // another command of the entry has changed them, perhaps before the restore
+	}
+	var denied *Operation
+	for i := range k.run.History {
+		switch o := &k.run.History[i]; {
+		case o.Op != Restore || !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At || o.Outcome == OK && o.Return < g.At:
+		case before.allows(o):
+			return
+		default:
+			denied = o
+		}
+	}
+	if denied != nil && k.run.Whole {
+		k.c.add("", g.At, "%s as %s took effect as event %d, log index %d; the permissions before it do not allow it: %s",
+			k.run.describe(denied), whoIs(denied.User), g.Index, g.LogIndex, before.Summary())
+	}
+}

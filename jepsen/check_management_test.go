@@ -1,0 +1,106 @@
+package jepsen
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"holdfast/kernel"
+)
+
+const selfRequest = "GET /v1/agent/self"
+
+// manage adds a management request to n1 that ended with a status.
+func (s *runBuilder) manage(request, user string, status int) {
+	o := Operation{Process: 4, Op: Manage, Key: request, User: user, Member: at1, Call: s.now, Return: s.now + ms, Outcome: Fail, Status: status}
+	switch status {
+	case http.StatusOK:
+		o.Outcome, o.Status = OK, 0
+	case http.StatusUnauthorized, http.StatusForbidden:
+		o.ErrorCode = codeUnauthorized
+	}
+	s.now += 10 * ms
+	s.r.Management = append(s.r.Management, o)
+}
+
+// forgetCommits removes what n1 has applied from a log index on, as if it had been cut off.
+func (s *runBuilder) forgetCommits(from uint64) {
+	s.r.Commits = slices.DeleteFunc(s.r.Commits, func(k Commit) bool { return k.Member == "n1" && k.LogIndex >= from })
+}
+
+// manages has management requests before and after authentication is enabled, and a token with the role root that is revoked.
+func manages(s *runBuilder) {
+	s.manage(selfRequest, "", http.StatusOK)
+	s.prepare()
+	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`}, s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: Root}, 0))
+	s.manage(selfRequest, "token t", http.StatusOK)
+	s.r.History[s.restore(s.archive())].User = "token t"
+	s.ask(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
+	s.manage(selfRequest, "token t", http.StatusForbidden)
+	s.manage(selfRequest, "", http.StatusServiceUnavailable)
+	s.manage(selfRequest, Root, http.StatusServiceUnavailable)
+	s.manage(selfRequest, Root, http.StatusOK)
+	s.manage(statusRequest, worker, http.StatusOK)
+	s.manage(statusRequest, "", http.StatusUnauthorized)
+	s.manage(healthRequest, "", http.StatusOK)
+}
+
+func TestManagementTellsApart(t *testing.T) {
+	request := func(request, user string, status int) func(*runBuilder) {
+		return func(s *runBuilder) { s.manage(request, user, status) }
+	}
+	tellsApart(t, "rights", manages, []bend{
+		{"a guest", request(selfRequest, "", http.StatusOK), "was served"},
+		{"a wrong password", request(selfRequest, impostor, http.StatusOK), "was served"},
+		{"a user without the role root", request(selfRequest, worker, http.StatusOK), "was served"},
+		{"a revoked token", request(selfRequest, "token t", http.StatusOK), "was served"},
+		{"an invalid request reaches its handler", request("DELETE /v2/members/1", "", http.StatusNotFound), "was served"},
+		{"the status without credentials", request(statusRequest, "", http.StatusOK), "was served"},
+		{"root is denied", request(selfRequest, Root, http.StatusForbidden), "was denied"},
+		{"a user is denied the status", request(statusRequest, worker, http.StatusForbidden), "was denied"},
+		{"the health check is denied", request(healthRequest, "", http.StatusUnauthorized), "was denied"},
+		{"a joining member", func(s *runBuilder) {
+			s.forgetCommits(0)
+			s.r.Joined = append(s.r.Joined, Joined{"n1", s.now})
+			s.manage(selfRequest, "", http.StatusOK)
+		}, "was served"},
+		{"a member that restarts from an old snapshot", func(s *runBuilder) {
+			s.r.Commits = append(s.r.Commits, Commit{Member: "n1", Life: 2, At: s.now, LogIndex: 1, Restored: true})
+			s.manage(selfRequest, "", http.StatusOK)
+		}, "was served"},
+		{"a snapshot that its own permissions forbid", func(s *runBuilder) {
+			s.r.History = append(s.r.History, Operation{Op: StaleSave, Key: "/", Member: at1, Outcome: Fail, SavedAccess: s.k.Access()})
+		}, "whose own users"},
+		{"a restore with a revoked token", func(s *runBuilder) {
+			o := &s.r.History[s.restore(s.archive())]
+			o.User, o.Call, o.Outcome = "token t", 0, Unknown
+		}, "took effect"},
+		{"a change of roles by a guest", func(s *runBuilder) {
+			s.allow(&rights[0], true)
+			o := &s.r.Management[len(s.r.Management)-1]
+			o.User, o.Outcome = "", Unknown
+		}, "no client asked for that with permission"},
+	})
+}
+
+// A member without a leader may use its own permissions, which can be older or newer than the committed ones.
+func TestManagementWithoutLeader(t *testing.T) {
+	t.Run("it never got the revocation", func(t *testing.T) {
+		s := newRunBuilder(t)
+		manages(s)
+		s.forgetCommits(uint64(s.log))
+		s.manage(selfRequest, "token t", http.StatusOK)
+		assert.Empty(t, findings(t, s.end(), "rights"))
+	})
+	for user, want := range map[string]int{Root: 0, worker: 1} {
+		t.Run("its log may have a change by "+user, func(t *testing.T) {
+			s := newRunBuilder(t)
+			manages(s)
+			s.r.Management = append(s.r.Management, Operation{Op: DeleteAccess, Key: "/enable", User: user, Member: at1, Call: s.now, Return: s.now, Outcome: Unknown})
+			s.manage(selfRequest, "", http.StatusOK)
+			assert.Len(t, findings(t, s.end(), "rights"), want)
+		})
+	}
+}
