@@ -24,4 +24,41 @@ var rights = []Mutant{
 			New:  "if w.allowed == nil && !w.isAllowed(a) {",
 		}},
 	},
+	{
+		ID:    "M113",
+		Fault: "a joining member treats its unknown permissions as authentication being off",
+		Known: "Holdfast itself, until a security audit",
+		Edits: []patch.Edit{{
+			File: "kernel/replica/permission.go",
+			Old:  "func (r *Replica) CurrentAccess() *kernel.Access {\n",
+			New:  "func (r *Replica) CurrentAccess() *kernel.Access {\n	if _, version := r.Members(); version == \"\" {\n		return r.Access()\n	}\n",
+		}},
+	},
+	{
+		ID:    "M114",
+		Fault: "a restarted member without a leader takes its permissions from its snapshot and ignores its log, and does not check the snapshots that it serves",
+		Known: "Holdfast itself, until a security audit",
+		Edits: []patch.Edit{
+			{
+				File: "kernel/replica/permission.go",
+				Old:  "r.previewed(&r.fullPreview, math.MaxUint64); complete {",
+				New:  "r.previewed(&r.fullPreview, 0*math.MaxUint64); complete || p != nil {",
+			},
+			{
+				File: "httpd/snapshot.go",
+				Old:  "s.decide(c.Access(), rootOnly,",
+				New:  "s.decide(x.access, rootOnly,",
+			},
+		},
+	},
+	{
+		ID:    "M115",
+		Fault: "a restore is authorized only when its headers arrive",
+		Known: "Holdfast itself, until a security audit",
+		Edits: []patch.Edit{{
+			File: "httpd/restore.go",
+			Old:  "s.onBehalf(context.Background(), &ctx.Request.Header, x)",
+			New:  "replica.Internal(context.Background())",
+		}},
+	},
 }
