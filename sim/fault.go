@@ -65,6 +65,8 @@ type kind struct {
 	needsRestores bool
 	// needsBackups marks a fault that strikes only in runs whose clients back up tables.
 	needsBackups bool
+	// needsUsers marks a fault that strikes only in runs with the workload "rights".
+	needsUsers bool
 }
 
 // scope is where a fault changes a setting.
@@ -129,6 +131,8 @@ var kinds = []kind{
 	{name: "hung-leader", weight: 1, shortest: 5 * time.Second, longest: 7 * time.Second, strike: (*nemesis).hungLeader},
 	{name: "write-error", about: "even: twice the syncs until one fails; odd: the same for writes, which find no space", weight: 14, shortest: 500 * time.Millisecond, longest: 2 * time.Second, hi: 8,
 		strike: (*nemesis).writeError, downs: true, armed: true, share: oftenShare, exclusive: perMember},
+	{name: "revoke-kill", about: "host calls from the revocation until it dies", weight: 40, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2, hi: 60,
+		strike: (*nemesis).revokeKill, downs: true, armed: true, share: changeShare, needsUsers: true},
 }
 
 // FaultKinds lists the names of all kinds of faults.
@@ -329,7 +333,8 @@ func drawMix(d draws, names []string, p *Plan) []mixed {
 	elects := false
 	for i := range kinds {
 		k := &kinds[i]
-		if spares := p.Spares > 0; spares && k.fixedMembers || !spares && k.changesMembers || k.needsRestores && !p.Restores && !p.Backups || k.needsBackups && !p.Backups {
+		if spares := p.Spares > 0; spares && k.fixedMembers || !spares && k.changesMembers || k.needsRestores && !p.Restores && !p.Backups || k.needsBackups && !p.Backups ||
+			k.needsUsers && !p.hasUsers() {
 			continue
 		}
 		which := drawFaultMix + 2*uint64(i)

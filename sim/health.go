@@ -35,6 +35,8 @@ type health struct {
 	stopAsked int64
 	// onChange, if set, is called when a client's change arrives.
 	onChange func()
+	// onRevoke is called when the member applies a revocation, see revokeKill; nil: no fault waits for one.
+	onRevoke func()
 	// downUntil is the earliest time at which a stopped process may be started again.
 	downUntil int64
 }

@@ -1,10 +1,48 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/kernel"
 )
+
+// After a revoke-kill a member is down for revokeDown, and cut off for revokeAlone: long enough to give up waiting for a leader.
+const (
+	revokeDown  = 100_000_000
+	revokeAlone = 2_500_000_000
+)
+
+// revokeKill kills a member right after it has applied the next entry that takes management away from a client. The member
+// restarts without a leader, and has that entry in its log but not in its snapshot.
+func (n *nemesis) revokeKill(f *Fault) (string, func()) {
+	m, w := n.member(f), n.s.w
+	if m == nil || m.cond.onRevoke != nil {
+		return "", nil
+	}
+	undo := func() { m.cond.onRevoke = nil }
+	m.cond.onRevoke = func() {
+		if n.member(f) == nil {
+			return
+		}
+		m.cond.onRevoke = nil
+		w.hit(f)
+		w.log(m.name, "trouble", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		m.cond.downUntil = w.now + revokeDown
+		m.killAfter(f.N, nil)
+		_, undo = n.isolate(f)
+		w.at(w.now+revokeAlone, func() { n.end(f) })
+	}
+	return "when it has enabled authentication or revoked a token with the role root", func() { undo() }
+}
+
+// revokes reports whether a change of users and roles enables authentication or revokes a token with the role root.
+func revokes(before, after *kernel.Access) bool {
+	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
+		return t.Role == kernel.RootName && after.Token(t.ID) == nil
+	}))
+}
 
 // countManagementProbes finds the management requests of clients other than root that got a response while authentication was
 // on, from a member that did not have the current permissions or during a restore.

@@ -149,6 +149,11 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	if !slices.ContainsFunc(w.access, func(known jepsen.Access) bool { return known.Is.Revision >= a.Is.Revision }) {
 		w.timeline.line(p.local, p.m.name, "rights", a.Summary())
 	}
+	if p.m.cond.onRevoke != nil && slices.ContainsFunc(w.access, func(known jepsen.Access) bool {
+		return known.Is.Revision+1 == a.Is.Revision && revokes(&known.Is, &a.Is)
+	}) {
+		p.m.cond.onRevoke()
+	}
 	w.access = append(w.access, a)
 	return nil
 }

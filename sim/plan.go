@@ -316,7 +316,7 @@ func Derive(o Options) Plan {
 		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0
 		asked = slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsBackups })
 		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
-		p.drawUsers(d, o.Workloads != nil)
+		p.drawUsers(d, &o)
 	}
 	return p
 }

@@ -16,16 +16,21 @@ const (
 
 // drawUsers draws whether clients have users and roles, whose rights change, unless the workloads are given. Runs with an
 // earlier version have none, because it may not know them.
-func (p *Plan) drawUsers(d draws, given bool) {
+func (p *Plan) drawUsers(d draws, o *Options) {
 	oneIn := uint64(costlyOneIn)
 	if p.Spares > 0 || p.Restores { // members that join and restores are the hard cases of access control
 		oneIn = 2
 	}
-	if !given && d.at(forOptions, drawRights, 0)%oneIn == 0 {
+	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
+	if o.Workloads == nil && (asked || d.at(forOptions, drawRights, 0)%oneIn == 0) {
 		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
 	}
-	if slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload }) {
+	if p.hasUsers() {
 		p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == passwordMemory })
 		p.Limits = append(p.Limits, limits.Value{Limit: passwordMemory, Value: leastMemory})
 	}
+}
+
+func (p *Plan) hasUsers() bool {
+	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })
 }
