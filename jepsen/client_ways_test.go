@@ -80,6 +80,8 @@ func TestEveryParameterIsSent(t *testing.T) {
 // notSent are the headers that httpd reads and clients of the simulator do not send, each with a reason.
 var notSent = map[string]string{
 	"X-Holdfast-Upload": "members set it themselves; a client's is removed",
+	"Origin":            "only browsers send it; package httpd tests that",
+	"Sec-Fetch-Site":    "the same",
 }
 
 var peeked = regexp.MustCompile(`\.Peek(?:Canonical)?\((header\w+|"[^"]+")\)`)

@@ -91,8 +91,8 @@ var unseen = []Mutant{
 		Known: "our own, against a checker that excused each answer with status 500",
 		Edits: []patch.Edit{{
 			File: "httpd/listing.go",
-			Old:  "		if child.Hidden() {\n			return true\n		}\n",
-			New:  "		if child.Hidden() {\n			if child.Dir {\n				panic(\"planted\")\n			}\n			return true\n		}\n",
+			Old:  "		if child.Hidden() ||",
+			New:  "		if child.Hidden() && child.Dir {\n			panic(\"planted\")\n		}\n		if child.Hidden() ||",
 		}},
 	},
 	{
