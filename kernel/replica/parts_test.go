@@ -121,6 +121,7 @@ func TestForwarderWithoutAReplica(t *testing.T) {
 	ln, err := network.Host("n1").Listen("n1:2380")
 	require.NoError(t, err)
 	server := newPeerServer(peerServerEnv{
+		isMember: func(net.Conn) bool { return true },
 		submit: func(p proposal) error {
 			p.done(ProposeResult{LogIndex: 9, Term: 2}, nil)
 			return nil
