@@ -55,6 +55,7 @@ func (s *Server) callerOf(a *kernel.Access, h *fasthttp.RequestHeader, x *reques
 	who, err := s.identify(a, caller{authorizationOf(h, x), x.certified, x.client})
 	switch {
 	case errors.Is(err, credentials.ErrBusy):
+		x.denied = true
 		return who, newError(codeRaftInternal, err.Error())
 	case err != nil:
 		return who, errNoRight

@@ -81,6 +81,10 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 	if token, ok := tokenIn(authorization); ok {
 		return checkToken(a, token)
 	}
+	// If a cached password succeeded while all others fail immediately, a client could guess without paying for hashes.
+	if c.turns.Rejects(client) {
+		return Identity{}, ErrBusy
+	}
 	sum := c.sum(authorization)
 	if user, ok := c.remembered(a, sum); ok {
 		return user, nil
@@ -148,17 +152,17 @@ func (c *Checker) sum(authorization []byte) [sha256.Size]byte {
 	return sha256.Sum256(append(append(memory[:0], c.key[:]...), authorization...))
 }
 
-// NameIn returns the name in an Authorization header, whether or not it is right. It returns "" if there is no user
-// and no token with this name: it could be a mistyped password.
+// NameIn returns the name in an Authorization header without verifying it. It returns "" if a has no user or token with
+// this name, which could be a mistyped password. a is nil if another node has accepted the credentials.
 func NameIn(a *kernel.Access, authorization []byte) string {
 	if text, ok := tokenIn(authorization); ok {
 		id, _, _ := parseToken(text)
-		if a.Token(id) == nil {
+		if a != nil && a.Token(id) == nil {
 			return ""
 		}
 		return Identity{name: id, isToken: true}.Name()
 	}
-	if name, _, _ := parseBasic(authorization); a.User(name) != nil {
+	if name, _, _ := parseBasic(authorization); a == nil || a.User(name) != nil {
 		return name
 	}
 	return ""

@@ -158,3 +158,25 @@ func TestTokenID(t *testing.T) {
 	const id = "YWI6Y2Rl" // which is also base64, of a text with a colon
 	assert.Equal(t, id, TokenID(id))
 }
+
+// A client whose queue is full cannot test passwords against the cache.
+func TestCacheIsNoOracle(t *testing.T) {
+	c, guesser := NewChecker(), fair.Client{Host: "guesser"}
+	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashOf("right")})
+	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
+	require.NoError(t, err)
+
+	c.turns.Running, c.turns.WaitingPerClient = 1, 1
+	require.True(t, c.turns.Acquire(guesser))
+	waited := make(chan bool)
+	go func() { waited <- c.turns.Acquire(guesser) }()
+	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, time.Minute, time.Millisecond)
+	for _, password := range []string{"wrong", "right"} {
+		_, err = c.Identify(a, basic("root", password), guesser)
+		assert.ErrorIs(t, err, ErrBusy, password)
+	}
+	_, err = c.Identify(a, basic("root", "right"), fair.Client{Host: "other"})
+	assert.NoError(t, err)
+	c.turns.Release()
+	require.True(t, <-waited)
+}

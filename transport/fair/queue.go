@@ -30,7 +30,10 @@ func (q *Queue) Acquire(c Client) bool {
 	case q.running < q.Running:
 		q.running++
 		w.admitted <- true
-	case q.waiters.Held(c) < q.WaitingPerClient && (q.waiters.Total() < q.Waiting || q.evict(c)):
+	case !q.isFull(c):
+		if q.waiters.Total() >= q.Waiting {
+			q.evict(c)
+		}
 		w.share = q.waiters.Add(c, w, 1)
 	default:
 		q.rejected++
@@ -40,19 +43,38 @@ func (q *Queue) Acquire(c Client) bool {
 	return <-w.admitted
 }
 
-// evict rejects the newest waiter of the client with the most waiters, unless c would then have more.
-func (q *Queue) evict(c Client) bool {
-	waiters, lead := q.waiters.Largest(c)
-	if lead <= 1 {
+// Rejects reports whether Acquire would reject the client now, and if so counts the rejection.
+func (q *Queue) Rejects(c Client) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running < q.Running || !q.isFull(c) {
 		return false
 	}
+	q.rejected++
+	return true
+}
+
+// isFull reports whether c has used up its places. In a full queue it gets one from a client that would still have more.
+func (q *Queue) isFull(c Client) bool {
+	if q.waiters.Held(c) >= q.WaitingPerClient {
+		return true
+	}
+	if q.waiters.Total() < q.Waiting {
+		return false
+	}
+	_, lead := q.waiters.Largest(c)
+	return lead <= 1
+}
+
+// evict rejects the newest waiter of the client with the most waiters.
+func (q *Queue) evict(c Client) {
+	waiters, _ := q.waiters.Largest(c)
 	var newest *waiter
 	for newest = range waiters {
 	}
 	q.waiters.Remove(newest.share)
 	q.rejected++
 	newest.admitted <- false
-	return true
 }
 
 // Release ends a turn and admits the next caller.
