@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
+	"syscall"
 
 	"github.com/urfave/cli/v3"
 
@@ -59,7 +61,8 @@ func execWatchCommand() *cli.Command {
 }
 
 // runForEvent runs the command and waits until it ends. Commands that overlap could finish in a
-// different order than the changes. Only a command that cannot be started ends the watch.
+// different order than the changes. Only a command that cannot be started ends the watch: a value that does not fit
+// into the environment must not let its writer stop the watch.
 func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
 	child.Env = append(os.Environ(), eventEnvironment(event)...)
@@ -67,7 +70,7 @@ func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event 
 	err := child.Run()
 	var exit *exec.ExitError
 	switch {
-	case errors.As(err, &exit):
+	case errors.As(err, &exit), errors.Is(err, syscall.E2BIG), strings.Contains(event.Node.Key+event.Node.Value, "\x00"):
 		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; the watch continues\n",
 			event.Node.Key, command[0], err)
 		return nil

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/urfave/cli/v3"
 
@@ -95,12 +98,12 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 func listing(node client.Node, markDirs bool) []byte {
 	var text bytes.Buffer
 	if !node.Dir {
-		text.WriteString(node.Key + "\n")
+		text.WriteString(printableKey(node.Key) + "\n")
 	}
 	var list func(nodes []client.Node)
 	list = func(nodes []client.Node) {
 		for _, n := range nodes {
-			text.WriteString(n.Key)
+			text.WriteString(printableKey(n.Key))
 			if n.Dir && markDirs {
 				text.WriteByte('/')
 			}
@@ -110,4 +113,12 @@ func listing(node client.Node, markDirs bool) []byte {
 	}
 	list(node.Nodes)
 	return text.Bytes()
+}
+
+// printableKey quotes a key that contains control characters, which could forge lines or control the terminal.
+func printableKey(key string) string {
+	if strings.ContainsFunc(key, unicode.IsControl) {
+		return strconv.Quote(key)
+	}
+	return key
 }
