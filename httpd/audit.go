@@ -42,7 +42,8 @@ const dataOwner = "owner of the data directory"
 type auditLine struct {
 	Time    time.Time `json:"time"`
 	From    string    `json:"from"`
-	User    string    `json:"user"` // "" for a guest; see credentials.NameIn
+	For     string    `json:"for,omitempty"` // the client that a proxy at From claims to act for
+	User    string    `json:"user"`          // "" for a guest; see credentials.NameIn
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
 	Allowed bool      `json:"allowed"`
@@ -76,12 +77,14 @@ func (s *Server) auditLine(ctx *fasthttp.RequestCtx, x *requestState) auditLine 
 		}
 		path = withoutUnknownName(a, secrets, path)
 	}
-	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), Method: string(ctx.Method()), Path: path, Allowed: !x.denied}
+	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), For: shorten(x.client.Origin), Method: string(ctx.Method()), Path: path, Allowed: !x.denied}
 	switch authorization := authorizationOf(&ctx.Request.Header, x); {
 	case credentials.IsOwner(s.ownerFile, authorization):
 		line.User = dataOwner
 	case len(authorization) == 0:
 		line.User = credentials.Certified(a, x.certified).Name()
+	case line.Allowed && s.clientAgent() != nil && s.clientAgent().ClusterRequiresAuth():
+		line.User = credentials.NameIn(nil, authorization)
 	case a.Enabled: // otherwise the credentials were not checked
 		line.User = credentials.NameIn(a, authorization)
 	}

@@ -136,4 +136,8 @@ func TestAuditWithoutReplica(t *testing.T) {
 		assert.Equal(t, path, line.Path)
 		assert.False(t, line.Allowed)
 	}
+	c.ask(4, "GET", "/v1/agent/self", "", as("root"))
+	assert.Equal(t, "root", (<-log).User)
+	resp, _ := c.ask(1, "PUT", "/api/v1/secrets/real#logged", "", as("root"))
+	assert.Equal(t, 400, resp.StatusCode, "the logged path would not be the one that is used")
 }

@@ -276,6 +276,7 @@ func (s *Server) proxyWatch(ctx *fasthttp.RequestCtx, x *requestState) (answered
 	if proxy.IsProxied(&ctx.Request.Header) {
 		return s.proxy(ctx, x, nil)
 	}
+	before := s.replica.Access()
 	resp, err := s.sendToOthers(ctx, x, ctx.Request.Header.RequestURI())
 	if err != nil {
 		return false
@@ -295,6 +296,9 @@ func (s *Server) proxyWatch(ctx *fasthttp.RequestCtx, x *requestState) (answered
 	watcher, err := s.replica.WatchUnchecked(q.watchedPath(), q.recursive, q.stream, kernel.StoreIndex(max(at[0]+1, q.waitIndex)), nil)
 	if err != nil {
 		return false
+	}
+	if now := s.replica.Access(); now != before && now.Enabled {
+		watcher.Close() // it missed a change of permissions, which may be newer than the other member's check
 	}
 	watcher.Index, watcher.LogIndex, watcher.Term = kernel.StoreIndex(at[0]), kernel.LogIndex(at[1]), at[2]
 	h := &ctx.Request.Header

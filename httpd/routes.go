@@ -230,6 +230,10 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, x *requestState) {
 		x.route.serve(s, ctx, x)
 		return
 	}
+	if !isUnder(x.path, "/v2") && !bytes.Equal(ctx.Path(), x.path) { // the other APIs use fasthttp's parser, which drops a "#"
+		malformed(ctx)
+		return
+	}
 	if x.route.forwarded && s.mustProxy() && !s.needsThisMember(ctx, x) && s.proxy(ctx, x, h.RequestURI()) {
 		return
 	}
