@@ -87,6 +87,8 @@ func (s *Server) authorize(ctx *fasthttp.RequestCtx, x *requestState, need permi
 		return s.authorizeAtServer(ctx, x, need, h.Agent)
 	case h.Agent.AwaitsConsent() && !isUnder(x.path, consul.JoinPath): // the cluster checks the credentials of a join
 		x.cause = errAwaitsConsent
+	case h.Agent.SeeksCluster() && need == rootOnly && !isSameHost(ctx):
+		x.cause = errSeeksCluster
 	default:
 		x.access = h.Agent.IdleAccess()
 	}
@@ -153,6 +155,7 @@ func isSameHost(ctx *fasthttp.RequestCtx) bool {
 
 var (
 	errNotCaughtUp   = errors.New("this node has not caught up with its cluster; try again later, or use another member")
+	errSeeksCluster  = errors.New("this server has not found the cluster that it was started to join; until then, manage it from its own host")
 	errAwaitsConsent = errors.New("this server is waiting to be admitted to a cluster with authentication; run 'holdfast --username root join'")
 )
 

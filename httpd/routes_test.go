@@ -296,10 +296,21 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 // A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
 	c := newTrio(t)
-	c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.RetryJoin = cluster.Server, []string{"down:2380"} })
-	for _, action := range []string{"create_cluster", "recover_cluster", "validate/recover_cluster"} {
-		resp, body := c.ask(4, "POST", "/v1/bootstrap/"+action, "{}", "Content-Type: "+typeJSON)
-		assert.Equal(t, 409, resp.StatusCode, body)
+	s := c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.RetryJoin = cluster.Server, []string{"down:2380"} })
+	for _, r := range []struct {
+		from, method, path string
+		status             int
+	}{
+		{"10.0.0.2", "PUT", "/v1/agent/leave", 503}, {"10.0.0.2", "POST", "/v1/bootstrap/join_cluster", 503}, {"127.0.0.1", "GET", "/v1/agent/members", 200},
+		{"127.0.0.1", "POST", "/v1/bootstrap/create_cluster", 409}, {"127.0.0.1", "POST", "/v1/bootstrap/validate/recover_cluster", 409},
+	} {
+		var ctx fasthttp.RequestCtx
+		ctx.Init2(pair{local: "10.0.0.1", remote: r.from}, nil, false)
+		ctx.Request.Header.SetMethod(r.method)
+		ctx.Request.Header.SetContentType(typeJSON)
+		ctx.Request.SetRequestURI(r.path)
+		s.handle(&ctx)
+		assert.Equal(t, r.status, ctx.Response.StatusCode(), "%+v: %s", r, ctx.Response.Body())
 	}
 }
 

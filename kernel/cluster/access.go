@@ -19,30 +19,61 @@ func (a *Agent) IdleAccess() *kernel.Access {
 	return a.retained
 }
 
-// AwaitsConsent reports whether this is a new server that was started to join a cluster with authentication, which has
-// not admitted it yet. It belongs to that cluster's operator, whose credentials it cannot check.
-func (a *Agent) AwaitsConsent() bool {
-	access := a.IdleAccess()
-	return access != nil && !access.Enabled && a.JoinsAtStart() && a.ClusterRequiresAuth()
-}
-
 // JoinsAtStart reports whether this node was configured with addresses to join.
 func (a *Agent) JoinsAtStart() bool { return len(a.cfg.Join)+len(a.cfg.RetryJoin) > 0 }
 
-// retainedAccess returns the users and roles of the first of some data directories that has authentication on.
-func retainedAccess(dirs []string) (*kernel.Access, error) {
+// isNewJoiner reports whether this is an idle server that has no users, and was configured with addresses to join. It
+// belongs to the operator of the cluster there, whose credentials it cannot check.
+func (a *Agent) isNewJoiner() bool {
+	access := a.IdleAccess()
+	return access != nil && !access.Enabled && a.JoinsAtStart()
+}
+
+// SeeksCluster reports whether this is a new server that was started to join a cluster, and has not found it yet.
+func (a *Agent) SeeksCluster() bool { return a.isNewJoiner() && a.view.Load().cluster == 0 }
+
+// AwaitsConsent reports whether this is a new server that was started to join a cluster with authentication, which has
+// not admitted it yet.
+func (a *Agent) AwaitsConsent() bool { return a.isNewJoiner() && a.ClusterRequiresAuth() }
+
+// follows reports whether this node may enter the cluster of a member that only gossip has suggested. Anyone who
+// bootstraps an open server can join its gossip to other nodes, and must not capture those that belong elsewhere.
+func (a *Agent) follows(member *status) bool {
+	switch found := a.view.Load().cluster; {
+	case a.cfg.Mode == Server && (a.retained == nil || a.retained.Enabled):
+		return member.Lineage == a.retainedLineage
+	case !a.JoinsAtStart():
+		return true
+	case found != 0:
+		return member.Cluster == found
+	}
+	return a.contacted.Load()
+}
+
+// loadRetained sets the users that protect an idle server, from the first of some data directories that has
+// authentication on. After an error they are unknown.
+func (a *Agent) loadRetained(dirs []string) error {
 	for _, dir := range dirs {
-		if !HasMember(dir) {
+		id, hasLog, err := loadIdentity(dir)
+		if err != nil {
+			return err
+		}
+		if !hasLog {
 			continue
 		}
+		a.retainedLineage = id.Lineage
 		m, err := replica.OpenStopped(filepath.Join(dir, raftDir), io.Discard)
-		if err != nil {
-			return nil, err
+		if err == nil {
+			err = m.Close()
 		}
-		a := m.State.Access()
-		if err := m.Close(); err != nil || a.Enabled {
-			return a, err
+		if err != nil {
+			return err
+		}
+		if m.State.Access().Enabled {
+			a.retained = m.State.Access()
+			return nil
 		}
 	}
-	return new(kernel.Access), nil
+	a.retained = new(kernel.Access)
+	return nil
 }

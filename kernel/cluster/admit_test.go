@@ -230,3 +230,34 @@ func TestAgentCertificate(t *testing.T) {
 	require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))
 	b.votes(2)
 }
+
+// Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
+func TestOtherClusterCannotCapture(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, left, other := c.first("a"), c.start("left", nil), c.first("other")
+	a.joins("left")
+	left.votes(2)
+	a.enableAuth()
+	eventually(t, "authentication", func() bool { return left.Member().replica.Access().Enabled })
+	require.NoError(t, left.Leave(asRoot(t)))
+	left.end()
+	other.votes(1)
+
+	left = c.start("left", nil)
+	early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
+	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, []string{"down:2380"} })
+	for _, victim := range []*runningServer{left, early, web} {
+		require.NoError(t, other.gossip.Join(t.Context(), victim.peerAddr()))
+	}
+	require.ErrorIs(t, left.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+	require.ErrorIs(t, early.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+	require.False(t, web.refreshServers(t.Context(), nil))
+
+	waiting := c.start("waiting", joining("a:2380", Credential{}))
+	require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was started to join another cluster")
+	require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
+
+	require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")
+	left.votes(2)
+}

@@ -26,8 +26,10 @@ type Agent struct {
 	mux    *transport.Mux
 	gossip Gossip // nil without
 	health replica.HealthCache
-	// retained protects an idle server: see IdleAccess. It is set before StartAgent returns.
-	retained *kernel.Access
+	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
+	retained        *kernel.Access
+	retainedLineage kernel.Lineage
+	contacted       atomic.Bool // a node has responded at an address that the operator specified
 
 	changed  chan struct{} // has a token after a change of the nodes
 	admitted chan memberIdentity
@@ -157,8 +159,8 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if restart {
 		kept = append([]string{a.cfg.DataDir}, kept...)
 	}
-	if a.retained, err = retainedAccess(kept); err != nil {
-		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; join this server from a member, or move its old data away", err)
+	if err := a.loadRetained(kept); err != nil {
+		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data away", err)
 	}
 	if hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
 		a.ignoreBootstrap(kept[0])

@@ -82,6 +82,10 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		}
 		gossiped := a.gossip.Nodes()
 		found := a.survey(ctx, slices.Concat(named, a.suggested(gossiped), slices.Collect(maps.Keys(a.candidates))))
+		unverified := through != "" && a.AwaitsConsent() // anyone may have specified through
+		maps.DeleteFunc(found, func(addr string, s *status) bool {
+			return s.Cluster != 0 && !a.follows(s) && (unverified || !slices.Contains(named, addr))
+		})
 		addr := chooseMember(found, named, credential.Authorization != "")
 		if addr == "" {
 			a.expectServers(found, gossiped)

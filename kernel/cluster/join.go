@@ -81,6 +81,9 @@ func (a *Agent) contact(ctx context.Context, addr string) (*status, error) {
 			break
 		}
 	}
+	if a.AwaitsConsent() && peer != nil && peer.Cluster != 0 && !a.follows(peer) {
+		return nil, fmt.Errorf("join %s: %w: this server was started to join another cluster; restart it with a different --join", addr, ErrTwoClusters)
+	}
 	if peer == nil || peer.Gossip {
 		if err := a.gossip.Join(ctx, addr); err != nil {
 			return nil, err
@@ -95,6 +98,7 @@ func (a *Agent) contact(ctx context.Context, addr string) (*status, error) {
 	if err := checkMerge(append(a.servers(), a.describe()), []Node{peer.Node}); err != nil {
 		return nil, fmt.Errorf("join %s: %w", addr, err)
 	}
+	a.contacted.Store(true)
 	if a.cfg.Mode == Client {
 		a.refreshServers(ctx, peer)
 	} else if v := a.view.Load(); v.cluster == 0 && peer.Cluster != 0 { // so that AwaitsConsent holds from the start

@@ -113,7 +113,7 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 		if len(running) == 0 {
 			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
 		}
-		if len(running) == 0 {
+		if len(running) == 0 && (v.cluster != 0 || !a.JoinsAtStart() || a.contacted.Load()) {
 			ask(a.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
