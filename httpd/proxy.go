@@ -149,8 +149,13 @@ func (s *Server) checkSender(h *fasthttp.RequestHeader, x *requestState) (err er
 		return errors.New(s.noCluster())
 	}
 	if peer, ok := parseIdentity(string(proxy.SenderOf(h))); ok {
-		if err := x.replica.Identity().Check(peer, transport.ProtoMember); err != nil {
+		own := x.replica.Identity()
+		if err := own.Check(peer, transport.ProtoMember); err != nil {
 			return err
+		}
+		// While the request waits for a leader, this member could become part of another cluster, with other users.
+		if own.Lineage == ([16]byte{}) && own.Lineage != peer.Lineage {
+			return fmt.Errorf("cannot tell whether the two members belong to the same cluster: %w", transport.ErrNoLineage)
 		}
 	}
 	if voucher := proxy.VoucherOf(h); len(voucher) > 0 {

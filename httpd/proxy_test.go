@@ -294,6 +294,23 @@ func TestProxiedByForeignMember(t *testing.T) {
 	}
 }
 
+// A member without a lineage may be about to form another cluster, which has no users. It refuses what members forward.
+func TestProxiedToMemberWithoutLineage(t *testing.T) {
+	c := newTrio(t)
+	sender := formatIdentity(c.members[1].Replica().Identity())
+	for i := 1; i <= 3; i++ {
+		c.stop(i)
+	}
+	c.dir = t.TempDir()
+	c.start(1)
+	require.Zero(t, c.members[1].Replica().Identity().Lineage)
+	for _, path := range []string{"/v2/auth/roles", "/v2/keys/a?quorum=true"} {
+		got, body := c.ask(1, "GET", path, "", "X-Holdfast-Forwarded: "+sender)
+		assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
+		assert.Contains(t, body, transport.ErrNoLineage.Error())
+	}
+}
+
 // A request is proxied once: members that cannot answer do not proxy it in a circle, and the
 // client learns that nothing was done.
 func TestProxiedOnce(t *testing.T) {
