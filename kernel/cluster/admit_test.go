@@ -160,6 +160,37 @@ func TestExpectIgnoresForgedSupport(t *testing.T) {
 	require.False(t, a.found.Load())
 }
 
+// A cluster that only gossip reports delays the bootstrap, but does not prevent it.
+func TestExpectOutlastsForgedCluster(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
+	a, b := c.start("a", expect), c.start("b", expect)
+	c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
+	a.joins("b")
+	b.votes(2)
+}
+
+// Invented nodes with the name, address or ID of a dead member do not make force-leave ambiguous.
+func TestForceLeavePrefersMembers(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	b.votes(3)
+	names := []string{"b", "b:2380", formatID(b.Member().ID()), "d"}
+	d.end()
+	for i, name := range names {
+		c.memoryGossip.forge("a:2380", Node{Name: name, Role: RoleClient, Status: Alive, PeerAddr: string(rune('p'+i)) + ":2380"})
+	}
+	for _, name := range names[:3] {
+		require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
+	}
+	require.NoError(t, a.ForceLeave(t.Context(), "d", false))
+	a.votes(2)
+}
+
 // Nodes join a static cluster without gossip from their side, and its members report each other's status.
 func TestStaticClusterWithoutGossip(t *testing.T) {
 	t.Parallel()

@@ -80,6 +80,12 @@ func (a *Agent) expectServers(found map[string]*status, gossiped []Node) {
 	}
 	a.candidates = candidates
 	clustered := slices.DeleteFunc(gossiped, func(n Node) bool { return n.Cluster == 0 || found[n.PeerAddr] != nil })
+	if len(clustered) > 0 && a.unconfirmed.IsZero() {
+		a.unconfirmed = time.Now()
+		a.warnf("bootstrap: gossip reports a cluster at %s, which does not confirm it; waiting up to %v", clustered[0].PeerAddr, expectTime)
+	} else if time.Since(a.unconfirmed) > expectTime { // never reset, or changing claims would block forever
+		clustered = nil
+	}
 	if !a.chooseCreator(slices.AppendSeq(append(clustered, a.describe()), maps.Values(candidates))) {
 		return
 	}
@@ -101,7 +107,7 @@ func (a *Agent) chooseCreator(nodes []Node) bool {
 	return next == a.id && countSupporters(a.id, nodes) >= a.cfg.BootstrapExpect
 }
 
-// expectTime limits how long awaitExpected waits.
+// expectTime limits how long awaitExpected waits, and how long an unconfirmed report of a cluster delays the choice.
 const expectTime = 10 * time.Second
 
 // awaitExpected waits until a majority of the expected servers votes. Before that a write could be

@@ -94,7 +94,7 @@ type Node struct {
 // Validate returns an error if the strings of a node that came from the network are unsafe to log or display.
 func (n *Node) Validate() error {
 	for _, text := range []string{n.Name, n.PeerAddr, n.Build} {
-		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
+		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}
 	}

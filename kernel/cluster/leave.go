@@ -151,6 +151,15 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
 		return name != n.Name && name != n.PeerAddr && !strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
 	})
+	members := slices.DeleteFunc(slices.Clone(found), func(n Node) bool {
+		if m != nil {
+			return !m.lists(n.Member)
+		}
+		return !slices.ContainsFunc(a.view.Load().members, func(k Node) bool { return k.Member == n.Member })
+	})
+	if len(members) > 0 { // gossip can invent nodes with any name
+		found = members
+	}
 	running := slices.ContainsFunc(nodes, func(n Node) bool {
 		isFound := slices.ContainsFunc(found, func(f Node) bool { return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member })
 		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && a.reaches(ctx, n.PeerAddr)

@@ -8,16 +8,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 	"net"
-	"slices"
 	"sync"
 
-	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/memberlist"
+	"github.com/tinylib/msgp/msgp"
 )
 
 // memberlist decompresses what it receives even if compression is off, to 40 MiB for each of any number of nested
-// layers, and it allocates whatever the header of a state exchange announces. No option limits either. So nodes never
-// compress, and this filter rejects such messages before memberlist reads them. It decrypts a copy to look inside.
+// layers. It allocates whatever the header of a state exchange announces, and its msgpack decoder whatever the header
+// of an extension announces. No option limits any of this. So nodes never compress, and this filter checks the structure
+// of every message before memberlist reads it. It decrypts a copy to look inside.
 
 // The message types of memberlist's wire format.
 const (
@@ -34,6 +36,17 @@ const (
 
 // maxStreamBytes limits one direction of a stream. It leaves room for the state of maxNodes nodes.
 const maxStreamBytes = maxNodes << 10
+
+// maxTextBytes limits each string in a message.
+const maxTextBytes = memberlist.MetaMaxSize
+
+// fieldLimits has all fields of memberlist's messages, with the maximum length of a string or value of a number.
+var fieldLimits = map[string]uint64{
+	"Name": maxTextBytes, "Node": maxTextBytes, "SourceNode": maxTextBytes, "From": maxTextBytes, "Meta": maxTextBytes, "Error": maxTextBytes,
+	"Addr": net.IPv6len, "SourceAddr": net.IPv6len, "Target": net.IPv6len, "Port": math.MaxUint16, "SourcePort": math.MaxUint16,
+	"SeqNo": math.MaxUint32, "Incarnation": math.MaxUint32, "State": uint64(memberlist.StateLeft), "Vsn": 6,
+	"Nodes": 2 * maxNodes, "UserStateLen": 0, "Payload": 0, "Join": 0, "Nack": 0,
+}
 
 var errRejected = errors.New("the other node sent a compressed, oversized or malformed message; upgrade all nodes to the same version")
 
@@ -76,7 +89,7 @@ func (f *filter) decrypt(message, header []byte) (plain []byte, ok bool) {
 	return nil, false
 }
 
-// allowsPacket reports whether a packet contains only uncompressed messages.
+// allowsPacket reports whether a packet contains only well-formed, uncompressed messages.
 func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	if plain, ok := f.decrypt(packet, nil); ok {
 		packet = plain
@@ -103,21 +116,76 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	return true
 }
 
-// isSimple reports whether a packet's message contains no further messages.
+// isSimple reports whether a packet's message is well-formed and contains no further messages.
 func isSimple(message []byte) bool {
-	return len(message) > 0 && (message[0] <= msgDead || message[0] == msgNack)
+	if len(message) == 0 || message[0] > msgDead && message[0] != msgNack {
+		return false
+	}
+	_, ok := checkStruct(msgp.NewReaderSize(bytes.NewReader(message[1:]), maxTextBytes))
+	return ok
 }
 
-// filteredStream is a stream whose only message is checked before the first Read returns.
+// checkStruct reads one struct of memberlist, and returns its field Nodes. It accepts only a flat map within fieldLimits.
+func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
+	fields, err := r.ReadMapHeader()
+	if err != nil || uint64(fields) > uint64(len(fieldLimits)) {
+		return 0, false
+	}
+	for range fields {
+		size, err := r.ReadStringHeader()
+		if err != nil || size > maxTextBytes {
+			return 0, false
+		}
+		name, err := r.R.Next(int(size))
+		limit, known := fieldLimits[string(name)]
+		isNodes := string(name) == "Nodes" // the next read overwrites name
+		if err != nil || !known {
+			return 0, false
+		}
+		n, err := checkValue(r, limit)
+		if err != nil || n > limit {
+			return 0, false
+		}
+		if isNodes {
+			nodes = n
+		}
+	}
+	return nodes, true
+}
+
+// checkValue reads a scalar or a string of limited length, and returns its value if it is a number.
+func checkValue(r *msgp.Reader, limit uint64) (uint64, error) {
+	kind, err := r.NextType()
+	var size uint32
+	switch {
+	case err != nil:
+	case kind == msgp.IntType || kind == msgp.UintType:
+		return r.ReadUint64()
+	case kind == msgp.NilType || kind == msgp.BoolType:
+		return 0, r.Skip()
+	case kind == msgp.BinType:
+		size, err = r.ReadBytesHeader()
+	default:
+		size, err = r.ReadStringHeader() // fails for extensions, arrays and maps
+	}
+	if err != nil || uint64(size) > min(limit, maxTextBytes) {
+		return 0, errRejected
+	}
+	_, err = r.R.Next(int(size))
+	return 0, err
+}
+
+// filteredStream is a stream whose only message is checked before the first Read returns. It ends with what the check has read.
 type filteredStream struct {
 	net.Conn
 	unread  *bufio.Reader
 	checked bytes.Buffer // consumed by check, and not yet returned by Read
 	check   func() error
+	release func() // called by Close
 }
 
 func (f *filter) stream(c net.Conn) *filteredStream {
-	s := &filteredStream{Conn: c, unread: bufio.NewReader(io.LimitReader(c, maxStreamBytes))}
+	s := &filteredStream{Conn: c, unread: bufio.NewReader(io.LimitReader(c, maxStreamBytes)), release: func() {}}
 	s.check = sync.OnceValue(func() error { return f.checkStream(io.TeeReader(s.unread, &s.checked)) })
 	return s
 }
@@ -127,13 +195,16 @@ func (s *filteredStream) Read(p []byte) (int, error) {
 	if err := s.check(); err != nil {
 		return 0, err
 	}
-	if s.checked.Len() > 0 {
-		return s.checked.Read(p)
-	}
-	return s.unread.Read(p)
+	return s.checked.Read(p)
 }
 
-// checkStream reads as much of a stream as is needed to check its message.
+// Close implements net.Conn.
+func (s *filteredStream) Close() error {
+	s.release()
+	return s.Conn.Close()
+}
+
+// checkStream reads and checks the message of a stream.
 func (f *filter) checkStream(r io.Reader) error {
 	head := make([]byte, 5) // the type, and the length of an encrypted message
 	if _, err := io.ReadFull(r, head[:1]); err != nil {
@@ -157,11 +228,15 @@ func (f *filter) checkStream(r io.Reader) error {
 		}
 		kind, r = plain[0], bytes.NewReader(plain[1:])
 	}
-	if slices.Contains([]byte{msgPing, msgAck, msgError}, kind) {
-		return nil
+	if kind != msgPing && kind != msgAck && kind != msgError && kind != msgPushPull {
+		return errRejected
 	}
-	var header struct{ Nodes, UserStateLen int }
-	if kind != msgPushPull || codec.NewDecoder(r, &codec.MsgpackHandle{}).Decode(&header) != nil || header.Nodes > 2*maxNodes || header.UserStateLen != 0 {
+	structs := msgp.NewReader(r)
+	nodes, ok := checkStruct(structs)
+	for ; ok && nodes > 0; nodes-- {
+		_, ok = checkStruct(structs)
+	}
+	if !ok {
 		return errRejected
 	}
 	return nil

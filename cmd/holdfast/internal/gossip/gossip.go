@@ -44,7 +44,7 @@ type Options struct {
 
 // Start starts the gossip of a node.
 func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
-	n := &nodes{cfg: cfg, known: map[string]cluster.Node{}}
+	n := newNodes(cfg)
 	if err := n.setSelf(cfg.Self); err != nil {
 		return nil, err
 	}
@@ -55,6 +55,7 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	mc := memberlist.DefaultLANConfig()
 	mc.Name, mc.Transport = cfg.Self.PeerAddr, t
 	mc.Delegate, mc.Events, mc.Merge, mc.Alive = n, n, n, n
+	mc.ProtocolVersion = protocolVersion
 	mc.TCPTimeout = joinTime
 	mc.EnableCompression = false // see filter.go
 	mc.Logger = log.New(&logFilter{logf: cfg.Logf}, "", 0)
@@ -105,12 +106,15 @@ func explain(err error) error {
 	if first := errors.Unwrap(err); first != nil {
 		err = first // memberlist returns a list of errors
 	}
-	text := printable(err.Error())
-	if _, cause, found := strings.Cut(text, cluster.ErrTwoClusters.Error()); found {
+	_, text, _ := strings.Cut(err.Error(), ": ") // after "failed to join ADDRESS"
+	if cause, found := strings.CutPrefix(text, cluster.ErrTwoClusters.Error()); found {
 		return fmt.Errorf("%w%s", cluster.ErrTwoClusters, cause) // memberlist keeps only the text
 	}
-	if isKeyError(text) {
+	switch {
+	case isKeyError(text):
 		return errors.New("the other node has another --encrypt key, or one of the two has none; start both with the same --encrypt KEY")
+	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the other node chose the rest
+		return errors.New("the state exchange was rejected; upgrade all nodes to the same version")
 	}
 	if i := strings.LastIndex(text, "dial tcp"); i > 0 {
 		text = text[i:] // the rest repeats the address

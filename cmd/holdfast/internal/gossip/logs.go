@@ -3,9 +3,6 @@ package gossip
 import (
 	"regexp"
 	"strings"
-	"unicode"
-
-	"holdfast/kernel/cluster"
 )
 
 // logFilter passes on what an operator can do something about. memberlist also logs each attempt to
@@ -14,37 +11,16 @@ type logFilter struct {
 	logf func(format string, args ...any)
 }
 
-// sender finds the peer in a line of memberlist. Its port is another one at each attempt.
-var sender = regexp.MustCompile(`from=\[?([^ ]*?)\]?:\d+`)
-
-// printable replaces control characters in memberlist's messages, which quote what other nodes have sent.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsGraphic(r) {
-			return ' '
-		}
-		return r
-	}, text)
-}
+// unreadable matches memberlist's lines about a message that it could not open, and captures the cause and the
+// sender's host. Other lines quote what nodes have sent, so only the start of a line may identify it.
+var unreadable = regexp.MustCompile(`^\[ERR\] memberlist: (?:failed to receive|Decrypt packet failed): (.*) from=\[?([^ ]*?)\]?:\d+\n?$`)
 
 // Write implements io.Writer. memberlist writes one line at a time.
 func (f *logFilter) Write(line []byte) (int, error) {
-	text := printable(strings.TrimSpace(string(line)))
-	if strings.HasPrefix(text, "[DEBUG]") {
-		return len(line), nil // the result of our own attempts, which Join returns, too
-	}
-	from := "a node"
-	if match := sender.FindStringSubmatch(text); match != nil {
-		from = match[1]
-		text = strings.TrimSpace(strings.TrimSuffix(text, match[0]))
-	}
-	_, cause, foreign := strings.Cut(text, cluster.ErrTwoClusters.Error())
-	switch {
-	case foreign:
-		f.logf("%s refused: %v%s", from, cluster.ErrTwoClusters, cause)
-	case isKeyError(text):
-		f.logf("%s refused: it has another --encrypt key, or one of the two has none; start all with the same --encrypt KEY", from)
-	case strings.Contains(text, "UDP probes failed"):
+	text := string(line)
+	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
+		f.logf("%s refused: it has another --encrypt key, or one of the two has none; start all with the same --encrypt KEY", match[2])
+	} else if strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
 		f.logf("a node answers over TCP and not over UDP; let both pass at the peer port")
 	}
 	return len(line), nil

@@ -2,14 +2,17 @@ package gossip
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/time/rate"
 
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
@@ -18,15 +21,35 @@ import (
 // maxNodes limits the nodes that are known. Beyond it those that are gone are forgotten.
 const maxNodes = 4096
 
+// newNodesPerSecond limits new nodes after the first maxNodes. memberlist also stores nodes that it never reports or that are
+// gone, and drops them only after it has probed all others.
+const newNodesPerSecond = 10
+
+// protocolVersion is the version of memberlist's protocol that all nodes speak.
+const protocolVersion = memberlist.ProtocolVersion2Compatible
+
+// clusterKey is what GossipConfig.Check compares.
+type clusterKey struct {
+	id      uint64
+	lineage kernel.Lineage
+}
+
 // nodes are the known nodes. memberlist calls it while it holds its own lock, so it never calls
 // memberlist.
 type nodes struct {
-	cfg cluster.GossipConfig
+	cfg      cluster.GossipConfig
+	arrivals *rate.Limiter
 
 	mu    sync.Mutex
 	own   cluster.Node
 	meta  []byte                  // own, encoded
 	known map[string]cluster.Node // the others, by peer address
+	// alive has the peer addresses of the known nodes that run, by cluster.
+	alive map[clusterKey]map[string]bool
+}
+
+func newNodes(cfg cluster.GossipConfig) *nodes {
+	return &nodes{cfg: cfg, arrivals: rate.NewLimiter(newNodesPerSecond, maxNodes), known: map[string]cluster.Node{}, alive: map[clusterKey]map[string]bool{}}
 }
 
 func (n *nodes) setSelf(self cluster.Node) error {
@@ -64,12 +87,19 @@ func (n *nodes) forget(peerAddr string) {
 func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
 	n.mu.Lock()
 	if peerAddr != n.own.PeerAddr {
-		node, known := n.known[peerAddr]
-		if !known && len(n.known) >= maxNodes {
-			maps.DeleteFunc(n.known, func(_ string, o cluster.Node) bool { return o.Status >= cluster.Left })
+		node := n.known[peerAddr]
+		key := clusterKey{node.Cluster, node.Lineage}
+		if delete(n.alive[key], peerAddr); len(n.alive[key]) == 0 {
+			delete(n.alive, key)
 		}
 		change(&node)
 		n.known[peerAddr] = node
+		if key = (clusterKey{node.Cluster, node.Lineage}); node.Status == cluster.Alive && node.Cluster != 0 {
+			if n.alive[key] == nil {
+				n.alive[key] = map[string]bool{}
+			}
+			n.alive[key][peerAddr] = true
+		}
 	}
 	n.mu.Unlock()
 	n.cfg.Changed()
@@ -109,35 +139,57 @@ func (n *nodes) NotifyMerge(peers []*memberlist.Node) error {
 		}
 		theirs = append(theirs, node)
 	}
-	return n.cfg.Check(n.alive(""), theirs)
+	return n.check("", theirs...)
 }
 
 // NotifyAlive implements memberlist.AliveDelegate: it ignores nodes of other clusters that turn up
 // without a join, for example at the address of a member that is gone.
 func (n *nodes) NotifyAlive(m *memberlist.Node) error {
 	node, err := decode(m)
-	if err != nil {
+	if err != nil || m.Name == n.self().PeerAddr {
+		return err
+	}
+	if err := n.check(m.Name, node); err != nil {
 		return err
 	}
 	n.mu.Lock()
-	_, known := n.known[m.Name]
-	isSelf := m.Name == n.own.PeerAddr
-	n.mu.Unlock()
-	if isSelf {
+	defer n.mu.Unlock()
+	if _, known := n.known[m.Name]; known {
 		return nil
 	}
-	others := n.alive(m.Name)
-	if !known && len(others) > maxNodes {
+	if !n.arrivals.Allow() {
+		return errors.New("too many new nodes")
+	}
+	if len(n.known) >= maxNodes {
+		maps.DeleteFunc(n.known, func(_ string, o cluster.Node) bool { return o.Status >= cluster.Left })
+	}
+	if len(n.known) >= maxNodes {
 		return fmt.Errorf("more than %d nodes", maxNodes)
 	}
-	return n.cfg.Check(others, []cluster.Node{node})
+	return nil
 }
 
-// alive returns the nodes that run, but for one.
-func (n *nodes) alive(except string) []cluster.Node {
-	return slices.DeleteFunc(n.all(), func(o cluster.Node) bool {
-		return o.Status != cluster.Alive || o.PeerAddr == except
-	})
+// check compares nodes with this one and with one running node of each known cluster, other than except. It logs a conflict.
+func (n *nodes) check(except string, theirs ...cluster.Node) error {
+	n.mu.Lock()
+	var ours []cluster.Node
+	if n.own.Status == cluster.Alive {
+		ours = append(ours, n.own)
+	}
+	for _, addrs := range n.alive {
+		for addr := range addrs {
+			if addr != except {
+				ours = append(ours, n.known[addr])
+				break
+			}
+		}
+	}
+	n.mu.Unlock()
+	err := n.cfg.Check(ours, theirs)
+	if err != nil {
+		n.cfg.Logf("a node is refused: %v", err)
+	}
+	return err
 }
 
 // NodeMeta implements memberlist.Delegate.
@@ -214,16 +266,26 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 		}
 		var err error
 		if *id.to, err = strconv.ParseUint(id.text, 16, 64); err != nil {
-			return node, fmt.Errorf("node %.64q: %w", from.Name, err)
+			return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
 		}
 	}
 	if m.Lineage != "" {
 		var err error
 		if node.Lineage, err = kernel.ParseLineage(m.Lineage); err != nil {
-			return node, fmt.Errorf("node %.64q: %w", from.Name, err)
+			return node, fmt.Errorf("node %.64q has an invalid lineage", from.Name)
 		}
 	}
-	return node, node.Validate()
+	if err := node.Validate(); err != nil {
+		return node, err
+	}
+	if len(from.Addr) != net.IPv4len && len(from.Addr) != net.IPv6len {
+		return node, fmt.Errorf("node %.64q has no IP address", from.Name)
+	}
+	// memberlist fails every state exchange while the version of one node is outside the range of another.
+	if from.PCur != protocolVersion || from.PMin > from.PCur || from.PMax < from.PCur || from.DMin != 0 || from.DCur != 0 {
+		return node, fmt.Errorf("node %.64q uses another version of the gossip protocol", from.Name)
+	}
+	return node, nil
 }
 
 func formatID(id uint64) string {

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"holdfast/kernel/cluster"
+	"holdfast/transport"
+	"holdfast/transport/fair"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 	maxPacketBytes = 65536
 	// packetStream is the first byte of a stream that carries one packet. No memberlist message begins with it.
 	packetStream = 0xf0
-	// maxStreams limits the streams that are being read, and separately the packets that are being sent as streams.
+	// maxStreams limits the incoming streams, and separately the packets that are being sent as streams.
 	maxStreams = 64
 )
 
@@ -92,40 +94,60 @@ func (t *packetTransport) deliver(packet []byte, from net.Addr, allowPlain bool)
 	}
 }
 
+// acceptStreams serves up to maxStreams streams. Beyond that it closes the oldest stream of the host that has the most.
 func (t *packetTransport) acceptStreams() {
-	reading := make(chan struct{}, maxStreams)
+	type slot struct {
+		net.Conn
+		share *fair.Share[*slot]
+	}
+	var mu sync.Mutex
+	var slots fair.Shares[*slot]
 	for {
 		c, err := t.cfg.Streams.Accept()
 		if err != nil {
 			return // closed
 		}
-		select {
-		case reading <- struct{}{}:
-			t.wg.Go(func() {
-				if !t.readStream(c) {
-					_ = c.Close()
-				}
-				<-reading
-			})
-		default:
-			_ = c.Close()
+		own, from := &slot{Conn: c}, fair.ClientAt(c.RemoteAddr())
+		if transport.IsAgent(c) { // all client agents together get the share of one server
+			from = fair.Client{Host: "agents", Origin: from.Host}
 		}
+		mu.Lock()
+		if slots.Total() >= maxStreams {
+			largest, _ := slots.Largest(from)
+			for oldest := range largest {
+				slots.Remove(oldest.share)
+				t.wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
+				break
+			}
+		}
+		own.share = slots.Add(from, own, 1)
+		mu.Unlock()
+		s := t.filter.stream(c)
+		s.release = func() {
+			mu.Lock()
+			defer mu.Unlock()
+			slots.Remove(own.share)
+		}
+		t.wg.Go(func() {
+			if !t.readStream(s) {
+				_ = s.Close()
+			}
+		})
 	}
 }
 
 // readStream delivers the packet in a stream, or passes the stream to memberlist and returns true.
-func (t *packetTransport) readStream(c net.Conn) (passed bool) {
-	if c.SetDeadline(time.Now().Add(joinTime)) != nil {
+func (t *packetTransport) readStream(s *filteredStream) (passed bool) {
+	if s.SetDeadline(time.Now().Add(joinTime)) != nil {
 		return false
 	}
-	s := t.filter.stream(c)
 	first, err := s.unread.Peek(1)
 	if err != nil {
 		return false
 	}
 	if first[0] == packetStream {
 		if packet, err := io.ReadAll(io.LimitReader(s.unread, maxPacketBytes)); err == nil {
-			t.deliver(packet[1:], c.RemoteAddr(), true)
+			t.deliver(packet[1:], s.RemoteAddr(), true)
 		}
 		return false
 	}
