@@ -1,9 +1,11 @@
 package httpd
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +102,85 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 		require.NoError(t, c.Close())
 	}
 	f.eventually("no memory is counted", func() bool { return f.server.Stats().ClientMemory.Now == 0 })
+}
+
+// A body counts with the memory that is allocated for it, however little of it has arrived.
+func TestAnnouncedBodiesCount(t *testing.T) {
+	const chunked = "Transfer-Encoding: chunked\r\n\r\n"
+	for name, rest := range map[string]string{
+		"length":       "Content-Length: 600000\r\n\r\na",
+		"chunk":        chunked + "927c0\r\na",
+		"second chunk": chunked + "1\r\na\r\n927c0\r\n",
+		"small chunks": chunked + strings.Repeat("400\r\n"+strings.Repeat("a", 0x400)+"\r\n", 520),
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, Limits{})
+			f.dial().send("PUT /version HTTP/1.1\r\nHost: h\r\n" + rest)
+			f.eventually("it is counted", func() bool { return f.server.Stats().ClientMemory.Now >= 1<<20 })
+		})
+	}
+}
+
+// liveHeap returns the bytes that are reachable in this process.
+func liveHeap() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+// Open connections keep nothing of large requests, responses and events.
+func TestLargeBuffersAreReleased(t *testing.T) {
+	const conns = 40
+	value := strings.Repeat("v", 1<<20)
+	c := newTrio(t)
+	c.clientAgent(1)
+	released := func(name string, use func()) {
+		before := liveHeap()
+		use()
+		require.Eventually(t, func() bool {
+			return liveHeap()-before < conns<<20*3/4 && c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
+		}, answerTimeout, 10*time.Millisecond, name)
+	}
+	released("requests", func() {
+		for range conns {
+			c.dial(1).ask("PUT", "/version", value)
+		}
+	})
+	released("watches with a body", func() {
+		for range conns {
+			client := c.dial(1)
+			client.send(request("GET", "/v2/keys/other?wait=true", value))
+			client.head("GET")
+		}
+	})
+	released("events", func() {
+		var streams []*bufio.Reader
+		for range conns {
+			streams = append(streams, c.dial(4).watch("/v2/keys/k?wait=true&stream=true"))
+		}
+		c.ask(1, "PUT", "/v2/keys/k", "value="+value)
+		for _, stream := range streams {
+			event, err := stream.ReadString('\n')
+			require.NoError(t, err)
+			require.Contains(t, event, value)
+		}
+	})
+}
+
+// The ops port responds without waiting for a body.
+func TestOpsPortReadsNoBody(t *testing.T) {
+	f := newFixture(t, Limits{})
+	ln, err := f.network.Host("server").Listen("server:9")
+	require.NoError(t, err)
+	go func() { _ = f.server.ServeOps(ln) }()
+	for _, framing := range []string{"Content-Length: 4000000", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
+		raw, err := f.clients.Dial(t.Context(), "server:9")
+		require.NoError(t, err)
+		c := &conn{raw, t, bufio.NewReader(raw)}
+		resp, _ := c.ask("POST", "/metrics", "", framing)
+		require.Equal(t, 405, resp.StatusCode, framing)
+		require.True(t, resp.Close, framing)
+		require.NoError(t, c.Close())
+	}
 }

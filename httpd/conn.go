@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"math/bits"
 	"net"
 	"os"
 	"sync"
@@ -102,8 +103,8 @@ type fasthttpConn struct {
 	cancelHijack atomic.Pointer[func()]
 	// Only fasthttp's goroutine, which reads and writes, sets these deadlines.
 	readDeadline, writeDeadline deadline
-	// received is the length of the current request so far.
-	received int
+	// received is the length of the current request so far, and allocated the memory that it occupies.
+	received, allocated int
 	// answerBy is when the client should have read the answers to its changes. Before, the connection
 	// is not closed because of its memory.
 	answerBy time.Time
@@ -154,12 +155,20 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	if err := c.shutdownError(); err != nil {
 		return 0, err
 	}
+	// fasthttp allocates the whole announced length of a body or chunk, and then reads into it. Only the size of p
+	// reveals that, so it is counted here, before the client can make the connection wait.
+	if cap(p) > MaxHeadBytes {
+		c.allocated = max(c.allocated, c.received+cap(p))
+	}
+	if c.allocated >= minTrackedBytes {
+		c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.answerBy)
+	}
 	n, err := c.serverConn.Read(p)
 	if n == 0 {
 		err = cmp.Or(c.shutdownError(), err)
 	}
-	if c.received += n; c.received >= minTrackedBytes {
-		c.server.clientMemory.set(c.serverConn, c.received, nil, c.answerBy)
+	if c.received += n; c.received > c.allocated {
+		c.allocated = 1 << bits.Len(uint(c.received)) // small chunks are copied into a buffer that doubles
 	}
 	return n, err
 }
@@ -174,10 +183,10 @@ const (
 // out: not if the connection was closed meanwhile.
 func (c *fasthttpConn) beginRequest() bool {
 	c.idleSince.Store(notIdle)
-	if c.received < minTrackedBytes {
+	if c.allocated < minTrackedBytes {
 		return true
 	}
-	return c.server.clientMemory.set(c.serverConn, c.received, nil, time.Now().Add(carryOutTime))
+	return c.server.clientMemory.set(c.serverConn, c.allocated, nil, time.Now().Add(carryOutTime))
 }
 
 // shutdownError returns an error once a stopping server reads nothing more from this connection. The
@@ -212,7 +221,7 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		}
 		c.writeDeadline.current = c.writeDeadline.wanted
 	}
-	if max(len(p), c.received) >= minTrackedBytes {
+	if max(len(p), c.allocated) >= minTrackedBytes {
 		counted := len(p)
 		if counted < minTrackedBytes {
 			counted = 0
@@ -220,7 +229,7 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		c.server.clientMemory.set(c.serverConn, counted, nil, c.answerBy)
 		defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
 	}
-	c.received = 0
+	c.received, c.allocated = 0, 0
 	if c.idleSince.Load() != notIdle {
 		c.setIdle() // a client that reads a long response makes progress
 	}

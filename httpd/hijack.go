@@ -60,6 +60,9 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 	from.cancelHijack.Store(nil)
 	from.hijacked.Store(true)
 	from.active.Store(false)
+	if from.allocated >= minTrackedBytes {
+		from.server.clientMemory.set(from.serverConn, 0, nil, time.Time{}) // the request's body was released
+	}
 	// fasthttp has cleared the connection's deadlines.
 	c = &hijackedConn{serverConn: from.serverConn, tryWriter: transport.NewTryWriter(from.serverConn.Conn)}
 	var buffer [1024]byte

@@ -84,6 +84,9 @@ const (
 	lengthBytes = 2048
 	// maxPooled is the largest buffer that is kept for reuse.
 	maxPooled = 64 << 10
+	// maxKeptBody is the largest buffer for request bodies that a connection keeps. It is smaller than maxPooled
+	// because a client needs no credentials to fill it.
+	maxKeptBody = MaxHeadBytes
 	// maxPipelined limits what a client may send while its watch has not ended. If it sends more,
 	// its connection is closed: to detect a hang-up, the server must keep reading.
 	maxPipelined = MaxHeadBytes

@@ -59,7 +59,7 @@ func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte)
 	}
 	limited, cancel := context.WithTimeout(work, passTime)
 	defer cancel()
-	for {
+	for began := time.Now(); ; {
 		urls := a.ServerURLs()
 		resp, err := s.proxyClient.Do(limited, urls, r)
 		if err == nil {
@@ -82,6 +82,6 @@ func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte)
 			unavailable(ctx, replica.ErrNoLeader.Error())
 			return
 		}
-		time.Sleep(proxyRetryPause)
+		time.Sleep(max(proxyRetryPause, time.Since(began)/16)) // many waiting requests must not flood servers that are starting
 	}
 }

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -167,22 +168,43 @@ func (w *passedWatch) serve(head []byte, resp *http.Response) {
 
 // copyEvents copies whole events to the client. It returns true if the watch is to go on at another server.
 func (w *passedWatch) copyEvents(resp *http.Response) (again bool) {
-	events := json.NewDecoder(resp.Body)
+	events := bufio.NewReader(resp.Body)
 	for {
-		var event json.RawMessage
 		var about struct {
 			Node struct {
 				ModifiedIndex uint64 `json:"modifiedIndex"`
 			} `json:"node"`
 		}
-		if events.Decode(&event) != nil || json.Unmarshal(event, &about) != nil {
+		event, err := w.readEvent(events)
+		if err != nil || json.Unmarshal(event, &about) != nil {
 			return !w.isGone() && !w.server.stopping()
 		}
-		if !w.write(append(event, '\n')) || !w.stream {
+		if !w.write(event) || !w.stream {
 			return false
 		}
 		w.next = about.Node.ModifiedIndex + 1
 	}
+}
+
+// readEvent reads an event, which is one line. A large one gets a buffer of its own, which counts in clientMemory
+// while it grows, and again while it is written. The result is valid until the next call.
+func (w *passedWatch) readEvent(from *bufio.Reader) ([]byte, error) {
+	piece, err := from.ReadSlice('\n')
+	if !errors.Is(err, bufio.ErrBufferFull) {
+		return piece, err
+	}
+	memory, conn := w.server.clientMemory, w.client.serverConn
+	defer memory.set(conn, 0, nil, time.Time{})
+	event := bytes.Clone(piece)
+	for errors.Is(err, bufio.ErrBufferFull) {
+		if cap(event) >= minTrackedBytes && !memory.set(conn, cap(event), nil, time.Time{}) {
+			w.stop()
+			return nil, net.ErrClosed
+		}
+		piece, err = from.ReadSlice('\n')
+		event = append(event, piece...)
+	}
+	return event, err
 }
 
 func (w *passedWatch) write(b []byte) bool {

@@ -206,9 +206,11 @@ func withQuorum(uri []byte) []byte {
 // has received nothing yet.
 func (s *Server) copyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) error {
 	var content []byte
-	if resp.ContentLength >= 0 && !ctx.IsHead() {
+	// A large body is streamed, so that it needs no memory that clientMemory would have to count.
+	small := resp.ContentLength >= 0 && resp.ContentLength < minTrackedBytes
+	if small && !ctx.IsHead() {
 		var err error
-		content, err = io.ReadAll(io.LimitReader(resp.Body, MaxBodyBytes))
+		content, err = io.ReadAll(resp.Body)
 		if _ = resp.Body.Close(); err != nil {
 			return noResponse(ctx, err)
 		}
@@ -219,7 +221,7 @@ func (s *Server) copyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) err
 		_ = resp.Body.Close()
 		ctx.Response.SkipBody = true
 		ctx.Response.Header.SetContentLength(int(resp.ContentLength))
-	case resp.ContentLength >= 0:
+	case small:
 		ctx.Response.SetBody(content)
 	default:
 		s.streamBody(ctx, &proxiedBody{from: resp.Body})

@@ -185,6 +185,9 @@ func New(cfg Config) *Server {
 	s.deadlineSlack = s.limits.deadlineSlack()
 	s.http = s.newHTTP(s.handle, &s.requests)
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)
+	s.ops.HeaderReceived = ignoreBody
+	// By default fasthttp keeps buffers of any size, with their connection and in its pools.
+	fasthttp.SetBodySizePoolLimit(maxKeptBody, maxPooled)
 	s.uploads.open(cfg.TempDir)
 	if cfg.Replica != nil {
 		s.SetReplica(cfg.Replica)
@@ -219,6 +222,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 	return &fasthttp.Server{
 		Handler: s.recoverAndCount(handler, counts),
 		ErrorHandler: func(ctx *fasthttp.RequestCtx, err error) {
+			ctx.Request.ReleaseBody(maxKeptBody)
 			s.badRequest(ctx, err)
 			counts.countMalformed(ctx.Response.StatusCode())
 		},
@@ -253,6 +257,17 @@ func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConf
 	if n := h.ContentLength(); n > MaxHeadBytes || n == chunked {
 		c.ReadTimeout = s.limits.BodyTimeout
 	}
+	return c
+}
+
+// ignoreBody is headReceived for the ops port, which reads no bodies. The connection closes after a request that has one.
+func ignoreBody(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
+	const chunked = -1
+	if n := h.ContentLength(); n > 0 || n == chunked {
+		h.SetContentLength(0)
+		h.SetConnectionClose()
+	}
+	normalizeExpect(h)
 	return c
 }
 
@@ -318,6 +333,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 				c.setIdle()
 			}
 			counts.count(ctx)
+			ctx.Request.ReleaseBody(maxKeptBody) // it is not counted while the client reads the response
 		}()
 		if ok && !c.setOrigin(proxy.OriginOf(&ctx.Request.Header)) {
 			plainError(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)

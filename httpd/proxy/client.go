@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,8 +31,7 @@ var (
 const (
 	// dialTimeout limits the time for opening a connection.
 	dialTimeout = time.Second
-	// retryMemberAfter is how long a member is left alone after it was unreachable or has refused a
-	// request. After that a single request tries it first.
+	// retryMemberAfter is how long a member is not dialed after it was unreachable.
 	retryMemberAfter = 50 * time.Millisecond
 	// maxIdle limits the idle connections. Each is kept for idleTime, which is shorter than the
 	// time that servers wait for the next request.
@@ -62,14 +63,16 @@ type Client struct {
 	closed  bool
 	origins fair.Shares[struct{}] // inflight and waiting requests
 	last    string                // the member that answered last
-	refused map[string]time.Time  // when these members may be tried again
-	open    []*conn               // all connections, in the order of their dials
-	idle    []*conn               // the idle ones of them, the longest idle first
+	// failed has the members that are tried last, with the time before which they are not dialed. All clients share
+	// it, so only a failed dial sets a time: refusals, closed connections and timeouts can be caused by a request.
+	failed map[string]time.Time
+	open   []*conn // all connections, in the order of their dials
+	idle   []*conn // the idle ones of them, the longest idle first
 }
 
 // New returns a Client. Close must be called to release its connections.
 func New(cfg Config) *Client {
-	return &Client{cfg: cfg, slots: make(chan struct{}, cfg.MaxRequests), refused: map[string]time.Time{}}
+	return &Client{cfg: cfg, slots: make(chan struct{}, cfg.MaxRequests), failed: map[string]time.Time{}}
 }
 
 // Inflight returns the number of inflight requests, at most Config.MaxRequests.
@@ -99,13 +102,14 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 	if release == nil {
 		return nil, fmt.Errorf("%w (too many requests under way)", ErrNoMember)
 	}
-	why := errors.New("no other member is known, or all have just refused")
+	why := errors.New("no other member is known")
 	for _, member := range p.inOrder(members) {
-		if !p.mayAsk(member) {
-			continue
+		if errors.Is(ctx.Err(), context.Canceled) {
+			why = ctx.Err()
+			break
 		}
 		resp, err := p.ask(ctx, member, r)
-		p.recordResult(member, err)
+		p.recordResult(member, r, err)
 		if err == nil {
 			resp.Body = &slotBody{ReadCloser: resp.Body, release: release}
 			return resp, nil
@@ -143,51 +147,62 @@ func (p *Client) acquire(ctx context.Context, from fair.Client) (release func())
 	}
 }
 
-// inOrder returns the members with the one that answered last in front.
+// inOrder returns the members with those that have failed at the end. Within each group, the one that answered last
+// is in front.
 func (p *Client) inOrder(members []string) []string {
 	p.mu.Lock()
-	last := p.last
-	p.mu.Unlock()
-	list := make([]string, 0, len(members)+1)
-	for _, m := range members {
-		if m == last {
-			list = append(list, m)
+	defer p.mu.Unlock()
+	rank := func(member string) (n int) {
+		if _, failed := p.failed[member]; failed {
+			n = 2
 		}
-	}
-	for _, m := range members {
-		if m != last {
-			list = append(list, m)
+		if member != p.last {
+			n++
 		}
+		return n
 	}
-	return list
+	members = slices.Clone(members)
+	slices.SortStableFunc(members, func(a, b string) int { return rank(a) - rank(b) })
+	return members
 }
 
-// mayAsk reports whether a request may be sent to a member now. If many requests wait for a member
-// that has refused, only one of them tries it again.
-func (p *Client) mayAsk(member string) bool {
+// mayDial reports whether a member may be dialed now. If many requests wait for a member that was
+// unreachable, only one of them tries it again.
+func (p *Client) mayDial(member string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	again, refused := p.refused[member]
-	now := time.Now()
-	if refused && now.Before(again) {
+	again, now := p.failed[member], time.Now()
+	if now.Before(again) {
 		return false
 	}
-	if refused {
-		p.refused[member] = now.Add(retryMemberAfter)
+	if !again.IsZero() {
+		p.failed[member] = now.Add(retryMemberAfter)
 	}
 	return true
 }
 
-// recordResult records whether a member has answered.
-func (p *Client) recordResult(member string, err error) {
+// recordDial records whether a member was unreachable.
+func (p *Client) recordDial(member string, unreachable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil {
-		p.last = member
-		delete(p.refused, member)
-		return
+	if unreachable {
+		p.failed[member] = time.Now().Add(retryMemberAfter)
+	} else if _, failed := p.failed[member]; failed {
+		p.failed[member] = time.Time{}
 	}
-	p.refused[member] = time.Now().Add(retryMemberAfter)
+}
+
+// recordResult records that a member has answered, or has not answered in time and may be frozen.
+func (p *Client) recordResult(member string, r *Request, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case err == nil:
+		p.last = member
+		delete(p.failed, member)
+	case r.KeepWaiting == nil && errors.Is(err, ErrNoResponse) && errors.Is(err, os.ErrDeadlineExceeded):
+		p.failed[member] = time.Time{}
+	}
 }
 
 // ask sends a request to one member and reads the head of the response. ErrNoResponse means that the

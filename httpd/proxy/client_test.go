@@ -124,8 +124,7 @@ func TestSentOnce(t *testing.T) {
 	}
 }
 
-// If no member accepts a request, nothing was done. A member that has refused is left alone
-// for a moment, by all requests.
+// If no member accepts a request, nothing was done.
 func TestNoMember(t *testing.T) {
 	network := transport.NewMemory()
 	a := newMember(t, network, "a", refuses)
@@ -135,9 +134,47 @@ func TestNoMember(t *testing.T) {
 		require.ErrorIs(t, err, ErrNoMember)
 		require.NotErrorIs(t, err, ErrNoResponse)
 	}
-	assert.Less(t, len(a.asked), 20)
+	assert.Len(t, a.asked, 20, "a refusal concerns only its own request")
 	_, err := client.Do(t.Context(), nil, newRequest("PUT", "x"))
 	require.ErrorIs(t, err, ErrNoMember)
+}
+
+// However a request fails, the member is still asked for the next one. After a timeout others are preferred.
+func TestFailedRequestDoesNotAffectOthers(t *testing.T) {
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	expired, cancel := context.WithTimeout(t.Context(), -time.Second)
+	defer cancel()
+	const silent = "HTTP/1.1 200 OK\r\n"
+	for _, row := range []struct {
+		name, does string
+		ctx        context.Context
+		first      string
+	}{
+		{"canceled", breaks, canceled, "a"}, {"expired", breaks, expired, "a"}, {"refused", refuses, t.Context(), "a"},
+		{"closed", breaks, t.Context(), "a"}, {"timed out", silent, t.Context(), "b"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			network := transport.NewMemory()
+			a, client := newMember(t, network, "a", row.does), newClient(t, network)
+			if row.does == silent {
+				client.cfg.ResponseHeaderTimeout = time.Millisecond
+			}
+			_, err := client.Do(row.ctx, []string{a.url}, newRequest("GET", ""))
+			require.ErrorIs(t, err, ErrNoMember)
+			assert.Zero(t, client.failed[a.url])
+			assert.Equal(t, "http://"+row.first+":1", client.inOrder([]string{a.url, "http://b:1"})[0])
+		})
+	}
+}
+
+// An unreachable member is tried last, and not dialed for a moment.
+func TestUnreachableMember(t *testing.T) {
+	client, members := newClient(t, transport.NewMemory()), []string{"http://gone:1", "http://b:1"}
+	_, err := client.Do(t.Context(), members[:1], newRequest("GET", ""))
+	require.ErrorIs(t, err, ErrNoMember)
+	assert.NotZero(t, client.failed[members[0]])
+	assert.Equal(t, members[1], client.inOrder(members)[0])
 }
 
 // A request is proxied with its headers and the mark, but without those that concern the client's
@@ -221,7 +258,7 @@ func TestMemberWithTLS(t *testing.T) {
 	_, err := client.Do(t.Context(), []string{secured}, newRequest("GET", ""))
 	require.ErrorContains(t, err, "this node has no certificates for TLS")
 	client.cfg.Networks.HTTPS = network.Host("other")
-	client.refused = map[string]time.Time{}
+	client.failed = map[string]time.Time{}
 	resp, err := client.Do(t.Context(), []string{secured, b.url}, newRequest("GET", ""))
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())

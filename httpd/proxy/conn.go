@@ -41,9 +41,15 @@ func (p *Client) connect(ctx context.Context, member string) (*conn, error) {
 }
 
 func (p *Client) dial(ctx context.Context, member string) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	if !p.mayDial(member) {
+		return nil, fmt.Errorf("%s was unreachable a moment ago", member)
+	}
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	nc, err := p.cfg.Networks.Dial(ctx, member)
+	nc, err := p.cfg.Networks.Dial(dialing, member)
+	// A dial that ends with its request says nothing about the member. It can notice the deadline before ctx does.
+	end, limited := ctx.Deadline()
+	p.recordDial(member, err != nil && ctx.Err() == nil && (!limited || time.Now().Before(end)))
 	if err != nil {
 		return nil, err
 	}
