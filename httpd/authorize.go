@@ -80,6 +80,11 @@ func (s *Server) decide(a *kernel.Access, need permission, c caller) decision {
 func (s *Server) authorize(ctx *fasthttp.RequestCtx, x *requestState, need permission) decision {
 	switch h, b := s.consul.Load(), s.bootstrap.Load(); {
 	case b != nil && b.InProgress(): // the new cluster does not have its users yet
+	case x.replica != nil && proxy.IsProxied(&ctx.Request.Header) && string(proxy.SenderOf(&ctx.Request.Header)) != proxy.AgentSender:
+		// Only the leader's permissions will do: the sender may have newer ones than this member.
+		if view, err := x.replica.Linearizable(context.Background()); err == nil {
+			x.access = view.Access
+		}
 	case x.replica != nil:
 		x.access = x.replica.CurrentAccess()
 	case h == nil: // the node is starting

@@ -311,6 +311,18 @@ func TestProxiedToMemberWithoutLineage(t *testing.T) {
 	}
 }
 
+// A member without a leader uses its own permissions for its own clients only: those of a member that forwards may be newer.
+func TestProxiedManagementNeedsLeader(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.stop(2)
+	c.stop(3)
+	got, body := c.ask(1, "GET", "/v2/auth/tokens", "")
+	assert.Equal(t, 200, got.StatusCode, body)
+	got, body = c.ask(1, "GET", "/v2/auth/tokens", "", "X-Holdfast-Forwarded: "+formatIdentity(c.members[1].Replica().Identity()))
+	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"), body)
+}
+
 // A request is proxied once: members that cannot answer do not proxy it in a circle, and the
 // client learns that nothing was done.
 func TestProxiedOnce(t *testing.T) {
