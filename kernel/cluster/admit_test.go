@@ -160,15 +160,17 @@ func TestExpectIgnoresForgedSupport(t *testing.T) {
 	require.False(t, a.found.Load())
 }
 
-// A cluster that only gossip reports delays the bootstrap, but does not prevent it.
-func TestExpectOutlastsForgedCluster(t *testing.T) {
+// A cluster that only gossip reports prevents the bootstrap, and the log says so.
+func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
 	expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
 	a, b := c.start("a", expect), c.start("b", expect)
 	c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
 	a.joins("b")
-	b.votes(2)
+	eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster at x:2380") })
+	require.Nil(t, a.Member())
+	require.Nil(t, b.Member())
 }
 
 // Invented nodes with the name, address or ID of a dead member do not make force-leave ambiguous.

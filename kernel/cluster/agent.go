@@ -45,9 +45,8 @@ type Agent struct {
 	view  atomic.Pointer[clusterView] // of a client agent or an idle server; never nil
 	// surveying is a lock for updates of view and for candidates, the last responses of the servers that take
 	// part in --bootstrap-expect.
-	surveying   chan struct{}
-	candidates  map[string]Node
-	unconfirmed time.Time // when expectServers first saw a cluster that only gossip reports
+	surveying  chan struct{}
+	candidates map[string]Node
 
 	found    atomic.Bool // an idle server has got its identity
 	mu       sync.Mutex

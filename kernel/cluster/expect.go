@@ -80,11 +80,9 @@ func (a *Agent) expectServers(found map[string]*status, gossiped []Node) {
 	}
 	a.candidates = candidates
 	clustered := slices.DeleteFunc(gossiped, func(n Node) bool { return n.Cluster == 0 || found[n.PeerAddr] != nil })
-	if len(clustered) > 0 && a.unconfirmed.IsZero() {
-		a.unconfirmed = time.Now()
-		a.warnf("bootstrap: gossip reports a cluster at %s, which does not confirm it; waiting up to %v", clustered[0].PeerAddr, expectTime)
-	} else if time.Since(a.unconfirmed) > expectTime { // never reset, or changing claims would block forever
-		clustered = nil
+	// The report may be forged. But if it is true, creating a cluster would make two, so it never times out.
+	if len(clustered) > 0 {
+		a.warnf("bootstrap: gossip reports a cluster at %s, which does not respond; start that server, or restart all new servers if it does not exist", clustered[0].PeerAddr)
 	}
 	if !a.chooseCreator(slices.AppendSeq(append(clustered, a.describe()), maps.Values(candidates))) {
 		return
@@ -107,7 +105,7 @@ func (a *Agent) chooseCreator(nodes []Node) bool {
 	return next == a.id && countSupporters(a.id, nodes) >= a.cfg.BootstrapExpect
 }
 
-// expectTime limits how long awaitExpected waits, and how long an unconfirmed report of a cluster delays the choice.
+// expectTime limits how long awaitExpected waits.
 const expectTime = 10 * time.Second
 
 // awaitExpected waits until a majority of the expected servers votes. Before that a write could be
