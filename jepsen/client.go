@@ -52,6 +52,8 @@ type Client struct {
 	Now func() int64
 	// KeepArchive makes the client keep the last snapshot that it has saved, for a Restore.
 	KeepArchive bool
+	// RecordCluster makes the client set Operation.Cluster.
+	RecordCluster bool
 	// User is who the client says it is, and Manager the same for requests about the whole store and about users;
 	// empty: it does not say.
 	User, Manager string
@@ -244,6 +246,9 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 		return false, fmt.Errorf("read answer: %w", err)
 	}
 	o.indices(&c.resp.Header)
+	if c.RecordCluster {
+		o.Cluster = string(c.resp.Header.Peek("X-Etcd-Cluster-Id"))
+	}
 	if !c.resp.StreamBody {
 		l.closes = c.resp.ConnectionClose()
 		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden) {

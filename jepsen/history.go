@@ -196,6 +196,8 @@ type Operation struct {
 	RaftTerm  uint64 `json:"raft_term,omitempty"`
 	// Member is the endpoint that got the request.
 	Member string `json:"member,omitempty"`
+	// Cluster is the X-Etcd-Cluster-Id of the response, if the client records it.
+	Cluster string `json:"cluster,omitempty"`
 	// Conduct is how the client treated its connection.
 	Conduct Conduct `json:"conduct,omitempty"`
 }

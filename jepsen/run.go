@@ -24,6 +24,8 @@ type Run struct {
 	// them, and those of the kind Manage. They are not in History.
 	Access     []Access
 	Management History
+	// Formation describes the nodes if they found their cluster by themselves; nil: the cluster is static.
+	Formation *Formation
 	// Ring is the capacity of the event ring; 0: unknown.
 	Ring int
 	// Rho is the greatest rate error of any clock (0.01 is 1 %).

@@ -56,6 +56,8 @@ type Env struct {
 	Backups string
 	// Users makes clients say who they are. The workload "rights" makes these users, and always has it.
 	Users bool
+	// RecordCluster makes clients set Operation.Cluster.
+	RecordCluster bool
 	// Pause is the longest time that a client waits before a step. The times are drawn evenly.
 	Pause time.Duration
 	// Round makes clients begin their steps together, at the multiples of it on the clock of Now, like

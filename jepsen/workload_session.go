@@ -60,7 +60,7 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 		rng: rand.New(rand.NewPCG(env.Seed, uint64(process))), looks: rand.New(rand.NewPCG(env.Seed, ^uint64(process))),
 		careless: newCareless(env, process),
 		client: &Client{
-			Process: process, Dial: env.Dial, Now: env.Now, Timeout: env.Timeout, WatchTimeout: env.WatchTimeout,
+			Process: process, Dial: env.Dial, Now: env.Now, Timeout: env.Timeout, WatchTimeout: env.WatchTimeout, RecordCluster: env.RecordCluster,
 		},
 	}
 	s.client.KeepArchive, s.client.Backups = env.Restores, fmt.Sprintf("%s/p%d", env.Backups, process)

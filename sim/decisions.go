@@ -206,6 +206,8 @@ func (f *Fault) check(p *Plan) error {
 		return fmt.Errorf("%w: fault %d: at %d ns for %d ns; it must end by %d ns", ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
 	case !knownMember(f.Member, p.machines()) || f.Other != "" && !knownMember(f.Other, p.machines()):
 		return fmt.Errorf("%w: fault %d: member %q, %q; expect m1 to m%d", ErrDecisions, f.ID, f.Member, f.Other, p.machines())
+	case !k.fits(p.Forms()):
+		return fmt.Errorf("%w: fault %d: %s does not fit the formation of the plan; remove it", ErrDecisions, f.ID, f.Kind)
 	case f.N < k.lo || f.N > last:
 		return fmt.Errorf("%w: fault %d: n=%d; expect %d to %d of %s", ErrDecisions, f.ID, f.N, k.lo, last, k.name)
 	}

@@ -40,6 +40,7 @@ const (
 	forUpgrades  purpose = "upgrades"   // when a member is upgraded; entity: machine
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
 
+	forFormation  purpose = "formation"  // how the cluster forms; entity: which part of that
 	forInterrupts purpose = "interrupts" // where the goroutines of a member are interrupted; entity: machine and incarnation
 )
 

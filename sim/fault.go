@@ -67,6 +67,8 @@ type kind struct {
 	needsBackups bool
 	// needsUsers marks a fault that strikes only in runs with the workload "rights".
 	needsUsers bool
+	// formation marks a fault that strikes only in runs with a formation.
+	formation formationUse
 }
 
 // scope is where a fault changes a setting.
@@ -133,6 +135,21 @@ var kinds = []kind{
 		strike: (*nemesis).writeError, downs: true, armed: true, share: oftenShare, exclusive: perMember},
 	{name: "revoke-kill", about: "host calls from the revocation until it dies", weight: 40, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2, hi: 60,
 		strike: (*nemesis).revokeKill, downs: true, armed: true, share: changeShare, needsUsers: true},
+	{name: "creator-kill", about: "host calls until it dies", shortest: 2 * time.Second, longest: 10 * time.Second, hi: 600, strike: (*nemesis).creatorKill, armed: true, formation: atStart},
+	{name: "dns-outage", shortest: 500 * time.Millisecond, longest: 4 * time.Second, strike: (*nemesis).dnsOutage, formation: anyTime},
+	{name: "leave", about: "odd: by a request, not SIGINT; halved: a server, two servers, any node", shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 6,
+		strike: asProcedure("nodes leave and come back", (*formation).leave), armed: true, formation: procedure},
+	{name: "force-leave", about: "it returns with 0: its disk, 1: an empty one, 2: a wrong address at first, 3: an address that soon changes", shortest: time.Second, longest: 2 * time.Second, hi: 4,
+		strike: asProcedure("a server is removed by force and comes back", (*formation).forceLeave), armed: true, formation: procedure},
+	{name: "rolling-replace", strike: asProcedure("servers get empty disks, each when the last is ready", (*formation).replaceAll), armed: true, formation: procedure},
+	{name: "update-member", shortest: 100 * time.Millisecond, longest: 2 * time.Second,
+		strike: asProcedure("a server is lost, and another is given a new peer URL", (*formation).updateMember), armed: true, formation: procedure},
+	{name: "new-addresses", about: "0: of one server, else of all nodes", shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 3,
+		strike: asProcedure("nodes restart with new addresses", (*formation).newAddresses), armed: true, formation: procedure},
+	{name: "usurp", strike: asProcedure("another cluster starts at the address of a member", (*formation).usurp), armed: true, formation: procedure},
+	{name: "neighbor", about: "seconds until it starts", hi: 8,
+		strike: asProcedure("another cluster starts at the address of a removed server", (*formation).neighbor), armed: true, formation: procedure},
+	{name: "strand", strike: asProcedure("a server permanently loses the other servers, but not the client agents", (*formation).strand), armed: true, formation: procedure},
 }
 
 // FaultKinds lists the names of all kinds of faults.
@@ -168,6 +185,9 @@ const (
 // random weights, and a random pace. So some runs have much of one kind, and others a little of
 // all.
 func Schedule(o Options, p *Plan) []Fault {
+	if p.Forms() {
+		return scheduleFormation(&o, p)
+	}
 	d := draws(o.Seed)
 	mix := drawMix(d, o.Faults, p)
 	if len(mix) == 0 {
@@ -334,7 +354,7 @@ func drawMix(d draws, names []string, p *Plan) []mixed {
 	for i := range kinds {
 		k := &kinds[i]
 		if spares := p.Spares > 0; spares && k.fixedMembers || !spares && k.changesMembers || k.needsRestores && !p.Restores && !p.Backups || k.needsBackups && !p.Backups ||
-			k.needsUsers && !p.hasUsers() {
+			k.needsUsers && !p.hasUsers() || !k.fits(false) {
 			continue
 		}
 		which := drawFaultMix + 2*uint64(i)

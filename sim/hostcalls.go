@@ -36,6 +36,7 @@ func (e *Engine) exportHostCalls(ctx context.Context) error {
 		{"net_recv", 3, 1, netRecv},
 		{"net_close", 1, 1, netClose},
 		{"net_shutdown", 1, 1, netShutdown},
+		{"lookup_host", 4, 1, lookupHost},
 		{"note", 3, 0, takeNote},
 		{"sync_micros", 0, 1, syncMicros},
 	} {

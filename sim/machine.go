@@ -42,6 +42,7 @@ type machine struct {
 	clock          clock
 	configurations ownConfigurations
 	membership     membership
+	node           *node // nil in a run without a formation
 	// incarnation counts the processes that were started here, from 1.
 	incarnation int
 	proc        *process // nil: no process runs

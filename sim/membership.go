@@ -184,7 +184,9 @@ func (s *scenario) clusterWith(m *machine) []*machine {
 }
 
 // absent reports whether a machine need not run a member that answers.
-func (m *machine) absent() bool { return m.cond.destroyed != "" || m.membership.outside }
+func (m *machine) absent() bool {
+	return m.cond.destroyed != "" || m.membership.outside || m.node != nil && (m.node.lost || m.node.meant != "")
+}
 
 // notedOperator handles the report of an operator. What the cluster has confirmed must be in the table.
 func (w *world) notedOperator(p *process, b []byte) error {

@@ -50,14 +50,16 @@ func (m *machine) changeArrives(data []byte) {
 // signal asks the process of the machine to stop. A guest has no signals, so it waits for a
 // connection to a port of its own instead. It returns false if the process does not listen there
 // yet, or is of a version that does not know the port.
-func (m *machine) signal() bool {
+func (m *machine) signal() bool { return m.signalAt(note.SignalPort) }
+
+func (m *machine) signalAt(port int) bool {
 	p := m.proc
-	l := p.sockets.listener(note.SignalPort)
+	l := p.sockets.listener(port)
 	if l == nil {
 		return false
 	}
-	s := &socket{state: established, window: receiveWindow, port: note.SignalPort, remotePort: 1}
-	s.peer = &socket{m: m, state: dead, port: 1, remotePort: note.SignalPort, peer: s}
+	s := &socket{state: established, window: receiveWindow, port: port, remotePort: 1}
+	s.peer = &socket{m: m, state: dead, port: 1, remotePort: port, peer: s}
 	if !p.sockets.add(p, s) {
 		return false
 	}
@@ -74,7 +76,7 @@ const stopWithin = 8_000_000_000
 // cluster, and still run. The caller calls it stopWithin after its start.
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
-		if m.proc != nil && m.cond.stopAsked > 0 {
+		if m.proc != nil && m.cond.stopAsked > 0 && (m.node == nil || !m.node.held) { // a node that leaves may take longer
 			s.w.violate("%s: it was asked to stop, and has not ended", m.name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos {

@@ -76,13 +76,13 @@ func splitAddr(addr string) (ip string, port int, ok bool) {
 
 func anyAddr(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 
-// machineAt returns the machine with an address, as seen from the machine self.
+// machineAt returns the machine with an address or name, as seen from the machine self.
 func (w *world) machineAt(ip string, self *machine) *machine {
 	if ip == "127.0.0.1" || ip == "::1" || ip == "localhost" || anyAddr(ip) {
 		return self
 	}
 	for _, m := range w.machines {
-		if m.ip == ip {
+		if m.ip == ip || m.name == ip {
 			return m
 		}
 	}

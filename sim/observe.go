@@ -19,6 +19,12 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		return
 	}
 	var err error
+	if w.formation != nil {
+		handled := false
+		if handled, err = w.formation.noted(p, kind, b); handled {
+			kind = 0
+		}
+	}
 	switch kind {
 	case note.History:
 		w.history = append(w.history, b...)
@@ -115,7 +121,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		w.configurations.commits(c.Term)
 	}
 	if c.LogIndex > w.applied {
-		if !c.Restored {
+		if !c.Restored && w.formation == nil {
 			w.checkMajority(p, logEntry{c.LogIndex, c.Term})
 		}
 		w.applied = c.LogIndex

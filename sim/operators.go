@@ -19,7 +19,7 @@ const (
 const operators = 2
 
 func (s *scenario) addOperators() {
-	if s.w.plan.Spares == 0 {
+	if s.w.plan.Spares == 0 && !s.w.plan.Forms() {
 		return
 	}
 	for i := range operators {

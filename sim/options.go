@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/jepsen"
 )
 
 // Limits of a run's options.
@@ -28,7 +30,7 @@ var (
 	ErrModule = errors.New("bad module")
 )
 
-// Options describes a run. Seed, Nodes, Duration, Workloads, Faults, Schedule, OpsPerSecond, Pace,
+// Options describes a run. Seed, Nodes, Duration, Workloads, Faults, Formation, Schedule, OpsPerSecond, Pace,
 // Module and Before decide everything that happens. With Decisions, only that and the two modules
 // do. The other fields only say what is written where.
 type Options struct {
@@ -43,6 +45,8 @@ type Options struct {
 	// seed. An empty list of faults means none.
 	Workloads []string
 	Faults    []string
+	// Formation is one of FormationModes, which then decides the number of nodes; empty: the cluster is static.
+	Formation string
 	// Schedule is ScheduleUniform or SchedulePriority; empty: drawn from the seed.
 	Schedule string
 	// OpsPerSecond is the target rate of all clients together; 0: drawn from the seed.
@@ -117,6 +121,16 @@ func (o *Options) check() error {
 		if faultKind(name) == nil {
 			return fmt.Errorf("%w: fault: %q; choose of %s", ErrOptions, name, strings.Join(FaultKinds(), " "))
 		}
+		if !faultKind(name).fits(o.Formation != "") {
+			return fmt.Errorf("%w: fault: %q does not fit formation %q; see docs/simulator.md", ErrOptions, name, o.Formation)
+		}
+	}
+	switch {
+	case o.Formation == "":
+	case !slices.Contains(FormationModes(), o.Formation):
+		return fmt.Errorf("%w: formation: %q; choose of %s", ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
+	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 || slices.Contains(o.Workloads, jepsen.RightsWorkload):
+		return fmt.Errorf("%w: formation: it needs clients without users, and a single version; change the workloads, or leave out the earlier version", ErrOptions)
 	}
 	return nil
 }

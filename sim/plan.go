@@ -23,6 +23,8 @@ type Plan struct {
 	// Spares is the number of machines without a member at the start. Runs that have some change the
 	// members of their cluster: one run in six, see costlyOneIn, unless it has an earlier version.
 	Spares int `json:"spares,omitempty"`
+	// Formation says how the nodes find their cluster. The zero value is a static cluster.
+	Formation Formation `json:"formation,omitzero"`
 	// Latency of a segment: evenly between Min and Max, times a factor of its link. TailPerMille of
 	// them take up to TailMax longer.
 	LatencyMinNanos int64 `json:"latency_min"`
@@ -318,6 +320,9 @@ func Derive(o Options) Plan {
 		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
 		p.drawUsers(d, &o)
 	}
+	if o.Formation != "" {
+		p.drawFormation(d, &o)
+	}
 	return p
 }
 
@@ -387,6 +392,9 @@ func (p *Plan) Lines() []string {
 		fmt.Sprintf("workloads=%s at %d operations a second, timeout=%v bulk=%d bytes",
 			strings.Join(work, ","), p.OpsPerSecond, d(p.TimeoutNanos), p.BulkBytes),
 		fmt.Sprintf("quiet=%v end=%v schedule=%v", d(p.QuietAtNanos), d(p.EndNanos), p.scheduled()),
+	}
+	if p.Forms() {
+		lines = append(lines, p.Formation.String())
 	}
 	if p.RoundNanos > 0 {
 		lines = append(lines, fmt.Sprintf("clients begin their operations together, every %v", d(p.RoundNanos)))

@@ -54,7 +54,7 @@ func (p *Plan) check() error {
 			return fmt.Errorf("%w: plan: workload %q with %d clients; expect a known one with 1 to %d", ErrDecisions, w.Name, w.Clients, maxClients)
 		}
 	}
-	if err := errors.Join(p.checkUpgrades(), p.checkLimits()); err != nil {
+	if err := errors.Join(p.checkUpgrades(), p.checkLimits(), p.checkFormation()); err != nil {
 		return err
 	}
 	if len(p.Skips) > maxSkips {

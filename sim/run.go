@@ -58,6 +58,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	w.timeline.head()
 	s := newScenario(w, d.Faults, o.memberArgs)
 	limit := d.Plan.EndNanos + finishWithin
+	if d.Plan.Forms() {
+		limit += 3 * formWithin // reading back starts later, and waits for each node that does not serve
+	}
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}

@@ -17,8 +17,15 @@ const (
 	peerPort   = 2380
 )
 
-func clientURL(m *machine) string { return fmt.Sprintf("http://%s:%d", m.ip, clientPort) }
-func peerAddr(m *machine) string  { return fmt.Sprintf("%s:%d", m.ip, peerPort) }
+// clientURL returns the endpoint of a machine. In a run with a formation it has the name, because addresses change.
+func clientURL(m *machine) string {
+	if m.node != nil {
+		return fmt.Sprintf("http://%s:%d", m.name, clientPort)
+	}
+	return fmt.Sprintf("http://%s:%d", m.ip, clientPort)
+}
+
+func peerAddr(m *machine) string { return fmt.Sprintf("%s:%d", m.ip, peerPort) }
 
 func memberIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
@@ -51,9 +58,15 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	s.addOperators()
 	w.net = newNetwork(w, len(w.machines))
 
-	urls := make([]string, len(s.members))
+	patience := int64(readBackAfter)
+	if w.plan.Forms() {
+		w.formation, patience = newFormation(s), formWithin
+	}
+	var urls []string
 	for i, m := range s.members {
-		urls[i] = clientURL(m)
+		if m.node == nil || !m.absent() {
+			urls = append(urls, clientURL(m))
+		}
 		m.args = append(s.memberArgs(m, s.members[:w.plan.Nodes]), memberArgs...)
 		if ppm := w.plan.RatePPM; ppm > 0 {
 			m.basePPM = w.draws.between(forClockRate, uint64(m.index), 0, -ppm, ppm+1)
@@ -63,8 +76,8 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	}
 	work := client.Config{
 		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.index), 0), FinalRead: true,
-		PatientUntil: time.Unix(0, epochNanos+w.plan.QuietAtNanos+readBackAfter),
-		Ring:         w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, Skips: w.plan.Skips,
+		PatientUntil: time.Unix(0, epochNanos+w.plan.QuietAtNanos+patience), RecordCluster: w.plan.Forms(),
+		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, Skips: w.plan.Skips,
 		Epoch: time.Unix(0, epochNanos), End: time.Unix(0, epochNanos+w.plan.EndNanos),
 	}
 	if w.plan.Backups {
@@ -105,12 +118,15 @@ func (s *scenario) start(m *machine) {
 		what = "restart"
 	}
 	s.w.log(m.name, what, fmt.Sprintf("incarnation %d%s", m.incarnation+1, m.versionText()))
+	if m.node != nil {
+		s.w.formation.starting(m)
+	}
 	m.start()
 }
 
 // startIfDown starts a member that is down, unless it is meant to stay down.
 func (s *scenario) startIfDown(m *machine) {
-	if m.proc != nil || s.w.now < m.cond.downUntil || m.membership.outside && m.incarnation == 0 {
+	if m.proc != nil || s.w.now < m.cond.downUntil || m.membership.outside && m.incarnation == 0 || m.node != nil && m.node.held {
 		return
 	}
 	if m.membership.outside {
@@ -144,6 +160,8 @@ func (s *scenario) ended(m *machine, e end) {
 		if e.killed || e.code != 0 {
 			w.crash(m, e.text)
 		}
+		return
+	case m.node != nil && w.formation.ended(m, e):
 		return
 	case m.output.panicked: // no fault excuses a panic, not even a kill that came before its last output
 		w.crash(m, e.text)

@@ -39,11 +39,15 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	rep.Stats = w.stats(run)
 	w.countProbes(run, &rep.Stats)
 	rep.Probes = w.probes
-	rep.Checks = check(run)
+	if w.formation != nil {
+		rep.Checks = w.formation.check(run)
+	} else {
+		rep.Checks = check(run)
+	}
 	red, late := jepsen.Result{}, []string(nil)
 	for _, c := range rep.Checks {
 		switch {
-		case c.Verdict == jepsen.Illegal && red.Checker == "":
+		case c.Verdict == jepsen.Illegal && (red.Checker == "" || red.Checker == formedChecker):
 			red = c
 		case c.Verdict == jepsen.Timeout:
 			late = append(late, c.Checker)
@@ -55,7 +59,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, "host", strings.Join(w.violations, "\n")
-	case red.Checker != "" && red.Checker != serviceChecker:
+	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != formedChecker:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, red.Checker, findings(red)
 	case len(w.crashes) > 0:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictCrash, "crash", strings.Join(w.crashes, "\n")
@@ -76,9 +80,14 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	return nil
 }
 
-// serviceChecker has the lowest priority: it finds missing answers, not wrong ones, and a crash
+// These checkers have the lowest priority: they find missing answers, not wrong ones, and a crash
 // explains those.
-const serviceChecker = "service"
+const (
+	serviceChecker = "service"
+	formedChecker  = "formed"
+)
+
+var checkLimits = jepsen.Limits{Total: checkLimit, PerKey: checkLimit / 2, KeyOperations: 200}
 
 // check runs all checkers. Toy members of tests have no committed log; then only the checkers run
 // that need none.
@@ -88,7 +97,7 @@ func check(run *jepsen.Run) []jepsen.Result {
 		if len(run.Commits) == 0 && c.Name != "linearizable" && c.Name != "local-reads" {
 			continue
 		}
-		out = append(out, c.Check(run, jepsen.Limits{Total: checkLimit, PerKey: checkLimit / 2, KeyOperations: 200}))
+		out = append(out, c.Check(run, checkLimits))
 	}
 	return out
 }
@@ -191,7 +200,7 @@ func (w *world) progress(history jepsen.History, finished bool) string {
 	if len(w.plan.Workloads) == 0 {
 		return ""
 	}
-	if w.plan.EndNanos > w.plan.QuietAtNanos {
+	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures last into the quiet period
 		if lack := w.lackOfWrites(history); lack != "" {
 			return lack
 		}

@@ -58,6 +58,8 @@ type world struct {
 	// onRestore is called at each step of a restore.
 	onRestore func(restoreStep, *machine)
 
+	formation *formation // nil: the cluster is static
+
 	engine *Engine
 	owned  bool // the engine was made for this run only
 

@@ -36,6 +36,9 @@ const (
 // none is the value of --workload and --faults for the empty list.
 const none = "none"
 
+// anyFormation is the value of --formation with which consecutive seeds cycle through all modes.
+const anyFormation = "any"
+
 // scenario has the options that decide a run, in a form that can be passed to another process or
 // shown to the user.
 type scenario struct {
@@ -44,6 +47,7 @@ type scenario struct {
 	duration time.Duration
 	// Nil: drawn from the seed.
 	workloads, faults []string
+	formation         string        // a mode, anyFormation or none; empty: see with
 	schedule          string        // empty: drawn from the seed
 	ops               int64         // operations a virtual second, 0: drawn
 	pace              time.Duration // between two faults, 0: drawn
@@ -77,6 +81,10 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 		&cli.StringSliceFlag{
 			Name: "faults", DefaultText: "the seed chooses",
 			Usage: "what goes wrong: `KINDS` of " + strings.Join(sim.FaultKinds(), " ") + ", or " + none,
+		},
+		&cli.StringFlag{
+			Name: "formation", DefaultText: "static, except for every eighth seed with --nodes 0",
+			Usage: "how the nodes find their cluster: `MODE` of " + strings.Join(sim.FormationModes(), " ") + ", " + anyFormation + ", or " + none,
 		},
 		&cli.StringFlag{
 			Name: "schedule", DefaultText: "the seed chooses",
@@ -131,6 +139,10 @@ func readScenario(c *cli.Command) (scenario, error) {
 	if c.IsSet("schedule") && s.schedule != sim.ScheduleUniform && s.schedule != sim.SchedulePriority {
 		return s, usagef("schedule: %q: unknown; choose of %s %s", s.schedule, sim.ScheduleUniform, sim.SchedulePriority)
 	}
+	s.formation = c.String("formation")
+	if known := append(sim.FormationModes(), anyFormation, none); c.IsSet("formation") && !slices.Contains(known, s.formation) {
+		return s, usagef("formation: %q: unknown; choose of %s", s.formation, strings.Join(known, " "))
+	}
 	var err error
 	if s.workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {
 		return s, err
@@ -172,9 +184,12 @@ func readJobs(c *cli.Command) (int, error) {
 }
 
 // with returns the scenario with another seed, and with the number of members that the seed
-// decides, unless it was given.
+// decides, unless it was given. If nothing else is given, every eighth seed has a formation.
 func (s scenario) with(seed uint64) scenario {
 	s.seed = seed
+	if s.formation == "" && seed%8 == 5 && s.nodes == 0 && s.workloads == nil && s.faults == nil && s.before == "" && s.duration <= sweepDuration {
+		s.formation = formationMode(seed / 8)
+	}
 	switch {
 	case s.nodes != 0:
 	case seed%8 == 7:
@@ -183,6 +198,11 @@ func (s scenario) with(seed uint64) scenario {
 		s.nodes = 3 + 2*int(seed%2)
 	}
 	return s
+}
+
+func formationMode(n uint64) string {
+	modes := sim.FormationModes()
+	return modes[n%uint64(len(modes))]
 }
 
 // command returns the subcommand that plays the scenario once.
@@ -216,6 +236,9 @@ func (s scenario) flags() []string {
 	}
 	list("--workload", s.workloads)
 	list("--faults", s.faults)
+	if s.formation != "" {
+		args = append(args, "--formation", s.formation)
+	}
 	if s.schedule != "" {
 		args = append(args, "--schedule", s.schedule)
 	}
@@ -256,6 +279,11 @@ func (s scenario) cached() (sim.Options, error) {
 	o := sim.Options{
 		Seed: s.seed, Nodes: s.nodes, Duration: s.duration, Workloads: s.workloads, Faults: s.faults, OpsPerSecond: s.ops,
 		Schedule: s.schedule, Pace: s.pace, CacheDir: s.cache,
+	}
+	if s.formation == anyFormation {
+		o.Formation = formationMode(s.seed)
+	} else if s.formation != none {
+		o.Formation = s.formation
 	}
 	var err error
 	if o.CacheDir == "" {

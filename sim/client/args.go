@@ -38,6 +38,8 @@ type Config struct {
 	// PatientUntil is the time until which reading back repeats failed reads, because members may
 	// still be starting.
 	PatientUntil time.Time `json:"patient_until,omitzero"`
+	// RecordCluster makes clients record which cluster has responded.
+	RecordCluster bool `json:"record_cluster,omitempty"`
 	// Skips lists operations to leave out.
 	Skips []Skip `json:"skips,omitempty"`
 	// FinalRead makes one client read everything back through every member when the others have

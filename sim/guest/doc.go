@@ -6,6 +6,7 @@
 // (see newScenario in package sim):
 //
 //	guest member NAME IP INITIAL-CLUSTER KNOBS [existing]
+//	guest node FLAGS KNOBS
 //	guest client CONFIG
 //	guest operator TASK
 package main

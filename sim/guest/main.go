@@ -21,11 +21,13 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("guest: no role; expect member, client or operator")
+		return fmt.Errorf("guest: no role; expect member, node, client or operator")
 	}
 	switch args[0] {
 	case "member":
 		return member(args[1:])
+	case "node":
+		return node(args[1:])
 	case "client":
 		cfg, err := client.ParseArgs(args[1:])
 		if err != nil {
@@ -39,5 +41,5 @@ func run(args []string) error {
 		}
 		return operator.Run(transport.Sim(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
 	}
-	return fmt.Errorf("guest: role %q; expect member, client or operator", args[0])
+	return fmt.Errorf("guest: role %q; expect member, node, client or operator", args[0])
 }

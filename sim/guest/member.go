@@ -34,16 +34,32 @@ func member(args []string) error {
 	if len(args) != 4 && !existing {
 		return fmt.Errorf("guest: member: arguments %q; expect NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
 	}
-	name, ip := args[0], args[1]
-	knobs, err := note.ParseKnobs(args[3])
+	run, err := configure(args[0], args[1], args[3], transport.Sim())
 	if err != nil {
 		return fmt.Errorf("guest: member: %w", err)
 	}
-	network, log := transport.Sim(), logs.New(logs.Options{Output: os.Stderr, NoTime: true})
+	run.Member.Existing, run.Member.Token = existing, "sim"
+	for _, one := range strings.Split(args[2], ",") {
+		peer, url, ok := strings.Cut(one, "=")
+		if !ok {
+			return fmt.Errorf("guest: member: initial cluster: %q; expect NAME=URL", one)
+		}
+		run.Member.Initial = append(run.Member.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
+	}
+	return serve(args[1], run)
+}
+
+// configure returns the settings that all nodes have.
+func configure(name, ip, knobsArg string, network transport.Network) (*agent.Config, error) {
+	knobs, err := note.ParseKnobs(knobsArg)
+	if err != nil {
+		return nil, err
+	}
+	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
 	cfg := cluster.Config{
 		Name: name, DataDir: "/" + name + ".data", Network: network,
 		ListenPeer: []string{ip + ":2380"}, PeerURL: "http://" + ip + ":2380", ClientURLs: []string{"http://" + ip + ":2379"},
-		Existing: existing, Token: "sim", Log: log.Module("cluster"), HistoryEvents: knobs.HistoryEvents,
+		Token: cluster.DefaultToken, Log: log.Module("cluster"), HistoryEvents: knobs.HistoryEvents,
 		Replica: replica.Config{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
@@ -54,26 +70,7 @@ func member(args []string) error {
 			os.Exit(1)
 		},
 	}
-	for _, one := range strings.Split(args[2], ",") {
-		peer, url, ok := strings.Cut(one, "=")
-		if !ok {
-			return fmt.Errorf("guest: member: initial cluster: %q; expect NAME=URL", one)
-		}
-		cfg.Initial = append(cfg.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	signals, err := network.Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
-	if err != nil {
-		return err
-	}
-	go func() {
-		if c, err := signals.Accept(); err == nil {
-			_ = c.Close() // to connect said it all
-			stop()
-		}
-	}()
-	return agent.Run(ctx, agent.Config{
+	return &agent.Config{
 		Member: cfg, Logf: log.Module("agent").Warnf,
 		Server: httpd.New(httpd.Config{
 			Network: network, Log: log.Module("httpd"), TempDir: filepath.Join(cfg.DataDir, "tmp"), Secrets: keystore.New(keystore.KeyFile(cfg.DataDir)),
@@ -83,7 +80,32 @@ func member(args []string) error {
 			l, err := network.Listen(ip + ":2379")
 			return []net.Listener{l}, err
 		},
-	})
+	}, nil
+}
+
+// serve runs a node until it ends by itself or is asked to stop.
+func serve(ip string, run *agent.Config) error {
+	ctx, err := onSignal(ip, note.SignalPort)
+	if err != nil {
+		return err
+	}
+	return agent.Run(ctx, *run)
+}
+
+// onSignal returns a context that ends with the first connection to a port.
+func onSignal(ip string, port int) (context.Context, error) {
+	signals, err := transport.Sim().Listen(fmt.Sprintf("%s:%d", ip, port))
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		defer stop()
+		if c, err := signals.Accept(); err == nil {
+			_ = c.Close() // the connection itself is the signal
+		}
+	}()
+	return ctx, nil
 }
 
 // observer reports to the host what the replica does. A guest has one thread, and Applied is called

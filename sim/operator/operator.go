@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// pause is the time between two attempts.
-	pause = 200 * time.Millisecond
+	// pause is the time between two attempts, and eagerPause the same with Change.Eager.
+	pause      = 200 * time.Millisecond
+	eagerPause = 10 * time.Millisecond
 	// answerTimeout is how long an operator waits for one answer.
 	answerTimeout = 2 * time.Second
 	// maxAnswerBytes is how much of an answer is read.
@@ -66,7 +67,11 @@ func (o *operator) make(until time.Time) {
 			}
 			return
 		}
-		time.Sleep(pause)
+		if o.report.Eager {
+			time.Sleep(eagerPause)
+		} else {
+			time.Sleep(pause)
+		}
 	}
 }
 
@@ -74,6 +79,13 @@ func (o *operator) make(until time.Time) {
 func (o *operator) try(endpoint string) (done bool, err error) {
 	if o.report.Op == Add {
 		return o.add(endpoint)
+	}
+	if c := &o.report.Change; c.Op == Request {
+		status, body, err := o.request(endpoint, c.Method, c.Path, c.Body)
+		if err != nil || status < fasthttp.StatusMultipleChoices || c.Also != "" && strings.Contains(body, c.Also) {
+			return err == nil, err
+		}
+		return false, o.refusal(status, body)
 	}
 	id, err := o.find(endpoint)
 	if err != nil {

@@ -20,16 +20,24 @@ type Task struct {
 
 // Change is one change of members.
 type Change struct {
-	Op   string `json:"op"`   // Add or Remove
+	Op   string `json:"op"`   // Add, Remove or Request
 	Addr string `json:"addr"` // of the member's peer port: "10.0.0.4:2380"
 	// Once asks one member that answers, and goes on with the next change whatever it says.
 	Once bool `json:"once,omitempty"`
+	// Method, Path and Body describe a Request. It is done with a status below 300, or with a response that contains Also.
+	Method string `json:"method,omitempty"`
+	Path   string `json:"path,omitempty"`
+	Body   string `json:"body,omitempty"`
+	Also   string `json:"also,omitempty"`
+	// Eager repeats the request almost without a pause.
+	Eager bool `json:"eager,omitempty"`
 }
 
 // The operations of a Change.
 const (
-	Add    = "add"
-	Remove = "remove"
+	Add     = "add"
+	Remove  = "remove"
+	Request = "request"
 )
 
 // Outcome is the result of a change.

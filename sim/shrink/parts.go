@@ -284,6 +284,9 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 // fewerMembers returns logs with fewer spare machines, and then those of smaller clusters, the smallest
 // first. The faults of removed members are left out, or strike others.
 func fewerMembers(d *sim.Decisions) []*sim.Decisions {
+	if d.Plan.Forms() {
+		return nil // the mode determines the servers
+	}
 	var out []*sim.Decisions
 	for spares := range d.Plan.Spares {
 		c, last := clone(d), d.Plan.Nodes+spares

@@ -26,4 +26,8 @@ const (
 	Operator Kind = 9
 	// Access has the users and roles after an entry that has changed them: a jepsen.Access in JSON.
 	Access Kind = 10
+	// Identity has the cluster ID and the member ID of a server, in hexadecimal: "1f 2e".
+	Identity Kind = 11
+	// Connected reports that a client agent has found a server.
+	Connected Kind = 12
 )

@@ -1,0 +1,244 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tetratelabs/wazero/api"
+
+	"holdfast/jepsen"
+	"holdfast/kernel/replica"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/operator"
+)
+
+// formation is the state of a run whose nodes find their cluster by gossip. It also acts as their operator.
+type formation struct {
+	s     *scenario
+	w     *world
+	lives []*nodeLife
+	// busy is set while a procedure runs, and permanently after one that has cost a server.
+	busy bool
+	// secured is set while the authentication that create_cluster enables may be on.
+	secured bool
+	// dnsOutages counts the faults during which no name resolves.
+	dnsOutages int
+	lookups    uint64
+	addresses  int           // how many new addresses have been assigned
+	then       [2]func(bool) // by operator: called with the result of its request
+}
+
+// node is the configuration of a machine in a run with a formation.
+type node struct {
+	flags note.NodeFlags
+	meant string // see jepsen.NodeLife
+	// joins makes each start of it get the current join list.
+	joins bool
+	// held keeps it from starting. lost means that it need not serve again.
+	held, lost bool
+	// listedAt is when its address appears in DNS; 0: it has never started.
+	listedAt int64
+	life     *nodeLife // the latest
+	member   string    // the latest ID that it has had
+	// old is the content of a file that it had when it left its cluster, and applied the last log index that it had applied.
+	old     []byte
+	applied uint64
+}
+
+// nodeLife is what the host knows about one process.
+type nodeLife struct {
+	jepsen.NodeLife
+	number    int
+	member    string
+	used      []jepsen.Server
+	connected bool // a client agent has found a server
+}
+
+// serviceName is the DNS name of all servers of the clients' cluster. Each machine also has its own name in the same domain.
+const (
+	domain      = ".test"
+	serviceName = "servers" + domain
+)
+
+func newFormation(s *scenario) *formation {
+	w, plan := s.w, &s.w.plan.Formation
+	f := &formation{s: s, w: w, secured: plan.Mode == formHTTP}
+	for i, m := range s.members {
+		pick := func(which uint64, lo, hi int64) int64 {
+			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
+		}
+		n := &node{joins: true, flags: note.NodeFlags{
+			Name: m.name, Expect: plan.Expect, GossipInterval: time.Duration(plan.GossipNanos), FailAfter: time.Duration(plan.FailAfterNanos),
+		}}
+		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
+		switch {
+		case i >= plan.Servers+plan.Agents:
+			n.held, n.meant = true, "neighbor"
+		case i >= plan.Servers:
+			n.flags.Client, n.flags.Expect = true, 0
+		case plan.Mode == formBootstrap && i == 0:
+			n.flags.Bootstrap, n.joins = true, false
+		case plan.Mode == formBootstrap && pick(1, 0, 2) == 0:
+			n.flags.Join, n.joins = []string{peerAddr(s.members[0])}, false
+		case plan.Mode == formJoin, plan.Mode == formHTTP:
+			n.joins = false
+		case plan.Mode == formShortfall && i == plan.Servers-1:
+			m.cond.downUntil = pick(1, firstFault, w.plan.QuietAtNanos)
+		case plan.Mode == formGrow && i >= plan.Expect:
+			m.cond.downUntil += w.draws.between(forFormation, 7, 0, firstFault, w.plan.QuietAtNanos/2)
+		}
+		w.at(m.cond.downUntil, func() { s.startIfDown(m) })
+	}
+	if plan.Mode == formJoin || plan.Mode == formHTTP {
+		w.at(clientStart/2, f.introduce)
+	}
+	return f
+}
+
+// servers returns the servers of the clients' cluster.
+func (f *formation) servers() []*machine {
+	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool { return m.node.flags.Client || m.node.meant != "" })
+}
+
+// starting sets the arguments of the process that is about to start.
+func (f *formation) starting(m *machine) {
+	n, plan := m.node, &f.w.plan.Formation
+	flags := n.flags
+	flags.IP, flags.Advertise = m.ip, m.ip
+	switch {
+	case n.flags.Advertise != "":
+		flags.Advertise = n.flags.Advertise
+	case plan.AdvertiseNames && n.meant == "":
+		flags.Advertise = m.name + domain
+	}
+	switch {
+	case !n.joins:
+	case plan.JoinByName || f.addresses > 0:
+		flags.RetryJoin = []string{fmt.Sprint(serviceName, ":", peerPort)}
+	default:
+		for _, one := range f.servers() {
+			// The first servers of a cluster that grows are not configured with the later ones.
+			if plan.Mode != formGrow || one.index < plan.Expect || one.incarnation > 0 || m.index >= plan.Expect {
+				flags.RetryJoin = append(flags.RetryJoin, peerAddr(one))
+			}
+		}
+		i := int(f.w.draws.at(forFormation, 100+uint64(m.index), 2) % uint64(len(flags.RetryJoin)))
+		flags.RetryJoin = slices.Concat(flags.RetryJoin[i:], flags.RetryJoin[:i])
+	}
+	if n.listedAt == 0 {
+		n.listedAt = f.w.now + f.w.draws.between(forFormation, 100+uint64(m.index), 3, 1, 1e9)
+	}
+	m.args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
+	n.life = &nodeLife{number: m.incarnation + 1, NodeLife: jepsen.NodeLife{Name: m.name, Meant: n.meant, Agent: flags.Client, From: f.w.now}}
+	f.lives = append(f.lives, n.life)
+}
+
+// ended restarts a node whose process has ended for a reason that only runs with a formation have, and reports whether it has.
+func (f *formation) ended(m *machine, e end) bool {
+	m.node.life.To = f.w.now
+	last := ""
+	if n := len(m.output.last); n > 0 {
+		last = m.output.last[n-1]
+	}
+	if m.output.panicked || !e.exited || e.code != 1 || !strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
+		return false
+	}
+	m.cond.downUntil = f.w.now + restartPause
+	f.w.at(m.cond.downUntil, func() { f.s.startIfDown(m) })
+	return true
+}
+
+// lookupHost is the simulated DNS. It returns the addresses of a name in a new order each time.
+func lookupHost(p *process, mem api.Memory, a []uint64) int32 {
+	name, _ := mem.Read(uint32(a[0]), uint32(a[1]))
+	var ips []string
+	if f := p.m.w.formation; f != nil && f.dnsOutages == 0 {
+		for _, m := range f.s.members {
+			n := m.node
+			if n.listedAt != 0 && n.listedAt <= f.w.now && (string(name) == m.name+domain || string(name) == serviceName && !n.flags.Client && n.meant == "") {
+				f.lookups++
+				ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.ip)
+			}
+		}
+	}
+	text := strings.Join(ips, " ")
+	if len(text) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), text) {
+		return -errInvalid
+	}
+	p.step(opAddr, 0, 0, uint64(len(text)), []byte(text))
+	return int32(len(text))
+}
+
+// request lets an operator repeat an HTTP request until it succeeds or its patience ends. Operator 0 runs the procedures.
+func (f *formation) request(who int, to []*machine, c operator.Change, patience time.Duration, then func(done bool)) {
+	c.Op = operator.Request
+	task := operator.Task{Changes: []operator.Change{c}, Patience: patience}
+	for _, m := range to {
+		task.Endpoints = append(task.Endpoints, clientURL(m))
+	}
+	o := f.s.operators[who]
+	f.await(func() bool { return o.proc == nil }, func() {
+		f.then[who], o.args = then, []string{"operator", task.Arg()}
+		f.s.start(o)
+	})
+}
+
+// await calls then as soon as a condition holds.
+func (f *formation) await(holds func() bool, then func()) {
+	if holds() {
+		then()
+		return
+	}
+	f.after(10*time.Millisecond, func() { f.await(holds, then) })
+}
+
+func (f *formation) after(d time.Duration, do func()) { f.w.at(f.w.now+int64(d), do) }
+
+// introduce sends the next request that servers without a join list need, until they have all been voters.
+func (f *formation) introduce() {
+	servers, again := f.servers(), func(bool) { f.after(300*time.Millisecond, f.introduce) }
+	first, viaHTTP := servers[0], f.w.plan.Formation.Mode == formHTTP
+	credentials := fmt.Sprintf(`"credentials":{"username":%q,"password":%q}`, jepsen.Root, jepsen.Root)
+	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool { return m.node.life != nil && m.node.life.Cluster != "" })
+	switch {
+	case len(idle) == 0 && f.secured && f.allVote():
+		f.request(1, servers, operator.Change{Method: "DELETE", Path: "/v2/auth/enable", Also: "already disabled"}, time.Second, func(done bool) {
+			f.secured = !done
+			again(done)
+		})
+	case len(idle) == 0 && f.allVote():
+	case len(idle) == 0:
+		again(false)
+	case viaHTTP && idle[0] == first:
+		f.request(1, idle[:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/create_cluster", Body: `{"cluster":{"name":"sim"},` + credentials + `}`}, 0, again)
+	case viaHTTP:
+		body := fmt.Sprintf(`{"cluster":{"nodes":[%q]},%s}`, first.ip, credentials)
+		f.lookups++
+		f.request(1, idle[f.lookups%uint64(len(idle)):][:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0, again)
+	default:
+		f.lookups++
+		m := idle[f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(idle))]
+		other := servers[(m.index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
+		f.request(1, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/join/" + peerAddr(other)}, 0, again)
+	}
+}
+
+// allVote reports whether all servers run and use a configuration in which exactly they vote.
+func (f *formation) allVote() bool {
+	servers := f.servers()
+	return !slices.ContainsFunc(servers, func(m *machine) bool {
+		if m.proc == nil || m.proc.killPending || m.cond.stopAsked > 0 {
+			return true
+		}
+		l := m.node.life
+		return !l.Votes || len(l.used) != len(servers) || slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return !s.Votes })
+	})
+}
+
+// settled reports whether an operator would start a procedure: the cluster is complete, and the client agents have found it.
+func (f *formation) settled() bool {
+	return !f.busy && !f.secured && f.allVote() &&
+		!slices.ContainsFunc(f.s.members, func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || !m.node.life.connected) })
+}

@@ -1,0 +1,139 @@
+package sim
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"holdfast/jepsen"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/operator"
+)
+
+// noted handles a note of a run with a formation, and reports whether it has. The host's own checks of majorities and
+// configurations assume a single cluster at fixed addresses, so they get no notes.
+func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, err error) {
+	n := p.m.node
+	switch kind {
+	case note.Identity:
+		known := n.life.Cluster != ""
+		n.life.Cluster, n.life.member, _ = strings.Cut(string(b), " ")
+		if !known {
+			f.w.timeline.line(p.local, p.m.name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
+		}
+		if n.member != "" && n.member != n.life.member {
+			f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.name, At: n.life.From})
+		}
+		n.member = n.life.member
+		n.life.updateVotes()
+	case note.Connected:
+		n.life.connected = true
+	case note.Configuration:
+		var c jepsen.Configuration
+		if err = json.Unmarshal(b, &c); err == nil && c.Stage != jepsen.Applied {
+			n.life.used = c.Servers
+			n.life.updateVotes()
+		}
+	case note.Operator:
+		var r operator.Report
+		err = json.Unmarshal(b, &r)
+		f.w.timeline.line(p.local, p.m.name, "operator", fmt.Sprintf("%s %s: %s %s", r.Method, r.Path, r.Outcome, r.Detail))
+		then := f.then[slices.Index(f.s.operators, p.m)]
+		f.w.at(p.local, func() { then(r.Outcome == operator.Done) })
+	case note.Role:
+		f.checkOldData(p.m)
+		return false, nil
+	case note.Storing, note.Table, note.Vote:
+	default:
+		return false, nil
+	}
+	return true, err
+}
+
+func (l *nodeLife) updateVotes() {
+	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return s.Votes && strings.TrimLeft(s.ID, "0") == l.member })
+}
+
+// rememberData records the largest file of a server that has just left its cluster.
+func (f *formation) rememberData(m *machine) {
+	n := m.node
+	n.old, n.applied = nil, f.lastApplied(m)
+	for _, path := range m.disk.Files(m.name + ".data/raft") {
+		if content, _ := m.disk.ReadFile(path); len(content) > len(n.old) {
+			n.old = bytes.Clone(content)
+		}
+	}
+}
+
+// lastApplied returns the last log index that the latest process of a machine has applied.
+func (f *formation) lastApplied(m *machine) uint64 {
+	for _, c := range slices.Backward(f.w.commits) {
+		if c.Member == m.name && c.Life == m.incarnation {
+			return c.LogIndex
+		}
+	}
+	return 0
+}
+
+// checkOldData checks that a server that rejoins still has its old data when its new member starts, which has none yet.
+func (f *formation) checkOldData(m *machine) {
+	n := m.node
+	old := n.old
+	if n.old = nil; len(old) == 0 || f.lastApplied(m) >= n.applied {
+		return
+	}
+	if !slices.ContainsFunc(m.disk.Files(m.name+".data"), func(path string) bool {
+		content, _ := m.disk.ReadFile(path)
+		return bytes.HasPrefix(content, old)
+	}) {
+		f.w.violate("%s: it has deleted its data up to log index %d to rejoin, before it has received a new copy", m.name, n.applied)
+	}
+}
+
+// formationCheckers are the checkers of other runs that also apply to the clients' cluster in a run with a formation.
+var formationCheckers = []string{"invariants", "order", "durable", "in-order", "watch", "ttl", "local-reads", "lock", "linearizable", "answers"}
+
+// check runs the checkers of formation on the whole run, and the others on the part of it that concerns the clients' cluster.
+func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
+	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.plan.QuietAtNanos + formWithin}
+	for _, l := range f.lives {
+		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
+	}
+	for _, m := range f.s.members {
+		run.Absent[m.name] = m.node.lost
+	}
+	for _, c := range jepsen.FormationCheckers() {
+		out = append(out, c.Check(run, jepsen.Limits{}))
+	}
+	first := run.FirstWrite()
+	if first == nil {
+		return out
+	}
+	outside := func(member string, life int) bool {
+		return !slices.ContainsFunc(f.lives, func(l *nodeLife) bool { return l.Name == member && l.number == life && l.Cluster == first.Cluster })
+	}
+	own := *run
+	own.Commits = slices.DeleteFunc(slices.Clone(run.Commits), func(c jepsen.Commit) bool { return outside(c.Member, c.Life) })
+	own.Roles = slices.DeleteFunc(slices.Clone(run.Roles), func(r jepsen.Role) bool { return outside(r.Member, r.Life) })
+	own.History = slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
+		n := run.NodeOf(&o)
+		return o.Denied() || n != nil && n.Meant != "" && o.Call >= n.From || o.Cluster != "" && o.Cluster != first.Cluster
+	})
+	// A client agent may switch servers between two requests, so the promises about one member's view do not apply to it.
+	direct := own
+	direct.History = slices.DeleteFunc(slices.Clone(own.History), func(o jepsen.Operation) bool {
+		n := run.NodeOf(&o)
+		return n != nil && n.Agent
+	})
+	for _, c := range jepsen.Checkers() {
+		switch {
+		case c.Name == "local-reads":
+			out = append(out, c.Check(&direct, checkLimits))
+		case slices.Contains(formationCheckers, c.Name):
+			out = append(out, c.Check(&own, checkLimits))
+		}
+	}
+	return out
+}

@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/sim/limits"
+)
+
+// The ways in which a cluster forms.
+const (
+	formBootstrap = "bootstrap" // one server has --bootstrap, and the others join it
+	formExpect    = "expect"    // --bootstrap-expect with exactly that many servers
+	formSurplus   = "surplus"   // with more servers than expected
+	formShortfall = "shortfall" // with too few servers for a long time
+	formGrow      = "grow"      // three more servers with --bootstrap-expect 3 start next to a running cluster
+	formJoin      = "join"      // --bootstrap-expect without a join list; an operator joins the servers
+	formHTTP      = "http"      // an operator calls create_cluster and join_cluster
+)
+
+// FormationModes lists the values of Options.Formation.
+func FormationModes() []string {
+	return []string{formBootstrap, formExpect, formSurplus, formShortfall, formGrow, formJoin, formHTTP}
+}
+
+// Formation is the plan of a run whose nodes find their cluster by gossip. The first machines are servers, the next ones client
+// agents. The rest are reserved for a second cluster.
+type Formation struct {
+	Mode    string `json:"mode"`
+	Servers int    `json:"servers"`
+	Agents  int    `json:"agents"`
+	Expect  int    `json:"expect,omitempty"`
+	// JoinByName makes the join lists one DNS name for all servers. AdvertiseNames puts DNS names in the peer URLs.
+	JoinByName     bool `json:"join_by_name,omitempty"`
+	AdvertiseNames bool `json:"advertise_names,omitempty"`
+	// The gossip interval, and the time after which gossip reports a silent node as failed.
+	GossipNanos    int64 `json:"gossip"`
+	FailAfterNanos int64 `json:"fail_after"`
+}
+
+// formWithin is the time after the last fault in which procedures must end and clusters must form. It allows for two
+// of the pauses after which a node retries lost addresses.
+const formWithin = 22_000_000_000
+
+// drawFormation turns a plan into one with a formation. It leaves out what does not concern formation and is costly.
+func (p *Plan) drawFormation(d draws, o *Options) {
+	pick := func(which uint64, lo, hi int64) int64 { return d.between(forFormation, 0, which, lo, hi) }
+	f := Formation{
+		Mode: o.Formation, Servers: 3, Expect: 3, Agents: 1, JoinByName: pick(0, 0, 2) == 0, AdvertiseNames: pick(1, 0, 4) == 0,
+		GossipNanos: pick(2, 300e6, 700e6), FailAfterNanos: pick(3, 3e9, 6e9),
+	}
+	switch f.Mode {
+	case formBootstrap, formHTTP:
+		f.Expect = 0
+	case formExpect:
+		f.Servers += 2 * int(pick(4, 0, 4)/3)
+		f.Expect = f.Servers
+	case formSurplus:
+		f.Servers = int(pick(4, 4, 6))
+	case formGrow:
+		f.Servers = 6
+	}
+	if f.Servers == 3 {
+		f.Agents = int(pick(5, 1, 3))
+	}
+	p.Formation, p.Nodes = f, min(f.Servers+f.Agents+2, MaxNodes)
+	p.Spares, p.Restores, p.Backups, p.WorkTakesTime, p.LongestValues, p.ClientWindow, p.Limits = 0, false, false, false, false, 0, nil
+	p.Workloads = drawWork(d, o.Workloads)
+	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond/2)
+	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, 20)
+	p.QuietAtNanos, p.EndNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet), int64(o.Duration)
+	if f.Mode == formHTTP {
+		p.Limits = []limits.Value{{Limit: passwordMemory, Value: leastMemory}}
+	}
+}
+
+// Forms reports whether the nodes of the run find their cluster by gossip.
+func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
+
+func (p *Plan) checkFormation() error {
+	f := &p.Formation
+	if *f == (Formation{}) {
+		return nil
+	}
+	if !slices.Contains(FormationModes(), f.Mode) || f.Servers < MinNodes || f.Servers > p.Nodes || f.Agents < 0 || f.Agents > p.Nodes-f.Servers ||
+		f.Expect < 0 || f.Expect > f.Servers || f.GossipNanos < minPlanTick || f.FailAfterNanos < f.GossipNanos || p.Spares > 0 || len(p.Upgrades) > 0 || len(p.Workloads) == 0 {
+		return fmt.Errorf("%w: plan: formation: %v; expect what run --formation wrote", ErrDecisions, f)
+	}
+	return nil
+}
+
+// String describes the formation in one line.
+func (f *Formation) String() string {
+	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t gossip=%v fail-after=%v",
+		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos), time.Duration(f.FailAfterNanos))
+}
+
+// formationFaults are the kinds of faults that runs with a formation share with other runs.
+var formationFaults = []string{
+	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop",
+}
+
+// fits reports whether a kind of fault can strike in a run with or without a formation.
+func (k *kind) fits(formation bool) bool {
+	return formation == (k.formation != notFormation) || formation && slices.Contains(formationFaults, k.name)
+}
+
+// scheduleFormation draws the faults of a run with a formation. They start with the first process. Up to two procedures follow.
+func scheduleFormation(o *Options, p *Plan) (out []Fault) {
+	d := draws(o.Seed)
+	var faults, procedures []*kind
+	add := func(k *kind, at int64) {
+		n := uint64(len(out) + 1)
+		f := drawFault(d, k, n, at, p)
+		nodes := int64(p.Formation.Servers + p.Formation.Agents)
+		first := d.between(forFaults, n, 5, 0, nodes)
+		f.Member, f.Other = memberName(int(first)), memberName(int((first+d.between(forFaults, n, 6, 1, nodes))%nodes))
+		out = append(out, f)
+	}
+	for i := range kinds {
+		k := &kinds[i]
+		switch asked := slices.Contains(o.Faults, k.name); {
+		case !k.fits(true) || o.Faults != nil && !asked:
+		case k.formation == procedure:
+			procedures = append(procedures, k)
+		case !asked && d.between(forFormation, 1, uint64(i), 0, 100) >= usualShare:
+		case k.formation == atStart:
+			add(k, 0)
+		default:
+			faults = append(faults, k)
+		}
+	}
+	last := p.QuietAtNanos - lastFault
+	for n := range uint64(min(len(procedures), 2)) {
+		add(procedures[d.at(forFormation, 2, n)%uint64(len(procedures))], d.between(forFormation, 3, n, firstFault, max(last/2, firstFault)))
+	}
+	pace := cmp.Or(int64(o.Pace), d.between(forFormation, 4, 0, 700e6, 4e9))
+	for at, n := d.between(forFormation, 4, 1, 0, 1e9), uint64(0); at < last && len(faults) > 0; n++ {
+		add(faults[d.at(forFormation, 5, n)%uint64(len(faults))], at)
+		at += d.between(forFormation, 6, n, pace/4, pace*7/4) + 1
+	}
+	slices.SortStableFunc(out, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	return out
+}

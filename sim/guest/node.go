@@ -1,0 +1,107 @@
+//go:build wasip1
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+	"unsafe"
+
+	"holdfast/kernel/cluster"
+	"holdfast/sim/internal/note"
+	"holdfast/transport"
+)
+
+// node runs a server or a client agent that finds its cluster by gossip.
+func node(args []string) error {
+	if len(args) != 2 {
+		return fmt.Errorf("guest: node: arguments %q; expect FLAGS KNOBS", args)
+	}
+	flags, err := note.ParseNodeFlags(args[0])
+	if err != nil {
+		return fmt.Errorf("guest: node: %w", err)
+	}
+	run, err := configure(flags.Name, flags.IP, args[1], resolving{transport.Sim()})
+	if err != nil {
+		return fmt.Errorf("guest: node: %w", err)
+	}
+	cfg := &run.Member
+	cfg.Mode, cfg.PeerURL, cfg.LookupHost = cluster.Server, "http://"+flags.Advertise+":2380", lookupHost
+	cfg.Bootstrap, cfg.BootstrapExpect, cfg.Join, cfg.RetryJoin = flags.Bootstrap, flags.Expect, flags.Join, flags.RetryJoin
+	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
+		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
+	}
+	run.Started = func(m *cluster.Member) { noteIdentity(m.Replica().Status().ClusterID, m.ID()) }
+	if flags.Client {
+		cfg.Mode = cluster.Client
+		run.Waiting = func(a *cluster.Agent) { go noteServers(a) }
+	}
+	interrupted, err := onSignal(flags.IP, note.LeavePort)
+	if err != nil {
+		return err
+	}
+	run.Leave = interrupted.Done()
+	return serve(flags.IP, run)
+}
+
+func noteIdentity(cluster, member uint64) {
+	if cluster != 0 {
+		note.Send(note.Identity, fmt.Sprintf("%x %x", cluster, member))
+	}
+}
+
+// noteServers reports when a client agent has found its first server.
+func noteServers(a *cluster.Agent) {
+	for len(a.ServerURLs()) == 0 {
+		time.Sleep(200 * time.Millisecond)
+	}
+	note.Send(note.Connected, "")
+}
+
+//go:wasmimport sim lookup_host
+func hostLookup(name string, p unsafe.Pointer, n int32) int32
+
+// lookupHost queries the simulator's DNS.
+func lookupHost(_ context.Context, host string) ([]string, error) {
+	if net.ParseIP(host) != nil {
+		return []string{host}, nil
+	}
+	var b [256]byte
+	n := hostLookup(host, unsafe.Pointer(&b[0]), int32(len(b)))
+	if n <= 0 {
+		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	return strings.Fields(string(b[:n])), nil
+}
+
+// eachAddress calls try with the addresses behind "host:port" until it succeeds.
+func eachAddress(ctx context.Context, addr string, try func(addr string) error) error {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return err
+	}
+	ips, errs := lookupHost(ctx, host)
+	for _, ip := range ips {
+		if err = try(net.JoinHostPort(ip, port)); err == nil {
+			return nil
+		}
+		errs = errors.Join(errs, err)
+	}
+	return errs
+}
+
+// resolving is a network that dials by name, like that of package net.
+type resolving struct{ transport.Network }
+
+// Dial implements transport.Network.
+func (r resolving) Dial(ctx context.Context, addr string) (c net.Conn, err error) {
+	err = eachAddress(ctx, addr, func(addr string) (err error) {
+		c, err = r.Network.Dial(ctx, addr)
+		return err
+	})
+	return c, err
+}

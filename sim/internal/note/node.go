@@ -1,0 +1,43 @@
+package note
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+)
+
+// LeavePort is the port at which a node waits for a connection that replaces SIGINT.
+const LeavePort = 2
+
+// NodeFlags are the flags of a server or client agent that finds its cluster by gossip.
+type NodeFlags struct {
+	Name string `json:"name"`
+	IP   string `json:"ip"`
+	// Advertise is the host in the peer URL: an IP address or a DNS name.
+	Advertise string   `json:"advertise"`
+	Client    bool     `json:"client,omitempty"`
+	Bootstrap bool     `json:"bootstrap,omitempty"`
+	Expect    int      `json:"expect,omitempty"`
+	Join      []string `json:"join,omitempty"`
+	RetryJoin []string `json:"retry_join,omitempty"`
+	// GossipInterval is the time between two exchanges of gossip. After FailAfter without news a node counts as failed.
+	GossipInterval time.Duration `json:"gossip_interval"`
+	FailAfter      time.Duration `json:"fail_after"`
+}
+
+// Arg returns the flags as an argument of a process. ParseNodeFlags reads it.
+func (f *NodeFlags) Arg() string {
+	b, err := json.Marshal(f)
+	if err != nil {
+		panic(err) // cannot fail: strings and numbers only
+	}
+	return string(b)
+}
+
+// ParseNodeFlags is the inverse of Arg.
+func ParseNodeFlags(arg string) (f NodeFlags, err error) {
+	if err := json.Unmarshal([]byte(arg), &f); err != nil {
+		return f, fmt.Errorf("flags: %q: %w", arg, err)
+	}
+	return f, nil
+}

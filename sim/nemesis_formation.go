@@ -1,0 +1,283 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/sim/disk"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/operator"
+)
+
+// formationUse says how runs with a formation schedule a kind of fault that only they have.
+type formationUse int
+
+const (
+	notFormation formationUse = iota
+	anyTime
+	atStart
+	// A procedure is a series of steps by an operator. It waits until the cluster is complete, and may last into the quiet period.
+	procedure
+)
+
+// asProcedure returns the strike function of a procedure. The steps get a server, and call done when another procedure may start.
+func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine, done func())) func(*nemesis, *Fault) (string, func()) {
+	return func(n *nemesis, fault *Fault) (string, func()) {
+		f, w := n.s.w.formation, n.s.w
+		f.await(func() bool { return f.settled() || w.now >= w.plan.QuietAtNanos }, func() {
+			if w.now >= w.plan.QuietAtNanos {
+				return
+			}
+			servers := f.servers()
+			for _, m := range servers { // the flags of the first start would create a cluster on an empty disk
+				m.node.flags.Bootstrap, m.node.flags.Join, m.node.joins = false, nil, true
+			}
+			m := servers[n.machine(fault.Member).index%len(servers)]
+			f.busy = true
+			w.hit(fault)
+			w.log(m.name, "procedure", what)
+			steps(f, fault, m, func() { f.busy = false })
+		})
+		return "once the cluster is complete, " + what, nil
+	}
+}
+
+// halt kills the process of a machine and keeps it down until resume.
+func (f *formation) halt(m *machine) {
+	if m.node.held = true; m.proc != nil {
+		m.proc.kill()
+	}
+}
+
+func (f *formation) resume(m *machine) {
+	m.node.held, m.cond.downUntil = false, 0
+	f.s.startIfDown(m)
+}
+
+// wipe gives a machine an empty disk. Its operator knows that the cluster exists.
+func (f *formation) wipe(m *machine) {
+	m.disk, m.node.old, m.node.flags.Expect = disk.New(), nil, 0
+}
+
+// readdress gives a machine a new address, which DNS lists a little later.
+func (f *formation) readdress(m *machine) {
+	f.addresses++
+	m.ip, m.node.listedAt = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250), 0
+	f.w.log(m.name, "address", m.ip)
+}
+
+func (f *formation) othersThan(m *machine) []*machine {
+	return slices.DeleteFunc(f.servers(), func(one *machine) bool { return one == m || one.node.lost })
+}
+
+// interrupt makes a node leave, by SIGINT or by a request, and keeps it down. It calls then when the process has ended.
+func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
+	p := m.proc
+	if m.node.held = true; p == nil {
+		then()
+		return
+	}
+	m.cond.stopAsked = f.w.now
+	wait := func() {
+		f.await(func() bool { return m.proc != p }, func() {
+			if !p.killed && slices.ContainsFunc(m.output.last, func(line string) bool { return strings.Contains(line, "has left its cluster") }) {
+				f.rememberData(m)
+			}
+			then()
+		})
+	}
+	signal := func(bool) {
+		f.await(func() bool { return m.proc != p || m.signalAt(note.LeavePort) }, wait)
+	}
+	if byRequest {
+		f.request(0, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/leave"}, 0, signal)
+	} else {
+		signal(false)
+	}
+}
+
+// leave makes a server, or all servers but one, or a client agent leave and come back.
+func (f *formation) leave(fault *Fault, m *machine, done func()) {
+	list := []*machine{m}
+	switch fault.N / 2 {
+	case 1:
+		list = f.othersThan(m)[:2]
+	case 2:
+		list = []*machine{f.s.nemesis.machine(fault.Member)}
+	}
+	var next func(i int)
+	next = func(i int) {
+		if i < len(list) {
+			f.interrupt(list[i], fault.N%2 == 1, func() { next(i + 1) })
+			return
+		}
+		f.after(time.Duration(fault.For), func() {
+			for _, one := range list {
+				f.resume(one)
+			}
+			done()
+		})
+	}
+	next(0)
+}
+
+// evict kills a server and removes it with force-leave.
+func (f *formation) evict(m *machine, then func(removed bool)) {
+	f.halt(m)
+	f.request(0, f.othersThan(m), operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}, 4*time.Second, then)
+}
+
+// forceLeave removes a server, which comes back with its disk or an empty one. With an empty one it may first advertise a
+// wrong address, or move just after it was admitted.
+func (f *formation) forceLeave(fault *Fault, m *machine, done func()) {
+	f.evict(m, func(removed bool) {
+		if removed && fault.N > 0 {
+			f.wipe(m)
+		}
+		restart := func() {
+			f.halt(m)
+			if m.node.flags.Advertise = ""; fault.N == 3 {
+				f.readdress(m)
+			}
+			f.resume(m)
+			done()
+		}
+		switch {
+		case removed && fault.N == 2:
+			m.node.flags.Advertise = "10.0.9.9"
+			f.after(time.Duration(fault.For), restart)
+		case removed && fault.N == 3:
+			f.await(func() bool { return m.node.life.To == 0 && m.node.life.Cluster != "" }, restart)
+		default:
+			done()
+		}
+		f.resume(m)
+	})
+}
+
+// replaceAll replaces the disks of three servers in turn, and waits for /readyz in between.
+func (f *formation) replaceAll(_ *Fault, m *machine, done func()) {
+	list := append(f.othersThan(m)[:2], m)
+	var next func(ready bool)
+	next = func(ready bool) {
+		if !ready || len(list) == 0 || f.w.now >= f.w.plan.QuietAtNanos {
+			done()
+			return
+		}
+		one := list[0]
+		list = list[1:]
+		f.halt(one)
+		f.wipe(one)
+		f.resume(one)
+		f.request(0, []*machine{one}, operator.Change{Method: "GET", Path: "/readyz", Eager: true}, operatorPatience, next)
+	}
+	next(true)
+}
+
+// updateMember loses one server permanently, and then requests a new address for another, which moves if that is accepted.
+func (f *formation) updateMember(fault *Fault, m *machine, _ func()) {
+	lost := f.othersThan(m)[0]
+	f.halt(lost)
+	lost.node.lost = true
+	f.after(time.Duration(fault.For), func() {
+		const ip = "10.0.8.1"
+		body := fmt.Sprintf(`{"peerURLs":["http://%s:%d"]}`, ip, peerPort)
+		f.request(0, f.othersThan(nil), operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second, func(accepted bool) {
+			if accepted {
+				f.halt(m)
+				m.ip, m.node.flags.Advertise = ip, ip
+				f.resume(m)
+			}
+		})
+	})
+}
+
+// newAddresses restarts one server or all nodes with their disks and new addresses, as Kubernetes does with pods.
+func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
+	list := []*machine{m}
+	if fault.N > 0 {
+		list = slices.DeleteFunc(slices.Clone(f.s.members), func(one *machine) bool { return one.node.meant != "" })
+	}
+	for _, one := range list {
+		f.halt(one)
+		f.readdress(one)
+	}
+	for i, one := range list {
+		f.after(time.Duration(f.w.draws.between(forFault, uint64(fault.ID), uint64(i), 0, fault.For)), func() { f.resume(one) })
+	}
+	done()
+}
+
+// usurp starts an unrelated cluster of one at the address of a server that is still a member.
+func (f *formation) usurp(_ *Fault, m *machine, _ func()) {
+	f.halt(m)
+	f.wipe(m)
+	m.node.meant, m.node.joins, m.node.flags.Bootstrap = "usurper", false, true
+	f.resume(m)
+}
+
+// neighbor removes a server, and later starts an unrelated cluster on its machine and the reserved ones.
+func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
+	list := []*machine{m}
+	for _, one := range f.s.members {
+		if one.node.meant == "neighbor" {
+			list = append(list, one)
+		}
+	}
+	if len(list) == 1 {
+		done()
+		return
+	}
+	f.evict(m, func(removed bool) {
+		if !removed {
+			f.resume(m)
+			done()
+			return
+		}
+		f.wipe(m)
+		var addrs []string
+		for _, one := range list {
+			addrs = append(addrs, peerAddr(one))
+		}
+		m.node.lost = true // until it starts
+		for i, one := range list {
+			n := one.node
+			n.meant, n.joins, n.flags.Expect, n.flags.RetryJoin = "neighbor", false, len(list), addrs
+			wait := time.Duration(fault.N)*time.Second + time.Duration(min(i, 1))*6*time.Second
+			f.after(wait, func() {
+				n.lost = false
+				f.resume(one)
+			})
+		}
+	})
+}
+
+// strand permanently cuts a server off from the other servers, but not from the client agents.
+func (f *formation) strand(_ *Fault, m *machine, _ func()) {
+	m.node.lost = true
+	f.s.nemesis.cutFrom(f.othersThan(m), m, true)
+}
+
+// creatorKill kills the first server that creates a log, a few host calls later.
+func (n *nemesis) creatorKill(f *Fault) (string, func()) {
+	servers := n.s.w.formation.servers()
+	for _, m := range servers {
+		m.cond.trigger = &trigger{path: logFiles, op: disk.OpWrite, instead: func() {
+			for _, one := range servers {
+				one.cond.trigger = nil
+			}
+			n.s.w.hit(f)
+			m.cond.downUntil = min(n.s.w.now+f.For, n.s.w.plan.QuietAtNanos)
+			m.killAfter(f.N, nil)
+		}}
+	}
+	return fmt.Sprintf("the first server that writes a log dies %d host calls later", f.N), nil
+}
+
+func (n *nemesis) dnsOutage(*Fault) (string, func()) {
+	f := n.s.w.formation
+	f.dnsOutages++
+	return "no name resolves", func() { f.dnsOutages-- }
+}
