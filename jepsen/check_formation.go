@@ -56,8 +56,8 @@ func (r *Run) FirstWrite() (first *Operation) {
 
 func (o *Operation) acknowledged() bool { return o.Outcome == OK && !o.Op.Reads() && o.Cluster != "" }
 
-// checkOneCluster checks that the servers meant for one cluster acknowledge writes in only one, and not before the expected
-// number of them has started. Servers meant for different clusters never end up in the same one.
+// checkOneCluster checks that the servers meant for one cluster serve clients in only one, and acknowledge no write before the
+// expected number of them has started. Servers meant for different clusters never end up in the same one.
 func checkOneCluster(r *Run, _ Limits) Result {
 	c := &collector{checker: "one-cluster"}
 	first, started := r.FirstWrite(), map[string]bool{}
@@ -79,11 +79,11 @@ func checkOneCluster(r *Run, _ Limits) Result {
 	}
 	for i := range r.History {
 		o := &r.History[i]
-		if n := r.NodeOf(o); !o.acknowledged() || n == nil || n.Agent || n.Meant != "" {
+		if n := r.NodeOf(o); first == nil || o.Outcome != OK || o.Cluster == "" || n == nil || n.Agent || n.Meant != "" {
 			continue
 		}
 		if c.operations++; o.Cluster != first.Cluster {
-			c.add(o.Key, o.Return, "cluster %s acknowledged %s, but cluster %s acknowledged %s", o.Cluster, r.describe(o), first.Cluster, r.describe(first))
+			c.add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s", o.Cluster, r.describe(o), first.Cluster, r.describe(first))
 		}
 	}
 	return c.result()

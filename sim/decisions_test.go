@@ -85,9 +85,11 @@ func TestBadDecisions(t *testing.T) {
 
 // The smallest and greatest N of every kind are accepted, and those beyond are not.
 func TestFaultNumbers(t *testing.T) {
-	d := drawn(1, 3)
 	for i := range kinds {
-		k := &kinds[i]
+		k, d := &kinds[i], drawn(1, 3)
+		if !k.fits(false) {
+			d.Plan = Derive(Options{Seed: 1, Nodes: 3, Duration: time.Minute, Formation: formExpect})
+		}
 		for n, ok := range map[int64]bool{k.lo - 1: false, k.lo: true, max(k.lo, k.hi-1): true, max(k.hi, k.lo+1): false} {
 			d.Faults = []Fault{{ID: 1, Kind: k.name, At: 5e9, For: 1e9, Member: "m1", Other: "m2", N: n}}
 			assert.Equal(t, ok, d.check() == nil, "%s %d", k.name, n)

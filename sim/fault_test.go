@@ -28,6 +28,14 @@ func TestScheduleOfManySeeds(t *testing.T) {
 		}
 		assert.LessOrEqual(t, destroyed, (nodes-1)/2, "seed %d destroys more than a quorum can mend", seed)
 	}
+	for seed := range uint64(100) {
+		modes := FormationModes()
+		d := decide(&Options{Seed: seed, Nodes: 3, Duration: 20 * time.Second, Formation: modes[seed%uint64(len(modes))]})
+		require.NoError(t, d.check(), "seed %d with a formation", seed)
+		for i := range d.Faults {
+			seen[d.Faults[i].Kind]++
+		}
+	}
 	for _, name := range FaultKinds() {
 		assert.Positive(t, seen[name], "%s is never drawn", name)
 	}
