@@ -47,7 +47,7 @@ type scenario struct {
 	duration time.Duration
 	// Nil: drawn from the seed.
 	workloads, faults []string
-	formation         string        // a mode, anyFormation or none; empty: see with
+	formation         string        // a mode, anyFormation or none; empty: none
 	schedule          string        // empty: drawn from the seed
 	ops               int64         // operations a virtual second, 0: drawn
 	pace              time.Duration // between two faults, 0: drawn
@@ -83,7 +83,7 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 			Usage: "what goes wrong: `KINDS` of " + strings.Join(sim.FaultKinds(), " ") + ", or " + none,
 		},
 		&cli.StringFlag{
-			Name: "formation", DefaultText: "static, except for every eighth seed with --nodes 0",
+			Name: "formation", DefaultText: none,
 			Usage: "how the nodes find their cluster: `MODE` of " + strings.Join(sim.FormationModes(), " ") + ", " + anyFormation + ", or " + none,
 		},
 		&cli.StringFlag{
@@ -184,12 +184,9 @@ func readJobs(c *cli.Command) (int, error) {
 }
 
 // with returns the scenario with another seed, and with the number of members that the seed
-// decides, unless it was given. If nothing else is given, every eighth seed has a formation.
+// decides, unless it was given.
 func (s scenario) with(seed uint64) scenario {
 	s.seed = seed
-	if s.formation == "" && seed%8 == 5 && s.nodes == 0 && s.workloads == nil && s.faults == nil && s.before == "" && s.duration <= sweepDuration {
-		s.formation = formationMode(seed / 8)
-	}
 	switch {
 	case s.nodes != 0:
 	case seed%8 == 7:
