@@ -76,7 +76,7 @@ const second = int64(time.Second)
 var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultMaxConns", Low: 16, High: 40, Compared: []string{"addConn: p.limit"}},
 	{Package: "httpd", Const: "DefaultMaxClientMemory", Type: "uint64", Large: true, Low: 3 << 20, High: 4 << 20, Compared: []string{"set: m.limit"}},
-	{Package: "httpd", Const: "minTrackedBytes", OtherTypes: []string{"longestIdle: uint64"}, Low: 64, High: 2 << 10},
+	{Package: "httpd", Const: "minTrackedBytes", OtherTypes: []string{"copyResponse: int64", "longestIdle: uint64"}, Low: 64, High: 2 << 10},
 	{Package: "httpd", Const: "maxPooled", Low: 64, High: 4 << 10},
 	{Package: "httpd", Const: "lengthBytes", Low: 64, High: 2 << 10},
 	{Package: "httpd", Const: "maxBuffered", Low: 64, High: 4 << 10, Compared: []string{"flushIfLarge: w.limit"}},
