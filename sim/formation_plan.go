@@ -79,14 +79,27 @@ func (p *Plan) drawFormation(d draws, o *Options) {
 // Forms reports whether the nodes of the run find their cluster by gossip.
 func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 
-func (p *Plan) checkFormation() error {
+// formationBounds lists the numbers of the formation. They are all zero in a static cluster.
+func (p *Plan) formationBounds() []bound {
 	f := &p.Formation
-	if *f == (Formation{}) {
-		return nil
+	list := []bound{
+		{"formation.servers", int64(f.Servers), MinNodes, int64(p.Nodes)},
+		{"formation.agents", int64(f.Agents), 0, int64(p.Nodes - f.Servers)},
+		{"formation.expect", int64(f.Expect), 0, int64(f.Servers)},
+		{"formation.gossip", f.GossipNanos, minPlanTick, maxPlanTick},
+		{"formation.fail_after", f.FailAfterNanos, f.GossipNanos, maxPlanTick},
 	}
-	if !slices.Contains(FormationModes(), f.Mode) || f.Servers < MinNodes || f.Servers > p.Nodes || f.Agents < 0 || f.Agents > p.Nodes-f.Servers ||
-		f.Expect < 0 || f.Expect > f.Servers || f.GossipNanos < minPlanTick || f.FailAfterNanos < f.GossipNanos || p.Spares > 0 || len(p.Upgrades) > 0 || len(p.Workloads) == 0 {
-		return fmt.Errorf("%w: plan: formation: %v; expect what run --formation wrote", ErrDecisions, f)
+	if !p.Forms() {
+		for i := range list {
+			list[i].lo, list[i].hi = 0, 0
+		}
+	}
+	return list
+}
+
+func (p *Plan) checkFormation() error {
+	if p.Forms() && (!slices.Contains(FormationModes(), p.Formation.Mode) || p.Spares > 0 || len(p.Upgrades) > 0 || len(p.Workloads) == 0) {
+		return fmt.Errorf("%w: plan: formation: %v; expect what run --formation wrote", ErrDecisions, &p.Formation)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ type bound struct {
 // check returns an error for a plan that Derive could not draw, and names the field. Errors wrap
 // ErrDecisions, because only a log can contain such a plan.
 func (p *Plan) check() error {
-	for _, b := range p.bounds() {
+	for _, b := range append(p.bounds(), p.formationBounds()...) {
 		if b.is < b.lo || b.is > b.hi {
 			return fmt.Errorf("%w: plan: %s: %d; expect %d to %d", ErrDecisions, b.name, b.is, b.lo, b.hi)
 		}

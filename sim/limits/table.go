@@ -34,7 +34,7 @@ func All() []Limit { return slices.Clone(all) }
 var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofTransport,
 	fixed("httpd", kind, "stageCloseIdle", "stageRejectPartial", "paramTTL", "paramValue", "watchDone"),
 	fixed("httpd", answered, "kernel.MaxValueBytes", "kernel.MaxTTLSeconds", "MaxURIBytes", "MaxHeadBytes", "minFreeBytes"),
-	fixed("httpd", uncompared, "acceptPauseMax", "idleGraceTime", "uploadCheckInterval"),
+	fixed("httpd", uncompared, "acceptPauseMax", "idleGraceTime", "uploadCheckInterval", "proxyRetryPause"),
 	fixed("httpd", absent, "maxAuditedDenials", "maxAuditedDenialsPerHost", "maxAuditedFieldBytes"),
 	fixed("httpd", answered, "maxTokenTTL"),
 	fixed("httpd", kind, "accessLevel", "kernel.PrivilegedLevel"),
