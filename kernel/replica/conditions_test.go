@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -81,30 +82,28 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 	}
 }
 
-// If many clients swap one key from the same version, through all members, exactly one succeeds.
+// If many clients swap one key from the same version, through all members, exactly one succeeds. After an election the
+// winner's outcome may be unknown.
 func TestOneSwapWins(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	lead := c.leader()
-	index := c.put(c.live[lead], "/k", "0").Event.Index
 	for range 10 {
-		var mu sync.Mutex
+		index := c.put(c.live[c.leader()], "/k", "0").Event.Index
 		var wg sync.WaitGroup
-		var accepted []kernel.StoreIndex
+		var accepted, unknown atomic.Int32
 		for i := range 24 {
 			wg.Go(func() {
 				result, err := c.live[i%3].Propose(context.Background(), swap("/k", "x", index))
-				if err != nil || result.Err != nil {
-					return
+				if errors.Is(err, ErrUnknown) {
+					unknown.Add(1)
+				} else if err == nil && result.Err == nil {
+					accepted.Add(1)
 				}
-				mu.Lock()
-				accepted = append(accepted, result.Event.Index)
-				mu.Unlock()
 			})
 		}
 		wg.Wait()
-		require.Len(t, accepted, 1)
-		index = accepted[0]
-		c.settledQueue(c.live[lead])
+		require.LessOrEqual(t, accepted.Load(), int32(1))
+		require.Positive(t, accepted.Load()+unknown.Load())
+		c.settledQueue(c.live[c.leader()])
 	}
 }
 
