@@ -38,6 +38,8 @@ func failRequest(what string, c *client.Client, err error) error {
 		return fail(what, refusal.Endpoint, err, advice(refusal))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return fail(what, protocol.Endpoint, err, "name a user with the role root with --username, and see that the password is right")
+	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
+		return fail(what, protocol.Endpoint, err, "specify a user with --username, and check the password")
 	case errors.As(err, &protocol):
 		return fail(what, protocol.Endpoint, err, "name a store's client address with --endpoints")
 	}
