@@ -132,7 +132,7 @@ func TestPeerName(t *testing.T) {
 func TestCertificateKinds(t *testing.T) {
 	path := func(dir, name string) string { return filepath.Join(dir, name) }
 	dir := t.TempDir()
-	ca, err := certs.NewAuthority("test")
+	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
 	require.NoError(t, err)
 	require.NoError(t, ca.Save(path(dir, "ca.crt"), path(dir, "ca.key")))
 	authority, err := certs.OpenAuthority(path(dir, "ca.crt"), path(dir, "ca.key"))
@@ -140,7 +140,7 @@ func TestCertificateKinds(t *testing.T) {
 	for kind, user := range map[certs.Kind]string{certs.User: "root", certs.Member: "", certs.Agent: ""} {
 		own := t.TempDir()
 		o := certs.Options{CertFile: path(own, "crt"), KeyFile: path(own, "key"), CAFile: path(dir, "ca.crt"), VerifyClients: true}
-		issued, err := authority.Issue(kind, "root", []string{"n1"})
+		issued, err := authority.Issue(kind, "root", []string{"n1"}, certs.CertificateLife)
 		require.NoError(t, err)
 		require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 		store, err := certs.Open(o)

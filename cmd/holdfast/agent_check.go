@@ -9,7 +9,6 @@ import (
 
 	"holdfast/kernel/cluster"
 	"holdfast/transport"
-	"holdfast/transport/certs"
 )
 
 // checkConfig is the flag with which the agent only checks its configuration.
@@ -25,21 +24,20 @@ func checkStart(cmd *cli.Command, o agentOptions) error {
 			return fmt.Errorf("agent: %w", err)
 		}
 	}
-	var certificates error
-	if !o.AutoTLS {
-		_, certificates = certs.Open(o.TLS)
-	}
-	if o.PeerTLSUse != "" {
-		_, err := certs.Open(o.PeerTLS)
-		certificates = errors.Join(certificates, err)
-	}
+	files := &certificates{warning: o.ExpiryWarning}
+	o.AutoTLS = false // only a start creates that certificate
+	_, clientErr := files.clientTLS(&o, transport.TCP(), nil)
+	_, peerErr := files.peerNetwork(&o, transport.TCP(), nil)
 	err := errors.Join(
-		certificates,
+		clientErr, peerErr, files.check(),
 		checkPorts(o.ListenClientURLs, "--listen-client-urls", running),
 		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running),
 		checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
+	}
+	for _, warning := range files.warnings() {
+		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast agent: warning: %s\n", warning)
 	}
 	fmt.Fprintln(cmd.Root().Writer, "the configuration is valid")
 	return nil

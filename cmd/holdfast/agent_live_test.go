@@ -50,6 +50,8 @@ func runLive(t *testing.T, dir string) {
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
+			"certificate": certificateCommand, "awaitmetric": awaitMetricCommand,
+
 			"exits": exitsCommand, "retry": retryCommand, "terminate": terminateCommand,
 			"halfask": halfAskCommand,
 		},

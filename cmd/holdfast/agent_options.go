@@ -81,8 +81,10 @@ type agentOptions struct {
 	JoinAuthorization string            // from --join-credential-file, in the form of the HTTP header
 	Encrypt           [][]byte          // keys, gossip.KeyBytes long, or nil for no key; see encryptFlag
 
-	TLS     certs.Options // for clients
-	AutoTLS bool          // make the certificate
+	TLS certs.Options // for clients
+	// ExpiryWarning is how long before its expiry a certificate is reported.
+	ExpiryWarning time.Duration
+	AutoTLS       bool // make the certificate
 	// CertificateUsers makes the common name of a client's certificate the name of a user.
 	CertificateUsers bool
 	PeerTLS          certs.Options // for the other members

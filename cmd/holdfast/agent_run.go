@@ -52,19 +52,24 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	if err != nil {
 		return err
 	}
-	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen())
+	files := &certificates{warning: o.ExpiryWarning}
 	network := transport.TCP()
-	secured, err := clientTLS(&o, network, log)
+	secured, err := files.clientTLS(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	warnPlain(&o, log)
 	process := limits.ReadProcess()
 	limit := limits.For(process)
-	peers, err := peerNetwork(&o, network, log)
+	peers, err := files.peerNetwork(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
+	if err := files.check(); err != nil {
+		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
+		log.Warnf("TLS: %v", err)
+	}
+	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen(), files)
 	if warning := limit.Warning(process); warning != "" {
 		log.Warnf("%s", warning)
 	}
@@ -82,7 +87,8 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	metricsHandler, err := metrics.Handler(server, metrics.Build{Version: program.Version, Revision: program.Revision()})
+	metricsHandler, err := metrics.Handler(server, metrics.Build{Version: program.Version, Revision: program.Revision()},
+		metrics.Sources{Certificates: files.expiries})
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -111,8 +117,10 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		}
 		stop() // a second signal ends the process at once
 	})()
+	member := memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns))
+	member.Replica.Warnings = files.warnings
 	err = agent.Run(ctx, agent.Config{
-		Member: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Server: server,
+		Member: member, Server: server,
 		Waiting: waiting, Started: started, Leave: leave, Logf: log.Warnf,
 		ClientPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")

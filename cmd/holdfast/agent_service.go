@@ -24,11 +24,12 @@ const (
 )
 
 // service tells the service manager that has started this process, such as systemd, how this node is, and
-// reads the configuration and opens the audit log again on SIGHUP. If no service manager listens, it tells nobody.
+// reads the configuration and the certificates and opens the audit log again on SIGHUP. If no service manager listens, it tells nobody.
 type service struct {
 	log      *logs.Logger
 	settings map[string]string // the values of the flags that are in force
 	audit    *auditLog
+	files    *certificates
 	// changes are for the member, when there is one.
 	changes []func(*cluster.Member)
 
@@ -43,8 +44,8 @@ type service struct {
 
 // startService starts the service of a node with these settings. It ends with ctx, which ends when the node
 // begins to stop.
-func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool) *service {
-	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort}
+func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool, files *certificates) *service {
+	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort, files: files}
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
 	go s.run(ctx, hangups)
@@ -69,6 +70,9 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 			if err := s.audit.reopen(); err != nil {
 				s.log.Warnf("audit log: it goes on in the file from before: %v", err)
 			}
+			for _, store := range s.files.stores {
+				store.Reload()
+			}
 			s.reload()
 			if s.ready {
 				s.tell(daemon.SdNotifyReady)
@@ -83,6 +87,9 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 // look tells the service manager what has changed.
 func (s *service) look(tick *time.Ticker) {
 	s.log.EndQuiet()
+	for _, warning := range s.files.warnings() { // this also loads changed files
+		s.log.Warnf("TLS: %s", warning)
+	}
 	if m := s.member.Load(); m != nil {
 		for _, change := range s.changes {
 			change(m)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -31,6 +32,7 @@ func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usa
 		text("client-crl-file", "", "`FILE` with the revoked certificates of clients (CRL)"),
 		flag("auto-tls", "make a self-signed certificate in data-dir, if there is no cert-file"),
 		text("cipher-suites", "", "comma-separated `NAMES` of cipher suites for TLS 1.2; default: all that are secure"),
+		text("cert-expiry-warning", defaultExpiryWarning.String(), "warn and report degraded this `TIME` before a certificate expires; lower it for short-lived certificates"),
 		text("tls-min-version", "TLS1.2", "least `VERSION` of TLS: TLS1.2 or TLS1.3"),
 	}
 }
@@ -44,6 +46,13 @@ func (p *optionParser) tlsOptions(o *agentOptions) {
 	t.CipherSuites, t.MinVersion = p.cipherSuites(), p.tlsVersion()
 	o.AutoTLS = p.cmd.Bool("auto-tls") && t.CertFile == ""
 	usesTLS := slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), isHTTPS)
+	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
+	t.Dials = t.VerifyClients && o.Mode == cluster.Client
+	for _, u := range o.AdvertiseClientURLs {
+		if isHTTPS(u) {
+			t.Hosts = append(t.Hosts, urlHost(u))
+		}
+	}
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
 		p.fail("cert-file", "--key-file is missing", "name the key of this certificate, too")
@@ -59,6 +68,15 @@ func (p *optionParser) tlsOptions(o *agentOptions) {
 	case o.AutoTLS && !usesTLS:
 		p.fail("auto-tls", "nothing listens with TLS", "write https:// in --listen-client-urls")
 	}
+}
+
+// duration parses a flag with a time of at least minimum.
+func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
+	d, err := time.ParseDuration(p.cmd.String(flag))
+	if err != nil || d < minimum {
+		p.fail(flag, fmt.Sprintf("not a duration of at least %v", minimum), "write it like 72h or 30m")
+	}
+	return d
 }
 
 func isHTTPS(url string) bool { return strings.HasPrefix(url, "https://") }
@@ -100,16 +118,16 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 
 // clientTLS returns the network for clients with TLS, and for the client ports of other members. It reads the
 // certificates.
-func clientTLS(o *agentOptions, network transport.Network, log *logs.Logger) (transport.Network, error) {
+func (c *certificates) clientTLS(o *agentOptions, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	options := o.TLS
 	options.NoAgentServers = true // requests are forwarded only to members
-	options.Changed = func(err error) { logChange(log, "clients", err) }
 	if o.AutoTLS {
 		if err := selfSigned(o, &options); err != nil {
 			return nil, err
 		}
+		c.automatic = options.CertFile
 	}
-	store, err := certs.Open(options)
+	store, err := c.open(options, "clients", log)
 	if err != nil {
 		return nil, err
 	}
@@ -120,15 +138,6 @@ func clientTLS(o *agentOptions, network transport.Network, log *logs.Logger) (tr
 			log.Warnf("a client at %s is refused: %v", host, cause)
 		},
 	}), nil
-}
-
-// logChange logs that certificates have changed.
-func logChange(log *logs.Logger, of string, err error) {
-	if err != nil {
-		log.Warnf("TLS for %s: the changed files are not used: %v", of, err)
-		return
-	}
-	log.Infof("TLS for %s: the changed files are in use", of)
 }
 
 // selfSigned names the certificate that this node has made for itself. It makes a new one if there is none, or

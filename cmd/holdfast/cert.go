@@ -28,21 +28,28 @@ func certCommand() *cli.Command {
 			"clients of a cluster. Its key stays on one safe machine. \"holdfast cert issue\" makes the others there.",
 		Commands: []*cli.Command{
 			{
-				Name: "init", Usage: "make a certificate authority: ca.crt and ca.key", Flags: []cli.Flag{dir},
+				Name: "init", Usage: "make a certificate authority: ca.crt and ca.key", Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
 					if _, err := program.Arguments(cmd, 0, 0); err != nil {
 						return err
 					}
-					issued, err := certs.NewAuthority("holdfast authority")
+					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, authorityName))
 					return saveCertificate(cmd, authorityName, issued, err)
 				},
 			},
 			{
 				Name: "issue", Usage: "make a certificate: NAME.crt and NAME.key", ArgsUsage: "NAME [HOST...]",
-				Flags: []cli.Flag{dir, &cli.BoolFlag{Name: "agent", Usage: "issue it for a client agent, which cannot act as a member", Local: true}},
+				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue it for a client agent, which cannot act as a member", Local: true}},
 				Description: "Without hosts, the certificate is for the user NAME. With the host names and addresses of a\n" +
 					"node's URLs, it is for a member, and gives full control of the cluster. Add --agent for a client agent.",
 				Action: issueAction,
+			},
+			{
+				Name: "renew", Usage: "replace NAME.crt with a certificate that expires later", ArgsUsage: "NAME",
+				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
+				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
+					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
+				Action: renewAction,
 			},
 			{
 				Name: "revoke", Usage: "add the certificate NAME.crt to ca.crl, the list for --client-crl-file and --peer-crl-file",
@@ -50,6 +57,61 @@ func certCommand() *cli.Command {
 			},
 		},
 	}
+}
+
+// maxDays limits --days to 100 years.
+const maxDays = 36500
+
+func daysFlag(standard string) cli.Flag {
+	return &cli.IntFlag{
+		Name: "days", Usage: "`NUMBER` of days for which the certificate is valid", DefaultText: standard, Local: true,
+		Config: cli.IntegerConfig{Base: 10},
+		Validator: func(days int) error {
+			if days < 1 || days > maxDays {
+				return fmt.Errorf("use a number from 1 to %d", maxDays)
+			}
+			return nil
+		},
+	}
+}
+
+// lifetime returns how long the certificate with this name is to be valid.
+func lifetime(cmd *cli.Command, name string) time.Duration {
+	switch {
+	case cmd.IsSet("days"):
+		return time.Duration(cmd.Int("days")) * 24 * time.Hour
+	case name == authorityName:
+		return certs.AuthorityLife
+	}
+	return certs.CertificateLife
+}
+
+// warnIfShortened reports a certificate that expires earlier than requested, because the CA does.
+func warnIfShortened(cmd *cli.Command, name string, until time.Time) {
+	if time.Until(until) < lifetime(cmd, name)-time.Hour {
+		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast %s: warning: the certificate expires early, together with the CA; run \"holdfast cert renew ca\", then renew it\n", program.CommandName(cmd))
+	}
+}
+
+func renewAction(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "NAME")
+	if err != nil {
+		return err
+	}
+	authority, err := openAuthority(cmd)
+	if err != nil {
+		return err
+	}
+	cert, key := certificateFiles(cmd, args[0])
+	var until time.Time
+	target, err := files.Target(cert)
+	if err == nil {
+		until, err = authority.Renew(filepath.Join(cmd.String("dir"), authorityName+".crl"), target, lifetime(cmd, args[0]))
+	}
+	if err != nil {
+		return fmt.Errorf("cert renew: %w", err)
+	}
+	return printCertificate(cmd, args[0], cert, key, until)
 }
 
 func issueAction(_ context.Context, cmd *cli.Command) error {
@@ -79,7 +141,11 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	issued, err := authority.Issue(kind, name, args[1:])
+	cert, _ := certificateFiles(cmd, name)
+	if _, err := os.Stat(cert); err == nil {
+		return fmt.Errorf("cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first", cert, name)
+	}
+	issued, err := authority.Issue(kind, name, args[1:], lifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)
 }
 
@@ -95,6 +161,9 @@ func revokeAction(_ context.Context, cmd *cli.Command) error {
 	revoked, _ := certificateFiles(cmd, args[0])
 	list := filepath.Join(cmd.String("dir"), authorityName+".crl")
 	target, err := files.Target(list) // members may read it by its own name
+	if err == nil {
+		revoked, err = files.Target(revoked) // as for a renewal
+	}
 	if err == nil {
 		err = authority.Revoke(target, revoked)
 	}
@@ -131,6 +200,12 @@ func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err err
 	if err != nil {
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	}
-	fmt.Fprintf(cmd.Root().Writer, "%s and %s, valid until %s\n", cert, key, issued.Until.Format(time.DateOnly))
+	return printCertificate(cmd, name, cert, key, issued.Until)
+}
+
+// printCertificate reports the files of a new or renewed certificate.
+func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
+	warnIfShortened(cmd, name, until)
+	fmt.Fprintf(cmd.Root().Writer, "%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly))
 	return nil
 }

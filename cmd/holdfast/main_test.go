@@ -47,6 +47,8 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
+			"certificate": certificateCommand,
+
 			"serve": serveCommand, "served": servedCommand, "exits": exitsCommand, "archive": archiveCommand,
 		},
 		RequireExplicitExec: true,

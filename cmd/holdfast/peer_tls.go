@@ -105,19 +105,19 @@ func plainPeerURL(u string) string {
 
 // peerNetwork returns the network for the other members: network with the proof of the secret, and with TLS below that
 // if it is used. It reads the certificates.
-func peerNetwork(o *agentOptions, network transport.Network, log *logs.Logger) (transport.Network, error) {
+func (c *certificates) peerNetwork(o *agentOptions, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	if o.PeerTLSUse == "" {
 		return withSecret(o.Encrypt, network, log), nil
 	}
 	options := o.PeerTLS
-	options.Changed = func(err error) { logChange(log, "members", err) }
+	options.Hosts, options.Dials = []string{urlHost(o.InitialAdvertisePeerURL)}, true
 	optional := o.PeerTLSUse == peerTLSPrefer
 	if optional {
 		options.Tolerate = func(cause error) {
 			log.Warnf("TLS: with --peer-tls require a member would be refused: %v", cause)
 		}
 	}
-	store, err := certs.Open(options)
+	store, err := c.open(options, "members", log)
 	if err != nil {
 		return nil, err
 	}

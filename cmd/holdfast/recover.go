@@ -61,7 +61,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if p.peerTLSOptions(&o); p.err != nil {
 		return p.err
 	}
-	network, err := peerNetwork(&o, transport.TCP(), nil)
+	network, err := new(certificates).peerNetwork(&o, transport.TCP(), nil)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}

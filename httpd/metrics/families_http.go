@@ -26,6 +26,18 @@ var infoFamilies = []family{
 			}
 		},
 	},
+	{
+		name: "holdfast_certificate_expiry_timestamp_seconds", help: "When the certificate or CA that was loaded from a file expires.",
+		kind: prometheus.GaugeValue, labels: []string{"file"},
+		collect: func(s *scrape, emit emit) {
+			if s.sources.Certificates == nil {
+				return
+			}
+			for _, e := range s.sources.Certificates() {
+				emit(float64(e.NotAfter.Unix()), e.File)
+			}
+		},
+	},
 }
 
 var memberInfoFamilies = []family{

@@ -24,6 +24,7 @@ import (
 	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
 	"holdfast/transport"
+	"holdfast/transport/certs"
 )
 
 func TestMain(m *testing.M) {
@@ -61,7 +62,9 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	require.NoError(t, err)
 	f.member = m.Replica()
 	f.server = httpd.New(httpd.Config{Replica: f.member, Limits: limits})
-	shown, err := Handler(f.server, Build{Version: "0.0.0-test", Revision: "abc"})
+	shown, err := Handler(f.server, Build{Version: "0.0.0-test", Revision: "abc"}, Sources{
+		Certificates: func() []certs.Expiry { return []certs.Expiry{{File: "n1.crt", NotAfter: time.Unix(1, 0)}} },
+	})
 	require.NoError(t, err)
 	f.server.HandleMetrics(shown)
 	t.Cleanup(func() { require.NoError(t, m.Close()) })

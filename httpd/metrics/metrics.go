@@ -12,6 +12,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/kernel/replica"
+	"holdfast/transport/certs"
 )
 
 // Build identifies the program.
@@ -20,12 +21,18 @@ type Build struct {
 	Version, Revision string
 }
 
+// Sources are the parts of a node that the server does not know. Each may be nil.
+type Sources struct {
+	// Certificates returns the expiry of each TLS file in use.
+	Certificates func() []certs.Expiry
+}
+
 // Handler returns the handler of /metrics for a server. Pass it to the server's HandleMetrics. As long as
 // the server has no replica, there are only the metrics of the process. If the metrics cannot be gathered,
 // it answers 500 with the cause.
-func Handler(server *httpd.Server, build Build) (fasthttp.RequestHandler, error) {
+func Handler(server *httpd.Server, build Build, sources Sources) (fasthttp.RequestHandler, error) {
 	registry, err := register(func() scrape {
-		s := scrape{http: server.Stats(), health: server.Health().State, build: build}
+		s := scrape{http: server.Stats(), health: server.Health().State, build: build, sources: sources}
 		if r := server.Replica(); r != nil {
 			member := r.Metrics()
 			s.member = &member
@@ -49,10 +56,11 @@ func Handler(server *httpd.Server, build Build) (fasthttp.RequestHandler, error)
 
 // scrape is the data for one response.
 type scrape struct {
-	http   httpd.Stats
-	health replica.HealthState
-	member *replica.Metrics // nil without a replica
-	build  Build
+	http    httpd.Stats
+	health  replica.HealthState
+	member  *replica.Metrics // nil without a replica
+	build   Build
+	sources Sources
 }
 
 // runtimeMetrics selects the metrics of the Go runtime that are shown besides the library's

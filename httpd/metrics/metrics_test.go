@@ -187,7 +187,7 @@ func TestMethods(t *testing.T) {
 // A server without a replica shows the metrics of its process, also on the client port if it should.
 func TestWithoutReplica(t *testing.T) {
 	server := httpd.New(httpd.Config{ClientMetrics: true})
-	shown, err := Handler(server, Build{})
+	shown, err := Handler(server, Build{}, Sources{})
 	require.NoError(t, err)
 	server.HandleMetrics(shown)
 	f := &fixture{t: t, network: transport.NewMemory(), server: server}

@@ -220,7 +220,7 @@ func TestAgentCertificate(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
 	path := func(name string) string { return filepath.Join(c.dir, name) }
-	ca, err := certs.NewAuthority("test")
+	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
 	require.NoError(t, err)
 	require.NoError(t, ca.Save(path("ca.crt"), path("ca.key")))
 	authority, err := certs.OpenAuthority(path("ca.crt"), path("ca.key"))
@@ -228,7 +228,7 @@ func TestAgentCertificate(t *testing.T) {
 	with := func(kind certs.Kind, mode Mode) func(*Config) {
 		return func(cfg *Config) {
 			o := certs.Options{CertFile: path(cfg.Name + ".crt"), KeyFile: path(cfg.Name + ".key"), CAFile: path("ca.crt"), VerifyClients: true, Members: true}
-			issued, err := authority.Issue(kind, cfg.Name, []string{cfg.Name})
+			issued, err := authority.Issue(kind, cfg.Name, []string{cfg.Name}, certs.CertificateLife)
 			require.NoError(t, err)
 			require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 			store, err := certs.Open(o)

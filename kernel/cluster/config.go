@@ -85,7 +85,7 @@ type Config struct {
 	// HistoryEvents is the initial capacity of the event history in a new cluster. Default:
 	// that of package kernel.
 	HistoryEvents int
-	// Replica has the options of the replica. Only the fields for times and sizes are used.
+	// Replica has the options of the replica. Only the fields for times and sizes, and Warnings, are used.
 	Replica replica.Config
 	// BootstrapTimeout limits how long a new member waits for peers that do
 	// not know yet whether it ran before. Default: DefaultBootstrapTimeout.

@@ -16,7 +16,13 @@ func (a *Agent) Health() replica.Health {
 	if a.cfg.Mode != Client {
 		return replica.UnknownHealth(a.Lacks())
 	}
-	return a.health.Get(a.healthOfServers)
+	return a.health.Get(func() replica.Health {
+		h := a.healthOfServers()
+		if warnings := a.cfg.Replica.Warnings; warnings != nil {
+			h.Warn("client agent "+a.cfg.Name, warnings())
+		}
+		return h
+	})
 }
 
 // healthOfServers asks all servers at once. The first answer of one that serves counts, since a client agent

@@ -81,6 +81,9 @@ type Config struct {
 	// Fatal is called once if this member must stop: its log failed, or it cannot read an entry. It should
 	// end the process. Apart from that it is called once with ErrRemoved, after which an orderly stop will do.
 	Fatal func(error)
+	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
+	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
+	Warnings func() []string
 	// Observer is told what this member does. Default: none.
 	Observer Observer
 	// Log receives the log lines of raft and of this package. Default: discarded.

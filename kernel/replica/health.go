@@ -206,6 +206,7 @@ func (r *Replica) healthAsLeader() Health {
 			h.add(Degraded, "%s", cause)
 		}
 	}
+	r.addWarnings(&h)
 	return h
 }
 

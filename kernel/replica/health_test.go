@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,4 +114,25 @@ func TestOnlyTheLeaderAnswersAsLeader(t *testing.T) {
 		h := r.Health()
 		require.Equal(t, Healthy, h.State, h.Message())
 	}
+}
+
+// Every member shows the warnings of a follower, even if no client queries that follower.
+func TestWarningsReachAllMembers(t *testing.T) {
+	t.Parallel()
+	var warned atomic.Uint64
+	c := newCluster(t, 3, func(cfg *Config) {
+		cfg.Warnings = func() []string {
+			if warned.Load() == cfg.ID {
+				return []string{"planted"}
+			}
+			return nil
+		}
+	})
+	leader := c.leader()
+	follower, other := c.live[(leader+1)%3], c.live[(leader+2)%3]
+	warned.Store(follower.cfg.ID)
+	c.says(other, Degraded, `member .*: planted`)
+	c.says(follower, Degraded, `member [^;]*: planted`)
+	warned.Store(0)
+	c.says(other, Healthy, ".*")
 }

@@ -13,8 +13,12 @@ import (
 )
 
 // askHealth queries the leader at addr. It also returns whether the member answered, perhaps only that it does not know this question.
-func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity) (h Health, answered bool, err error) {
-	got, peer, err := requestOnNewConn(ctx, nw, addr, self, frameAskHealth, nil)
+func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, report warningReport) (h Health, answered bool, err error) {
+	body, err := json.Marshal(report)
+	if err != nil {
+		return h, false, err
+	}
+	got, peer, err := requestOnNewConn(ctx, nw, addr, self, frameAskHealth, body)
 	answered = peer.Cluster != 0
 	if err != nil {
 		return h, answered, err
@@ -34,6 +38,7 @@ func (r *Replica) answerHealth(f frame) frame {
 	if r.Status().LeaderID != r.cfg.ID {
 		return frame{frameRefused, f.id, []byte(ErrNoLeader.Error())}
 	}
+	r.recordWarnings(f.body)
 	body, err := json.Marshal(r.healthAsLeader())
 	if err != nil {
 		return frame{frameRefused, f.id, []byte(err.Error())}
@@ -51,7 +56,7 @@ func (r *Replica) healthOfLeader(leader uint64) Health {
 	}
 	ctx, cancel := r.electionContext()
 	defer cancel()
-	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity())
+	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity(), warningReport{Member: r.cfg.ID, Warnings: r.ownWarnings()})
 	switch {
 	case err == nil:
 		return answer
@@ -62,6 +67,7 @@ func (r *Replica) healthOfLeader(leader uint64) Health {
 		h.Members[i].State = MemberFailed
 		h.add(Unhealthy, "the leader, %s, does not answer this member, %s", h.Members[i].label(), r.cfg.Name)
 	}
+	r.addWarnings(&h)
 	return h
 }
 
@@ -95,5 +101,6 @@ func (r *Replica) leaderlessHealth() Health {
 		cause += fmt.Sprintf(": %d of %d voters must answer, and there is no answer from %s", voters/2+1, voters, strings.Join(silent, " and "))
 	}
 	h.add(Unhealthy, "%s", cause)
+	r.addWarnings(&h)
 	return h
 }

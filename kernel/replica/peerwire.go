@@ -25,7 +25,7 @@ const (
 	frameLastCommitted  = 5 // body: like frameIndex, the last entry that the sender knows to be committed
 	frameAskRemoved     = 6 // body: a member id (8 bytes)
 	frameMove           = 7 // body: a command with the new peer URLs of the sender; answered like framePropose
-	frameAskHealth      = 8 // no body; only the leader responds
+	frameAskHealth      = 8 // body: a warningReport in JSON, or none; only the leader responds
 	frameAskVoucher     = 9 // body: a voucher
 	frameResult         = 16
 	frameRefused        = 17 // body: why; nothing was done

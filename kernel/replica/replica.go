@@ -61,6 +61,7 @@ type Replica struct {
 	configuration   atomic.Pointer[committedConfiguration] // nil after a restore
 	diverged        atomic.Pointer[divergence]             // nil unless members have different states, see compareHashes
 	health          HealthCache
+	warnings        warningReports
 	vouchers        vouchers
 	// conflict is set while the log refuses what a leader sends, see logConflict.
 	conflict atomic.Pointer[contradiction]
@@ -202,6 +203,9 @@ func (r *Replica) start() error {
 		r.batcher.run, r.readIndexer.run, r.takeSnapshots, r.restartRaftWhenAsked, r.deliverCommitNotices, r.audit, r.exchangeCommitted, r.manageMembers, r.catchUpAtStart,
 	} {
 		r.wg.Go(run)
+	}
+	if r.cfg.Warnings != nil {
+		r.wg.Go(r.reportWarnings)
 	}
 	return nil
 }

@@ -53,6 +53,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel/cluster", format, "maxIdentityBytes", "kernel.BuildFeatureLevel"),
 	fixed("kernel/cluster", absent, "aloneTicks", "quietRefusals", "maxNodeTextBytes", "maxCalls", "kernel.MaxMembers"),
 	fixed("transport/certs", absent, "renewBefore", "maxFileBytes"),
+	fixed("kernel/replica", absent, "warningTTL", "maxWarningBytes"),
 	fixed("kernel/cluster", uncompared, "leaveTime", "aloneTime"),
 	fixed("kernel/cluster", kind, "quietMoves", "labelLevel"),
 	fixed("kernel/archive", format, "version", "maxRatio"),

@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	// authorityLife and certificateLife are how long new certificates are valid.
-	authorityLife   = 10 * 365 * 24 * time.Hour
-	certificateLife = 365 * 24 * time.Hour
+	// AuthorityLife is the default lifetime of a CA.
+	AuthorityLife = 10 * 365 * 24 * time.Hour
+	// CertificateLife is the default lifetime of other certificates.
+	CertificateLife = 365 * 24 * time.Hour
 	// clockError is how much the clock of another machine may be late.
 	clockError = time.Hour
 )
@@ -38,17 +39,17 @@ type Issued struct {
 }
 
 // NewAuthority makes a certificate authority. A number follows its name, so that messages tell one from another.
-func NewAuthority(name string) (Issued, error) {
-	template := newTemplate(name, authorityLife)
+func NewAuthority(name string, life time.Duration) (Issued, error) {
+	template := newTemplate(name, life)
 	template.Subject.CommonName += fmt.Sprintf(" %x", template.SerialNumber.Bytes()[:4])
 	template.IsCA, template.BasicConstraintsValid = true, true
 	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageCertSign|x509.KeyUsageCRLSign, nil
 	return issue(template, nil, nil)
 }
 
-// OpenAuthority reads an authority from its files.
+// OpenAuthority reads an authority from its files. It may have expired, so that it can be renewed.
 func OpenAuthority(certFile, keyFile string) (*Authority, error) {
-	pair, err := readCertificate(certFile, keyFile)
+	pair, _, err := readCertificate(certFile, keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -84,22 +85,30 @@ func KindOf(c *x509.Certificate) Kind {
 }
 
 // Issue issues a certificate with a common name. With hosts, names or addresses, it is one for a server at
-// these. Each is one for clients, too: members connect to each other.
-func (a *Authority) Issue(kind Kind, name string, hosts []string) (Issued, error) {
-	template := newTemplate(name, certificateLife)
+// these. Each is one for clients, too: members connect to each other. It is valid for life, but no longer than the CA.
+func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Duration) (_ Issued, err error) {
+	template := newTemplate(name, life)
 	if kind != User {
 		template.Subject.OrganizationalUnit = []string{string(kind)}
 	}
-	if template.NotAfter.After(a.certificate.NotAfter) {
-		template.NotAfter = a.certificate.NotAfter
+	if template.NotAfter, err = a.limit(template.NotAfter); err != nil {
+		return Issued{}, err
 	}
 	template.addHosts(hosts)
 	return issue(template, a.certificate, a.key)
 }
 
+// limit returns notAfter, or the CA's expiry time if that is earlier. It fails if the CA is not valid now.
+func (a *Authority) limit(notAfter time.Time) (time.Time, error) {
+	if notAfter.After(a.certificate.NotAfter) {
+		notAfter = a.certificate.NotAfter
+	}
+	return notAfter, checkValidity("the CA", a.certificate)
+}
+
 // SelfSigned makes a certificate for a server that signs itself.
 func SelfSigned(hosts []string) (Issued, error) {
-	template := newTemplate("holdfast", certificateLife)
+	template := newTemplate("holdfast", CertificateLife)
 	template.addHosts(hosts)
 	return issue(template, nil, nil)
 }
@@ -109,8 +118,8 @@ const renewBefore = 30 * 24 * time.Hour
 
 // Covers reports whether there is a certificate that is valid for all hosts, and will be for some time.
 func Covers(certFile, keyFile string, hosts []string) bool {
-	pair, err := readCertificate(certFile, keyFile)
-	return err == nil && time.Until(pair.Leaf.NotAfter) > renewBefore &&
+	pair, _, err := readCertificate(certFile, keyFile)
+	return err == nil && checkValidity(certFile, pair.Leaf) == nil && time.Until(pair.Leaf.NotAfter) > renewBefore &&
 		!slices.ContainsFunc(hosts, func(h string) bool { return pair.Leaf.VerifyHostname(h) != nil })
 }
 

@@ -8,5 +8,6 @@
 //   - TLS 1.2 is the least version.
 //   - A session is never resumed. So a certificate that is revoked, or whose authority is no longer trusted,
 //     opens no new connection. Connections that are open stay open.
-//   - If changed files cannot be used, the certificates from before stay in use, and the log says why.
+//   - If changed files cannot be used, the certificates from before stay in use, the log says why, and the files are
+//     retried every second.
 package certs

@@ -85,16 +85,22 @@ func readRevocations(name string, authorities []*x509.Certificate) (revocationLi
 	if err != nil {
 		return nil, err
 	}
-	revoked := revocationList{}
 	for _, list := range lists {
 		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
 			return nil, fmt.Errorf("%s: none of the trusted authorities has signed the list of %q; remove it, or add its issuer to the CA file", name, list.Issuer)
 		}
+	}
+	return revokedIn(lists), nil
+}
+
+func revokedIn(lists []*x509.RevocationList) revocationList {
+	revoked := revocationList{}
+	for _, list := range lists {
 		for _, entry := range list.RevokedCertificateEntries {
 			revoked[certificateID{string(list.RawIssuer), entry.SerialNumber.String()}] = true
 		}
 	}
-	return revoked, nil
+	return revoked
 }
 
 // parseRevocations returns the lists in a file of PEM blocks or concatenated DER. There is at least one. Anything else in

@@ -12,14 +12,15 @@ import (
 	"time"
 )
 
-// Revoke adds a certificate to the authority's list of revoked ones, or begins that list.
+// Revoke adds a certificate, and those that it has replaced by renewal, to the authority's list of revoked ones, or begins that list.
 func (a *Authority) Revoke(listFile, certFile string) error {
-	revoked, err := readAuthorities(certFile)
+	chain, err := a.readIssued(certFile)
 	if err != nil {
 		return err
 	}
-	if err := revoked[0].CheckSignatureFrom(a.certificate); err != nil {
-		return fmt.Errorf("%s: not a certificate of this authority: %w; only its own can be revoked", certFile, err)
+	revoked, err := readReplaced(certFile, chain[0])
+	if err != nil {
+		return err
 	}
 	list := &x509.RevocationList{Number: big.NewInt(0), ThisUpdate: time.Now(), NextUpdate: a.certificate.NotAfter}
 	var others []byte // the lists of other authorities stay as they are
@@ -40,18 +41,14 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 		}
 	}
 	list.Number = new(big.Int).Add(list.Number, big.NewInt(1))
-	list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
-		x509.RevocationListEntry{SerialNumber: revoked[0].SerialNumber, RevocationTime: list.ThisUpdate})
+	for _, c := range revoked {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: list.ThisUpdate})
+	}
 	content, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
 	if err != nil {
 		return fmt.Errorf("sign the list of revoked certificates: %w", err)
 	}
-	// A member that reads the file at this moment gets the old or the new list.
-	next := listFile + ".new"
-	if err := writeNew(next, append(encodeList(content), others...), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(next, listFile)
+	return replace(listFile, append(encodeList(content), others...))
 }
 
 func encodeList(der []byte) []byte {

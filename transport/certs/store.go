@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"sync"
 	"time"
 )
@@ -29,6 +28,11 @@ type Options struct {
 	AllowedName string
 	// Members refuses certificates that are only for clients: who may use the store may not speak as a member.
 	Members bool
+	// Hosts are the names and addresses at which others connect to this port. Dials is set if this side presents its
+	// certificate as a client, too. Both are for [Store.Check]. Changed files that fail these checks do not replace
+	// files that pass them.
+	Hosts []string
+	Dials bool
 	// NoAgentServers refuses to connect to a server with an agent certificate, which could pose as a member on the same host.
 	NoAgentServers bool
 	// Tolerate, if not nil, is called with the reason when a client's certificate would be refused. The client is
@@ -49,20 +53,35 @@ type Store struct {
 	options Options
 
 	mu      sync.Mutex
-	stamps  [4]stamp // of the files when they were read last
+	stamps  stamps    // of the files when they were read last
+	retry   time.Time // when files that could not be used are read again; zero if they are in use
+	failure string    // why they could not be used
 	current *loaded
 }
 
-// stamp tells whether a file has changed.
-type stamp struct {
-	size     int64
-	modified time.Time
+// retryInterval is the pause between attempts to load files that could not be used. The cause may go away without a change
+// of the files' stamps: a clock catches up, or permissions are corrected.
+const retryInterval = time.Second
+
+// stamps tell whether the files have changed. An entry is nil if there is no such file.
+type stamps [4]os.FileInfo
+
+func (s stamps) equal(other stamps) bool {
+	for i, a := range s {
+		b := other[i]
+		if (a == nil) != (b == nil) || a != nil && (!os.SameFile(a, b) || a.Size() != b.Size() || !a.ModTime().Equal(b.ModTime())) {
+			return false
+		}
+	}
+	return true
 }
 
 // loaded is what the files contain.
 type loaded struct {
-	certificate    *tls.Certificate // nil: none
-	authorities    *x509.CertPool   // nil: those of the operating system
+	certificate    *tls.Certificate    // nil: none
+	authorities    *x509.CertPool      // nil: those of the operating system
+	chain          []*x509.Certificate // of CertFile
+	lastAuthority  *x509.Certificate   // see Expiries; nil without a CAFile
 	revoked        revocationList
 	server, client *tls.Config
 }
@@ -89,33 +108,42 @@ func (s *Store) Kind() Kind {
 	return User
 }
 
-// now reads the files again if they have changed.
+// Reload reads the files again, even if they seem unchanged.
+func (s *Store) Reload() {
+	s.mu.Lock()
+	s.retry, s.failure = time.Now(), ""
+	s.mu.Unlock()
+	s.now()
+}
+
+// now reads the files again if they have changed, or if a retry is due.
 func (s *Store) now() *loaded {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stamps := s.options.stamps()
-	if stamps == s.stamps {
+	if stamps.equal(s.stamps) && (s.retry.IsZero() || time.Now().Before(s.retry)) {
 		return s.current
 	}
 	s.stamps = stamps
 	changed, err := s.options.load()
-	if err != nil {
-		changed = s.current
+	if err == nil && s.current.checkPurpose(&s.options) == nil {
+		err = changed.checkPurpose(&s.options)
 	}
-	s.current = changed
-	if s.options.Changed != nil {
+	if s.options.Changed != nil && (err == nil || err.Error() != s.failure) {
 		s.options.Changed(err)
 	}
+	if err != nil {
+		s.retry, s.failure = time.Now().Add(retryInterval), err.Error()
+		return s.current
+	}
+	s.current, s.retry, s.failure = changed, time.Time{}, ""
 	return changed
 }
 
-func (o *Options) stamps() (list [4]stamp) {
+func (o *Options) stamps() (list stamps) {
 	for i, name := range []string{o.CertFile, o.KeyFile, o.CAFile, o.CRLFile} {
-		if name == "" {
-			continue
-		}
-		if info, err := os.Stat(name); err == nil {
-			list[i] = stamp{info.Size(), info.ModTime()}
+		if name != "" {
+			list[i], _ = os.Stat(name) // load reports the error
 		}
 	}
 	return list
@@ -126,7 +154,9 @@ func (o *Options) load() (*loaded, error) {
 	var err error
 	switch {
 	case o.CertFile != "":
-		l.certificate, err = readCertificate(o.CertFile, o.KeyFile)
+		if l.certificate, l.chain, err = readCertificate(o.CertFile, o.KeyFile); err == nil {
+			err = checkValidity(o.CertFile, l.chain[0])
+		}
 	case o.SelfSigned:
 		l.certificate, err = makeCertificate()
 	}
@@ -138,7 +168,7 @@ func (o *Options) load() (*loaded, error) {
 		if trusted, err = readAuthorities(o.CAFile); err != nil {
 			return nil, err
 		}
-		l.authorities = x509.NewCertPool()
+		l.authorities, l.lastAuthority = x509.NewCertPool(), lastToExpire(trusted, l.chain)
 		for _, a := range trusted {
 			l.authorities.AddCert(a)
 		}
@@ -160,16 +190,7 @@ func (l *loaded) configure(o *Options) {
 		DynamicRecordSizingDisabled: true, // a response takes fewer system calls
 	}
 	l.server, l.client = common.Clone(), common.Clone()
-	check := func(state tls.ConnectionState) error {
-		peer := state.PeerCertificates[0]
-		switch name := peer.Subject.CommonName; {
-		case o.AllowedName != "" && name != o.AllowedName:
-			return fmt.Errorf("the certificate is for %q, and only %q is allowed", name, o.AllowedName)
-		case o.Members && !isForServers(peer):
-			return fmt.Errorf("the certificate of %q is only for clients, and a member needs one for servers, too", name)
-		}
-		return l.revoked.check(state)
-	}
+	check := func(state tls.ConnectionState) error { return l.checkPeer(o, state) }
 	l.client.VerifyConnection = func(state tls.ConnectionState) error {
 		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {
 			return fmt.Errorf("the certificate of %q is for a client agent, not for a member", peer.Subject.CommonName)
@@ -202,10 +223,16 @@ func (l *loaded) configure(o *Options) {
 	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.certificate, nil }
 }
 
-// isForServers reports whether a certificate may be that of a server. One without restrictions may.
-func isForServers(c *x509.Certificate) bool {
-	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+// checkPeer applies the rules that package tls does not know to the other side's certificate.
+func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
+	peer := state.PeerCertificates[0]
+	switch name := peer.Subject.CommonName; {
+	case o.AllowedName != "" && name != o.AllowedName:
+		return fmt.Errorf("the certificate is for %q, and only %q is allowed", name, o.AllowedName)
+	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
+		return fmt.Errorf("the certificate of %q is only for clients, and a member needs one for servers, too", name)
+	}
+	return l.revoked.check(state)
 }
 
 // verifyClient does what package tls does for tls.RequireAndVerifyClientCert.
@@ -231,31 +258,36 @@ func makeCertificate() (*tls.Certificate, error) {
 	return &pair, err
 }
 
-// readCertificate reads a certificate with its key, and checks that it is valid now.
-func readCertificate(certFile, keyFile string) (*tls.Certificate, error) {
+// readCertificate reads a certificate chain with its key.
+func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certificate, error) {
 	certificate, err := readFile(certFile)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	key, err := readFile(keyFile)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if _, err := parseCertificates(certFile, certificate); err != nil {
-		return nil, err
+	chain, err := parseCertificates(certFile, certificate)
+	if err != nil {
+		return nil, nil, err
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return nil, fmt.Errorf("%s and %s: %w; name a certificate and its own key, in PEM", certFile, keyFile, err)
+		return nil, nil, fmt.Errorf("%s and %s: %w; name a certificate and its own key, in PEM", certFile, keyFile, err)
 	}
+	return &pair, chain, nil
+}
+
+// checkValidity checks that a certificate is valid now.
+func checkValidity(file string, c *x509.Certificate) error {
 	switch now := time.Now(); {
-	case now.After(pair.Leaf.NotAfter):
-		return nil, fmt.Errorf("%s: the certificate expired at %s; replace it", certFile, pair.Leaf.NotAfter.Format(time.RFC3339))
-	case now.Before(pair.Leaf.NotBefore):
-		return nil, fmt.Errorf("%s: the certificate is valid from %s on, and it is %s; check this machine's clock",
-			certFile, pair.Leaf.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	case now.After(c.NotAfter):
+		return fmt.Errorf("%s: the certificate expired at %s; renew it with \"holdfast cert renew\", or replace it", file, c.NotAfter.Format(time.RFC3339))
+	case now.Before(c.NotBefore):
+		return fmt.Errorf("%s: the certificate is not valid before %s; check this machine's clock", file, c.NotBefore.Format(time.RFC3339))
 	}
-	return &pair, nil
+	return nil
 }
 
 // maxFileBytes is the largest file that is read. A bundle of all public authorities has 250 KiB.

@@ -17,7 +17,7 @@ import (
 func authority(t *testing.T, dir, name string) *Authority {
 	t.Helper()
 	cert, key := filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")
-	issued, err := NewAuthority(name)
+	issued, err := NewAuthority(name, AuthorityLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(cert, key))
 	a, err := OpenAuthority(cert, key)
@@ -34,7 +34,7 @@ func (a *Authority) issueFiles(t *testing.T, dir, name string) Options {
 	if name != "user" {
 		hosts = []string{"127.0.0.1", "localhost"}
 	}
-	issued, err := a.Issue(User, name, hosts)
+	issued, err := a.Issue(User, name, hosts, CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 	return o
@@ -167,7 +167,7 @@ func TestWrongFiles(t *testing.T) {
 	}
 	_, err := OpenAuthority(good.CertFile, good.KeyFile)
 	require.ErrorContains(t, err, "not the certificate of an authority")
-	issued, err := NewAuthority("ca")
+	issued, err := NewAuthority("ca", AuthorityLife)
 	require.NoError(t, err)
 	require.ErrorContains(t, issued.Save(path("ca.crt"), path("ca.key")), "there is such a file already")
 }

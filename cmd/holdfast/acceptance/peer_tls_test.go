@@ -62,12 +62,12 @@ func restartEach(ctx context.Context, t *testing.T, c *process.Cluster, flags ..
 // peerCertificate makes a certificate for members on this machine, and returns the flags that name it.
 func peerCertificate(t *testing.T, dir string) []string {
 	path := func(name string) string { return filepath.Join(dir, name) }
-	ca, err := certs.NewAuthority("test")
+	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
 	require.NoError(t, err)
 	require.NoError(t, ca.Save(path("ca.crt"), path("ca.key")))
 	authority, err := certs.OpenAuthority(path("ca.crt"), path("ca.key"))
 	require.NoError(t, err)
-	member, err := authority.Issue(certs.Member, "member", []string{"127.0.0.1"})
+	member, err := authority.Issue(certs.Member, "member", []string{"127.0.0.1"}, certs.CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, member.Save(path("member.crt"), path("member.key")))
 	return []string{"--peer-cert-file", path("member.crt"), "--peer-key-file", path("member.key"), "--peer-trusted-ca-file", path("ca.crt")}

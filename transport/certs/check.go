@@ -1,0 +1,108 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Expiry is the time at which one of a store's files stops working.
+type Expiry struct {
+	File string
+	// Name is the common name of the certificate that expires.
+	Name     string
+	NotAfter time.Time
+}
+
+// Expiries returns when the certificate file and the CA file in use expire. For a chain, that is its first certificate to
+// expire. For a CA bundle it is the last one among the issuers of the store's certificate, or among all if none is an
+// issuer, because a bundle keeps its old CA during a rotation.
+func (s *Store) Expiries() (list []Expiry) {
+	l := s.now()
+	if s.options.CertFile != "" {
+		list = append(list, expiryOf(s.options.CertFile, slices.MinFunc(l.chain, byExpiry)))
+	}
+	if l.lastAuthority != nil {
+		list = append(list, expiryOf(s.options.CAFile, l.lastAuthority))
+	}
+	return list
+}
+
+func expiryOf(file string, c *x509.Certificate) Expiry {
+	return Expiry{file, c.Subject.CommonName, c.NotAfter}
+}
+
+func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+
+// lastToExpire selects the CA that Expiries reports.
+func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
+	issuers := slices.DeleteFunc(slices.Clone(trusted), func(a *x509.Certificate) bool {
+		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return string(c.RawIssuer) == string(a.RawSubject) })
+	})
+	if len(issuers) == 0 {
+		issuers = trusted
+	}
+	return slices.MaxFunc(issuers, byExpiry)
+}
+
+// Check returns the reasons why the other side of a connection would reject the files in use, assuming that all members
+// have the same options.
+func (s *Store) Check() error {
+	l, o := s.now(), &s.options
+	var expired error
+	for _, e := range s.Expiries() {
+		if time.Now().After(e.NotAfter) {
+			expired = errors.Join(expired, fmt.Errorf("%s: the certificate of %q expired at %s; replace it", e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
+		}
+	}
+	if err := errors.Join(expired, l.checkPurpose(o)); err != nil || !o.Members || l.chain == nil {
+		return err
+	}
+	err := l.verifyClient(l.chain)
+	if err == nil {
+		err = l.checkPeer(o, tls.ConnectionState{PeerCertificates: l.chain})
+	}
+	if err != nil {
+		return fmt.Errorf("%s: members that trust %s would reject it: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
+	}
+	return nil
+}
+
+// checkPurpose checks the usage and the hosts of the store's certificate.
+func (l *loaded) checkPurpose(o *Options) error {
+	if l.chain == nil {
+		return nil
+	}
+	leaf := l.chain[0]
+	const advice = `issue one with "holdfast cert issue NAME HOST..."`
+	switch {
+	case len(o.Hosts) > 0 && !allows(leaf, x509.ExtKeyUsageServerAuth):
+		return fmt.Errorf("%s: the certificate is not valid for servers (its extended key usage lacks serverAuth); %s", o.CertFile, advice)
+	case o.Dials && !allows(leaf, x509.ExtKeyUsageClientAuth):
+		return fmt.Errorf("%s: the certificate is not valid for clients (its extended key usage lacks clientAuth), but this node connects to members with it; %s", o.CertFile, advice)
+	}
+	for _, host := range o.Hosts {
+		if host, _, _ = strings.Cut(host, "%"); leaf.VerifyHostname(host) != nil {
+			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s, only for %v; %s, or advertise one of its hosts", o.CertFile, host, hostsOf(leaf), advice)
+		}
+	}
+	return nil
+}
+
+// allows reports whether a certificate has an extended key usage. One without restrictions has all.
+func allows(c *x509.Certificate, usage x509.ExtKeyUsage) bool {
+	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(c.ExtKeyUsage, usage) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
+
+func hostsOf(c *x509.Certificate) []string {
+	hosts := slices.Clone(c.DNSNames)
+	for _, ip := range c.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return hosts
+}

@@ -1,0 +1,102 @@
+package certs
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+)
+
+// replacedSuffix marks the file with the certificates that renewals have replaced. They have the same key as the current
+// one, so Revoke revokes them too.
+const replacedSuffix = ".replaced"
+
+// Renew replaces certFile with a certificate that is valid for life from now on, but no longer than the CA. The key, subject
+// and hosts stay the same, so nodes need only this one file. certFile may have expired, and may be the CA's own. Renew
+// rejects a certificate that is revoked in listFile, if that exists. It returns the new expiry time.
+func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.Time, error) {
+	chain, err := a.readIssued(certFile)
+	if err != nil {
+		return time.Time{}, err
+	}
+	old, t, parent := chain[0], newTemplate("", life), a.certificate
+	next := *old
+	next.SerialNumber, next.NotBefore, next.NotAfter = t.SerialNumber, t.NotBefore, t.NotAfter
+	if old.Equal(a.certificate) {
+		parent = &next
+	} else if next.NotAfter, err = a.limit(next.NotAfter); err != nil {
+		return time.Time{}, err
+	} else if err := keepReplaced(listFile, certFile, old); err != nil {
+		return time.Time{}, err
+	}
+	der, err := x509.CreateCertificate(rand.Reader, &next, parent, old.PublicKey, a.key)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("sign the certificate: %w", err)
+	}
+	chain[0] = &x509.Certificate{Raw: der}
+	return next.NotAfter, replace(certFile, encodeCertificates(chain))
+}
+
+// keepReplaced records a certificate that is about to be renewed, unless it is revoked.
+func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
+	lists, err := parseRevocations(listFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := revokedIn(lists).check(tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}); err != nil {
+		return fmt.Errorf("%s: %w; remove its files and issue a new one, which has a new key", certFile, err)
+	}
+	replaced, err := readReplaced(certFile, old)
+	if err != nil {
+		return err
+	}
+	return replace(certFile+replacedSuffix, encodeCertificates(replaced))
+}
+
+// readReplaced returns current, the certificate in certFile, and its predecessors with the same key.
+func readReplaced(certFile string, current *x509.Certificate) ([]*x509.Certificate, error) {
+	earlier, err := readAuthorities(certFile + replacedSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	list := []*x509.Certificate{current}
+	for _, c := range earlier {
+		if string(c.RawSubjectPublicKeyInfo) == string(current.RawSubjectPublicKeyInfo) {
+			list = append(list, c)
+		}
+	}
+	return list, nil
+}
+
+// readIssued reads a chain whose first certificate this CA has signed.
+func (a *Authority) readIssued(certFile string) ([]*x509.Certificate, error) {
+	chain, err := readAuthorities(certFile)
+	if err != nil {
+		return nil, err
+	}
+	if err := chain[0].CheckSignatureFrom(a.certificate); err != nil {
+		return nil, fmt.Errorf("%s: not a certificate of this authority: %w; use the CA that issued it", certFile, err)
+	}
+	return chain, nil
+}
+
+func encodeCertificates(list []*x509.Certificate) (content []byte) {
+	for _, c := range list {
+		content = append(content, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return content
+}
+
+// replace writes a public file atomically: a node that reads it meanwhile gets the old or the new content.
+func replace(name string, content []byte) error {
+	next := name + ".new"
+	if err := writeNew(next, content, 0o644); err != nil {
+		return err
+	}
+	return os.Rename(next, name)
+}
