@@ -18,7 +18,7 @@ RACE_PKGS  = ./kernel/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepse
 GUEST_PKGS = ./kernel/... ./wal/... ./transport/... ./httpd/...
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster test check lint race fuzz sim guest bench faults etcd35 etcd36 release clean
+.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults etcd35 etcd36 release clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -48,7 +48,7 @@ test: ## run the tests (a few minutes)
 	CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath" \
 	  $(GO) test -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS) $(WAITING) ./...
 
-check: lint race sim ## all that has to hold before a change is done (half an hour)
+check: lint cross race sim ## all that has to hold before a change is done (half an hour)
 	$(MAKE) test TAGS=gate
 
 lint: ## formatting, vet, staticcheck, and the house rules of lint_test.go
@@ -58,6 +58,10 @@ lint: ## formatting, vet, staticcheck, and the house rules of lint_test.go
 	GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
 	$(GO) tool staticcheck -tags gate,faults ./...
 	$(GO) test -count=1 .
+
+# Without optimization, which takes half of the time and finds no errors.
+cross: ## check that the daemon compiles for 32 bits
+	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build -trimpath -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
 race: ## tests under the race detector
 	$(GO) test -race -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)

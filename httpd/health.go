@@ -67,6 +67,17 @@ func (s *Server) serveReadyz(ctx *fasthttp.RequestCtx, _ *requestState) {
 	ctx.Response.SetBodyString("ready\n")
 }
 
+// serveOpsHealth is /readyz in the format of etcd's /health. With serializable=true, which liveness probes send, it
+// needs no quorum.
+func (s *Server) serveOpsHealth(ctx *fasthttp.RequestCtx, _ *requestState) {
+	ctx.Response.Header.SetContentType(typeText)
+	ctx.Response.SetBodyString(`{"health":"true"}`)
+	if !ctx.QueryArgs().GetBool("serializable") && s.whyNotReady() != "" {
+		ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
+		ctx.Response.SetBodyString(`{"health":"false"}`)
+	}
+}
+
 // whyNotReady returns "" if this node serves reads and writes. It tries to read, because the health alone
 // does not say whether reads succeed here.
 func (s *Server) whyNotReady() string {

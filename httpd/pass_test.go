@@ -118,7 +118,8 @@ func TestClientAgentPassesOn(t *testing.T) {
 	}{
 		{"PUT", "/v2/keys/a", "value=1", 201}, {"PUT", "/v2/keys/a", "value=2&prevValue=3", 412}, {"GET", "/v2/keys/a", "", 200},
 		{"GET", "/v2/keys/a?wait=true&waitIndex=x", "", 400}, {"GET", "/v1/snapshot", "", 200}, {"DELETE", "/v2/keys/a", "", 200},
-		{"GET", "/v2/members", "", 200}, {"GET", "/v1/agent/none", "", 404},
+		{"GET", "/v2/members", "", 200}, {"GET", "/v1/agent/none", "", 501}, {"GET", "/v1/kv/?recurse", "", 501}, {"PUT", "/v1/session/create", "", 501},
+		{"GET", "/v1/catalog/nodes", "", 501}, {"GET", "/v1/status/peers?filter=x", "", 501}, {"POST", "/v3/kv/range", "", 501}, {"GET", "/v1/keys", "", 404},
 	} {
 		resp, _ := c.ask(4, row.method, row.target, row.body)
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
@@ -145,7 +146,7 @@ func TestClientAgentAsksForRights(t *testing.T) {
 		method, target string
 		status         int // for root
 	}{
-		{"GET", "members", 200}, {"GET", "self?pretty", 200}, {"GET", "metrics", 200}, {"GET", "none", 404},
+		{"GET", "members", 200}, {"GET", "self?pretty", 200}, {"GET", "metrics", 200}, {"GET", "none", 501},
 		{"PUT", "force-leave/nobody", 500}, {"PUT", "force-leave/n3?prune", 200},
 	} {
 		for user, want := range map[string]int{"": 403, "ann": 403, "root": r.status} {

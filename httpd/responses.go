@@ -96,7 +96,7 @@ func tooLarge(c *kernel.Command) *kernel.Error {
 	case len(c.PrevValue) > kernel.MaxValueBytes:
 		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, kernel.MaxValueBytes))
 	case c.HasTTL && c.TTLSeconds > kernel.MaxTTLSeconds:
-		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" is more than %d seconds`, kernel.MaxTTLSeconds))
+		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" is more than %d seconds`, int64(kernel.MaxTTLSeconds)))
 	}
 	return newError(kernel.CodeInvalidField, fmt.Sprintf(
 		"the key is longer than %d bytes or deeper than %d names", kernel.MaxPathBytes, kernel.MaxDepth))

@@ -5,6 +5,7 @@ import (
 	"html"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -99,6 +100,8 @@ var metricsRoute = route{path: "/metrics", read: public, write: public, serve: (
 func opsRoutes() []route {
 	return []route{
 		{path: "/healthz", read: public, serve: (*Server).serveHealthz},
+		{path: "/livez", read: public, serve: (*Server).serveHealthz}, // this and /health are at etcd's --listen-metrics-urls
+		{path: "/health", read: public, serve: (*Server).serveOpsHealth},
 		{path: "/readyz", read: public, serve: (*Server).serveReadyz},
 		metricsRoute,
 		{path: "/debug/kernel", read: public, serve: (*Server).serveKernel},
@@ -221,7 +224,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, x *requestState) {
 		return
 	}
 	if x.route == nil {
-		notFound(ctx)
+		noRoute(ctx, string(x.path))
 		return
 	}
 	h := &ctx.Request.Header
@@ -249,6 +252,18 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, x *requestState) {
 		ctx.Response.Reset()
 		s.setCORS(ctx)
 		s.deny(ctx, x, d)
+	}
+}
+
+// noRoute responds to a path without a route. Where a real API has the path, a 404 would look like an empty result.
+func noRoute(ctx *fasthttp.RequestCtx, path string) {
+	switch {
+	case consul.IsPath(path):
+		consul.NotImplemented(ctx)
+	case strings.HasPrefix(path, "/v3/") || strings.HasPrefix(path, "/v3beta/") || strings.HasPrefix(path, "/v3alpha/"):
+		plainError(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement etcd's v3 API; configure the client for the v2 API (/v2/keys)")
+	default:
+		notFound(ctx)
 	}
 }
 

@@ -245,7 +245,7 @@ func TestOps(t *testing.T) {
 	require.Regexp(t, `^\{"index":\d+,"history_hash":"[0-9a-f]{16}","state_hash":"[0-9a-f]+","applied":\d+\}\n$`, body)
 	for target, want := range map[string]int{
 		"/debug/kernel?index=x": 400, "/debug/kernel?index=0": 400, "/debug/kernel?index=": 400,
-		"/debug/kernel?index=999999": 404, "/nowhere": 404,
+		"/debug/kernel?index=999999": 404, "/nowhere": 404, "/livez": 200, "/health": 200, "/health?serializable=true": 200,
 	} {
 		status, _ := ask("GET", target)
 		require.Equal(t, want, status, target)
@@ -256,6 +256,8 @@ func TestOps(t *testing.T) {
 	status, _ = ask("GET", "/healthz")
 	require.Equal(t, 503, status)
 	status, _ = ask("GET", "/readyz")
+	require.Equal(t, 503, status)
+	status, _ = ask("GET", "/health")
 	require.Equal(t, 503, status)
 }
 

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -287,8 +288,8 @@ func (n *nemesis) blackout(f *Fault) (string, func()) {
 }
 
 // blackoutID is greater than the IDs of all faults. The part of each member in a blackout has an ID
-// of its own for its draws.
-const blackoutID = 1 << 40
+// of its own for its draws. It is smaller where an int has 32 bits.
+const blackoutID = 1 << min(40, bits.UintSize-2)
 
 // pause gives a process no turns for some time, as SIGSTOP does.
 func (n *nemesis) pause(f *Fault) (string, func()) {

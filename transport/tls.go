@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 )
 
@@ -60,7 +61,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	cfg := n.cfg.Client().Clone()
 	if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {
-		cfg.ServerName = host
+		cfg.ServerName, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
 	secured.peerPort = n.cfg.PeerPort

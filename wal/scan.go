@@ -37,8 +37,8 @@ func segmentName(first uint64) string { return fmt.Sprintf("%020d", first) }
 func segmentPath(dir string, first uint64) string { return filepath.Join(dir, segmentName(first)) }
 
 // listSegments returns the first indices of all segment files in a directory, in ascending order.
-// Names with a suffix are an error. tidwall/wal uses such names for its own truncations, which this
-// package never calls.
+// A copy of a segment, such as NAME.bak next to NAME, is ignored. Other names with a suffix are an error: the segment
+// was renamed, or tidwall/wal would take the file for one of its own truncations, which this package never calls.
 func listSegments(dir string) ([]uint64, error) {
 	files, err := os.ReadDir(dir) // sorted by name, and so by index
 	if err != nil {
@@ -51,6 +51,9 @@ func listSegments(dir string) ([]uint64, error) {
 			continue
 		}
 		first, err := strconv.ParseUint(name[:segmentNameLen], 10, 64)
+		if suffix := name[segmentNameLen:]; len(firsts) > 0 && firsts[len(firsts)-1] == first && !strings.HasSuffix(suffix, ".START") && !strings.HasSuffix(suffix, ".END") {
+			continue
+		}
 		if err != nil || first == 0 || len(name) > segmentNameLen || f.IsDir() {
 			return nil, &Fault{File: filepath.Join(dir, name), Cause: "not a file that this log has written"}
 		}

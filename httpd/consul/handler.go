@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -85,10 +86,31 @@ func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
 			fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+method+" not allowed")
 			return
 		}
+		if len(ctx.QueryArgs().Peek("filter")) > 0 {
+			fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement Consul's filter parameter; filter the result in the client")
+			return
+		}
 		e.serve(h, work, ctx, argument)
 		return
 	}
-	NotFound(ctx)
+	NotImplemented(ctx)
+}
+
+// families are the first elements below /v1 of the paths in Consul's HTTP API.
+var families = strings.Fields(`acl agent catalog config connect coordinate discovery-chain event exported-services health
+	imported-services internal kv namespace namespaces operator partition partitions peering peerings query session status txn`)
+
+// IsPath reports whether a path belongs to Consul's HTTP API, whether Holdfast implements it or not.
+func IsPath(path string) bool {
+	rest, ok := strings.CutPrefix(path, "/v1/")
+	family, _, _ := strings.Cut(rest, "/")
+	return ok && slices.Contains(families, family)
+}
+
+// NotImplemented responds with 501. Consul's clients would take a 404 for an empty result.
+func NotImplemented(ctx *fasthttp.RequestCtx) {
+	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement this part of Consul's API, only membership, Raft and snapshots; "+
+		"keys are at /v2/keys (etcd's v2 API): see docs/http-api.md")
 }
 
 // OtherDatacenter reports whether a request is for another datacenter than ours, to which there is no path.

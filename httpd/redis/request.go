@@ -3,6 +3,7 @@ package redis
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"regexp"
@@ -114,7 +115,11 @@ func parseRequest(action string, body []byte) (*request, []Warning, *Problem) {
 		}
 	}
 	warnings := r.warnings(all)
-	return r, warnings[:min(len(warnings), maxWarnings)], r.check(action)
+	if omitted := len(warnings) - maxWarnings; omitted > 0 {
+		warnings = warnings[:maxWarnings]
+		warnings[maxWarnings-1].Message += fmt.Sprintf(" (%d more warnings are omitted)", omitted)
+	}
+	return r, warnings, r.check(action)
 }
 
 // maxWarnings limits what is kept of a request with many unknown fields.

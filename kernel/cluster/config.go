@@ -159,6 +159,9 @@ func hostPort(raw string) (string, error) {
 	return u.Host, nil
 }
 
+// peerURLOf is the inverse of hostPort. It escapes the zone of an IPv6 address.
+func peerURLOf(addr string) string { return (&url.URL{Scheme: "http", Host: addr}).String() }
+
 // hasPeerURL reports whether a member is at a URL. The scheme does not matter: a member that was added with https
 // is the same.
 func hasPeerURL(m *kernel.Member, url string) bool {

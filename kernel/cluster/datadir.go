@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -34,19 +35,36 @@ func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile
 // path describe the operation. A build with fault injection replaces it (faults.go).
 var diskOp = func(op, path string, do func() error) error { return do() }
 
-// checkEntries returns an error if a directory holds what is not of holdfast, or cannot be read.
+// checkEntries returns an error if a directory cannot be read, or if it looks like a mistaken --data-dir: it has other
+// files, and no node has used it yet. Once a node has used it, other files are harmless.
 func checkEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("data directory: %s: %w; give --data-dir a directory that this user may read and write", dir, err)
 	}
-	ours := map[string]bool{raftDir: true, raftDir + oldSuffix: true, unfinishedFile: true, tmpDir: true, lockFile: true, keystoreDir: true, TLSDir: true}
+	has := func(name string) bool {
+		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
+	}
+	if HasMember(dir) || has(lockFile) && (has(raftDir) || has(tmpDir)) {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
+		return fmt.Errorf("data directory: %s: %w: it contains etcd's data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client", dir, ErrNotDataDirectory)
+	}
+	ours := []string{raftDir, raftDir + oldSuffix, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
-		if !ours[e.Name()] && !strings.HasPrefix(e.Name(), leftPrefix) {
+		if !slices.Contains(ours, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
 			return fmt.Errorf("data directory: %s: %w: it holds %q; give --data-dir an empty directory or one of holdfast's own", dir, ErrNotDataDirectory, e.Name())
 		}
 	}
 	return nil
+}
+
+// isIncidental reports whether an entry is one that file systems, mounts and start scripts put into an empty directory.
+func isIncidental(e fs.DirEntry) bool {
+	name := e.Name()
+	return strings.HasPrefix(name, ".") || slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir"}, name) ||
+		!e.IsDir() && slices.Contains([]string{".out", ".log", ".pid", ".yaml", ".yml", ".snap"}, filepath.Ext(name))
 }
 
 // prepareDataDir creates the data directory, or checks that it is a data directory of holdfast.

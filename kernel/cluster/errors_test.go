@@ -40,6 +40,26 @@ func TestNotDataDirectory(t *testing.T) {
 	require.Equal(t, []string{"letters.txt"}, files(t, dir))
 }
 
+// What a fresh volume contains does not prevent the first start, and no stray file prevents a restart.
+func TestStrayFiles(t *testing.T) {
+	dir := t.TempDir()
+	for _, strays := range [][]string{
+		{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
+		{"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes", "raft/log/00000000000000000001.bak", "raft/snapshots/notes"},
+	} {
+		for _, name := range strays {
+			if path := filepath.Join(dir, name); name[len(name)-1] == '/' {
+				require.NoError(t, os.MkdirAll(path, 0o700))
+			} else {
+				require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
+			}
+		}
+		m, err := Start(context.Background(), config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+		require.NoError(t, err)
+		require.NoError(t, m.Close())
+	}
+}
+
 func TestDataDirIsAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))

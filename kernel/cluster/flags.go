@@ -19,7 +19,7 @@ func (m *Member) compareFlags(id memberIdentity) error {
 	var members []string
 	own := "" // this member's URL
 	for _, v := range m.replica.Servers() {
-		url := "http://" + v.Addr
+		url := peerURLOf(v.Addr)
 		members = append(members, url)
 		if v.ID == id.Member {
 			own = url

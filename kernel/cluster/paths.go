@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // An idle server can be told to keep parts of its data directory elsewhere. These become symbolic links. So they
@@ -63,7 +64,7 @@ func (a *Agent) CheckPaths(persistent, ephemeral string) error {
 		return nil // old data in it is set aside, or replaced, as always
 	case HasMember(persistent):
 		return &PathError{target, "has the data of a member; name another directory, or go on with that data: recover_cluster"}
-	case !isEmpty(target):
+	case !isUnused(target):
 		return &PathError{target, "is not empty; name another directory"}
 	}
 	return a.checkOwnRaftDir()
@@ -81,6 +82,12 @@ func (a *Agent) checkOwnRaftDir() error {
 func isEmpty(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
+}
+
+// isUnused is isEmpty, but allows for entries such as lost+found.
+func isUnused(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return len(slices.DeleteFunc(entries, isIncidental)) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
 }
 
 // usePaths makes an idle server keep its log and snapshots in the directory persistent, and what may be deleted in

@@ -110,7 +110,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	r.Index, r.Keys = state.Index(), state.View().Keys()
 	known := false
 	if r.Member, known = state.Member(r.id.Member); !known {
-		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{"http://" + r.self.Addr}}
+		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
 	}
 	for _, m := range state.Members() {
 		if m.ID != r.id.Member {
