@@ -24,7 +24,7 @@ func (o Op) maxValueBytes() int {
 	case o.onSecret():
 		return MaxSecretBytes
 	case o == OpRestoreStep:
-		return MaxRestoreJobBytes + 16
+		return maxRestoreStepBytes + 16
 	case o == OpAccess:
 		return MaxAccessBytes
 	}

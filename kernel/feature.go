@@ -21,10 +21,11 @@ import (
 //	   OpStage, OpSwap, OpUnstage, OpSecretSet, OpSecretDelete, OpRestoreStep and OpAccess
 //	3  OpLabel, and a UID in an OpMemberAdd
 //	4  privileged commands carry an access revision; a limit on the parent directories that a command creates
+//	5  Swap.MinIndex, RestoreStep.AnyRevision, longer job texts, and the age of staged data in snapshots
 //
 // To add an operation, raise this number, and propose the operation only when the cluster has
 // reached it.
-const BuildFeatureLevel = 4
+const BuildFeatureLevel = 5
 
 // Lineage is the UUID of a cluster: a random id that the cluster gets once and keeps forever.
 //
@@ -74,6 +75,9 @@ func ParseLineage(text string) (l Lineage, err error) {
 func (s *State) raiseFeatureLevel(c *Command) {
 	level, _ := strconv.Atoi(c.Path) // already checked
 	s.level = max(s.level, level)
+	if s.staging != nil {
+		s.staging.touched = s.clock.now // members may disagree on it until snapshots contain it
+	}
 	if s.lineage == (Lineage{}) {
 		s.lineage, _ = ParseLineage(c.Value)
 	}

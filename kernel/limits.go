@@ -55,8 +55,10 @@ const (
 	MaxAccessBytes = 256 << 10
 	// MaxLabels is the highest number of labels of the cluster and all members together.
 	MaxLabels = 512
-	// MaxRestoreJobBytes is the length of the longest text of a RestoreJob.
-	MaxRestoreJobBytes = 1 << 20
+	// maxRestoreStepBytes is the maximum length of the text of a RestoreStep, and MaxRestoreJobBytes that of a
+	// whole RestoreJob: see RestoreJobLimit.
+	maxRestoreStepBytes = 1 << 20
+	MaxRestoreJobBytes  = 2 * maxRestoreStepBytes
 	// MaxURLs and MaxURLBytes bound each list of URLs of a member.
 	MaxURLs     = 16
 	MaxURLBytes = 1024

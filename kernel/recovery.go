@@ -2,6 +2,29 @@ package kernel
 
 import "slices"
 
+// RecoveryLevel is the first feature level with Swap.MinIndex and RestoreStep.AnyRevision.
+const RecoveryLevel = 5
+
+const (
+	// indexStep is the minimum increase of the store index in a new lineage. It covers the lost writes if the wall clock is wrong.
+	indexStep = 1_000_000_000
+	// maxIndexClock and maxIndexAge limit what a wrong wall clock can add, so that indices stay below 2^53 and are exact in JSON.
+	maxIndexClock = 1 << 52
+	maxIndexAge   = 100 * indexStep
+)
+
+// SuccessorIndex returns the store index at which a new lineage continues from a saved state. The old cluster may have
+// issued any number of indices after index, and clients hold them as watch positions and fencing tokens.
+//
+// savedAt is the wall time of the state and now the current one, in Unix microseconds. The result is at least now and at least
+// index + 10^9. It grows with now even if index is ahead of the clock, so clusters that continue from the same state at
+// different times do not share indices, unless they apply more than one write per microsecond.
+func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
+	now = min(max(now, 0), maxIndexClock)
+	age := min(now-min(max(savedAt, 0), now), maxIndexAge)
+	return max(index+indexStep+StoreIndex(age), StoreIndex(now))
+}
+
 // Copy returns an independent copy of the state, without its counters. Like Snapshot it copies the
 // event history and shares the nodes until one side changes them.
 func (s *State) Copy() *State {
@@ -23,9 +46,10 @@ func (s *State) Copy() *State {
 
 // KeepOnlyMember makes the state that of a new cluster with one member, after the other members
 // were lost. If it is none, it is added. The cluster gets a new lineage, so that the old logs of the others
-// do not belong to it. Nodes, indices and the event history stay. It must not be called while a log is being
-// applied: it is the start of a new one, after the entry at index.
-func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex) {
+// do not belong to it. Nodes stay. The store index continues at the SuccessorIndex for now, in Unix microseconds, and
+// the event history is cleared. self must not be a removed member. It must not be called while a log is being applied: it is
+// the start of a new one, after the entry at index.
+func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
 	for _, m := range s.members {
 		if m.ID != self.ID {
 			s.applyCommand(&Command{Op: OpMemberRemove, Member: Member{ID: m.ID}, AccessRevision: InternalRevision}, new([]*Event))
@@ -35,5 +59,7 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex) {
 		s.applyCommand(&Command{Op: OpMemberAdd, Member: self, AccessRevision: InternalRevision}, new([]*Event))
 	}
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
+	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
+	s.eventHistory = newEventHistory(s.settings.HistoryEvents, s.index+1)
 	s.Skip(index)
 }

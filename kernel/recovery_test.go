@@ -35,14 +35,42 @@ func TestCopy(t *testing.T) {
 func TestKeepOnlyMember(t *testing.T) {
 	l := settled(t)
 	nodes, index := l.s.Snapshot().StateHash(), l.s.Index()
-	l.s.KeepOnlyMember(Member{ID: 9}, Lineage{8}, l.index+1)
+	l.s.KeepOnlyMember(Member{ID: 9}, Lineage{8}, l.index+1, someMicros)
 	s := restored(t, snapshotBytes(t, l.s))
 	require.Equal(t, nodes, s.Snapshot().StateHash())
 	require.Equal(t, l.index+1, s.AppliedIndex())
-	require.Equal(t, index+1, s.Index(), "as if a member had been removed by a command")
+	require.EqualValues(t, someMicros, s.Index())
+	require.Equal(t, CodeEventCleared, s.Replay(index+50, nil).Code, "a watch from an index that only the lost members had")
 	require.Equal(t, Lineage{8}, s.Lineage())
 	require.Len(t, s.Members(), 1)
 	require.Equal(t, uint64(9), s.Members()[0].ID)
 	require.True(t, s.MemberRemoved(2))
 	require.Equal(t, 2, s.View().Keys(), "/a and /d/e/k")
+}
+
+// someMicros is a wall time in 2027, in Unix microseconds.
+const someMicros = 1_800_000_000_000_000
+
+func TestSuccessorIndex(t *testing.T) {
+	const minute = 60_000_000
+	for name, c := range map[string]struct {
+		index   StoreIndex
+		savedAt int64
+		now     int64
+	}{
+		"a young cluster":             {50, someMicros - minute, someMicros},
+		"an index ahead of the clock": {someMicros + indexStep, someMicros - minute, someMicros},
+		"a clock in 1970":             {someMicros, someMicros, 0},
+		"a clock before 1970":         {50, -minute, -2 * minute},
+		"saved in 1970":               {4 * someMicros, 0, someMicros},
+		"a clock in the far future":   {50, someMicros, 1 << 62},
+	} {
+		next := SuccessorIndex(c.index, c.savedAt, c.now)
+		require.GreaterOrEqual(t, next, c.index+indexStep, name)
+		require.GreaterOrEqual(t, int64(next), min(c.now, maxIndexClock), name)
+		require.Less(t, next, StoreIndex(1<<53), name)
+		if c.now == someMicros && c.savedAt > 0 {
+			require.Equal(t, next+minute, SuccessorIndex(c.index, c.savedAt, c.now+minute), "%s, restored again later", name)
+		}
+	}
 }

@@ -26,12 +26,24 @@ type RestoreStep struct {
 	// Anywhere says that any other member can carry it out, too.
 	Anywhere bool
 	Ended    bool
-	Text     string
+	// AnyRevision applies the step even if the job has advanced since it was proposed, so that a cancellation
+	// cannot lose against a fast job. It requires RecoveryLevel, and is not stored in the job.
+	AnyRevision bool
+	Text        string
+}
+
+// RestoreJobLimit returns the maximum length in bytes of a job's text at a feature level.
+func RestoreJobLimit(level int) int {
+	if level < RecoveryLevel {
+		return maxRestoreStepBytes
+	}
+	return MaxRestoreJobBytes
 }
 
 const (
 	stepAnywhere = 1 << iota
 	stepEnded
+	stepAnyRevision
 	stepFlagsEnd
 )
 
@@ -70,6 +82,9 @@ func (r *RestoreStep) encode() string {
 	if r.Ended {
 		flags |= stepEnded
 	}
+	if r.AnyRevision {
+		flags |= stepAnyRevision
+	}
 	return string(appendString(binary.BigEndian.AppendUint64([]byte{flags}, r.Member), r.Text))
 }
 
@@ -78,7 +93,10 @@ func (r *reader) restoreStep() (step RestoreStep) {
 	if flags >= stepFlagsEnd {
 		r.fail("the flags of a step")
 	}
-	return RestoreStep{Member: r.uint64(), Anywhere: flags&stepAnywhere != 0, Ended: flags&stepEnded != 0, Text: r.string(MaxRestoreJobBytes, true)}
+	return RestoreStep{
+		Member: r.uint64(), Anywhere: flags&stepAnywhere != 0, Ended: flags&stepEnded != 0, AnyRevision: flags&stepAnyRevision != 0,
+		Text: r.string(MaxRestoreJobBytes, true),
+	}
 }
 
 // Next returns the command for the step that follows the current revision of the job. It may be repeated
@@ -95,15 +113,16 @@ func (s *State) restoreStep(c *Command) *Error {
 		return s.newError(CodeInvalidField, fmt.Sprint("a step of a restore: ", err))
 	}
 	next := RestoreJob{strings.Clone(c.Path), uint64(c.PrevIndex) + 1, step}
+	next.AnyRevision = false
 	if j := s.job; j != nil && j.ID == c.Path {
-		repeated := j.Revision == next.Revision && j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
+		repeated := (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
 		switch {
 		case repeated:
 			return nil
-		case j.Ended || j.Revision != uint64(c.PrevIndex):
+		case j.Ended || j.Revision != uint64(c.PrevIndex) && !step.AnyRevision:
 			return s.newError(CodeRestoreEnded, c.Path)
 		}
-		next.Text = j.Text + step.Text
+		next.Revision, next.Text = j.Revision+1, j.Text+step.Text
 	} else {
 		switch {
 		case j.Running():
@@ -114,8 +133,8 @@ func (s *State) restoreStep(c *Command) *Error {
 			return s.newError(CodeRestoreRunning, j.ID) // or it did since
 		}
 	}
-	if len(next.Text) > MaxRestoreJobBytes {
-		return s.newError(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(MaxRestoreJobBytes)+" bytes")
+	if limit := RestoreJobLimit(s.level); len(next.Text) > limit {
+		return s.newError(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(limit)+" bytes")
 	}
 	s.job, s.staging = &next, nil
 	return nil

@@ -48,7 +48,7 @@ func TestRestoreJob(t *testing.T) {
 	require.Nil(t, l.do(Command{Op: OpSwap, Path: now.RestoreID(0), Value: (&Swap{Table: RootTable, Chunks: 1, Sum: nextSum([32]byte{}, []byte(node))}).encode()}).Err)
 	assert.True(t, now.IsTable(l.s.View().Restored, 0))
 	assert.False(t, now.IsTable(l.s.View().Restored, 1))
-	refused(CodeInvalidField, "longer than", step(now, RestoreStep{Text: strings.Repeat("x", MaxRestoreJobBytes)}))
+	refused(CodeInvalidField, "longer than", step(now, RestoreStep{Text: strings.Repeat("x", RestoreJobLimit(0))}))
 	require.Nil(t, step(now, RestoreStep{Member: 2, Ended: true, Text: "b"}))
 	ended := l.s.View().Job
 	assert.Equal(t, "ab", ended.Text)

@@ -51,7 +51,7 @@ func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	if err := l.read(r); err != nil {
 		return Swap{}, fmt.Errorf("restore: %w", err)
 	}
-	return Swap{Index: l.s.index, Now: l.s.clock.now, HistoryEvents: l.s.settings.HistoryEvents}, nil
+	return Swap{Index: l.s.index, Now: l.s.clock.now, Origin: l.s.lineage, SavedAt: l.s.clock.unixMicro(), HistoryEvents: l.s.settings.HistoryEvents}, nil
 }
 
 // Swap puts the staged nodes in place. Chunks and Sum of w are set here.

@@ -29,6 +29,8 @@ type staging struct {
 	id     string
 	chunks uint64            // taken so far
 	sum    [sha256.Size]byte // over all chunks, see nextSum
+	// touched is the cluster time of the last chunk.
+	touched Time
 	// secrets are append-only, because snapshots share them.
 	secrets []Secret
 	access  *Access // nil if there is none
@@ -113,7 +115,7 @@ func (s *State) stage(c *Command) *Error {
 		s.staging = nil
 		return s.newError(CodeInvalidField, "chunk "+strconv.FormatUint(number, 10)+": "+err.Error())
 	}
-	st.chunks++
+	st.chunks, st.touched = st.chunks+1, s.clock.now
 	s.staging = st
 	return nil
 }
@@ -176,6 +178,14 @@ func (s *State) Restoring() Restoring {
 	return Restoring{s.staging.id, s.staging.chunks, s.staging.tree.nodes.Len()}
 }
 
+// StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.
+func (s *State) StagingIdle() Time {
+	if s.staging == nil {
+		return 0
+	}
+	return s.clock.now - s.staging.touched
+}
+
 // appendRestore appends the record of the staging area and of the last restore. A state without
 // either has none, so that older builds can read its snapshot.
 func (s *State) appendRestore(b []byte) []byte {
@@ -191,6 +201,9 @@ func (s *State) appendRestore(b []byte) []byte {
 	b = appendString(b, st.id)
 	b = binary.AppendUvarint(b, st.chunks)
 	b = append(b, st.sum[:]...)
+	if s.level >= RecoveryLevel {
+		b = binary.AppendUvarint(b, uint64(st.touched))
+	}
 	hidden := uint64(len(st.secrets))
 	if st.access != nil {
 		hidden++
@@ -210,12 +223,15 @@ func (l *loader) restore(r *reader) {
 	if r.err != nil || id == "" {
 		return
 	}
-	s.staging = &staging{id: id, chunks: r.uvarint(), nodeLoader: newNodeLoader()}
+	s.staging = &staging{id: id, chunks: r.uvarint(), touched: s.clock.now, nodeLoader: newNodeLoader()}
 	if len(r.b) < len(s.staging.sum) {
 		r.fail("a restore cut short")
 		return
 	}
 	r.b = r.b[copy(s.staging.sum[:], r.b):]
+	if s.level >= RecoveryLevel {
+		s.staging.touched = r.time(s.clock.now)
+	}
 	if l.hidden, l.staged = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
 		r.fail("a restore without chunks")
 	}

@@ -147,6 +147,22 @@ func TestRestoreTheDirectoryRoot(t *testing.T) {
 	}
 }
 
+// The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
+func TestStagingIdle(t *testing.T) {
+	l := newLeader(t)
+	l.must(RaiseFeatureLevel(RecoveryLevel, Lineage{1}))
+	l.expire(5 * Second)
+	require.Zero(t, l.s.StagingIdle())
+	l.must(Command{Op: OpStage, Path: "r", PrevIndex: 1})
+	l.expire(100 * Second)
+	l.s = restored(t, snapshotBytes(t, l.s))
+	l.open(ClockSession{Term: 2})
+	l.expire(20 * Second)
+	require.Equal(t, 120*Second, l.s.StagingIdle())
+	l.must(Command{Op: OpStage, Path: "r", PrevIndex: 2})
+	require.Zero(t, l.s.StagingIdle())
+}
+
 func appendRecord(b []byte, n Node) []byte {
 	return appendString(b, string(appendNode([]byte{recordNode}, &n)))
 }

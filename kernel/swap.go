@@ -23,6 +23,13 @@ type Swap struct {
 	// Index and Now are the store index and the cluster time of the state that the nodes come from.
 	Index StoreIndex
 	Now   Time
+	// Origin is the lineage of that state, zero if it is unknown, and SavedAt its wall time in Unix microseconds. They are
+	// not encoded: the proposer derives MinIndex from them.
+	Origin  Lineage
+	SavedAt int64
+	// MinIndex is a lower bound for the store index after the swap: see SuccessorIndex. A value other than 0
+	// requires RecoveryLevel.
+	MinIndex StoreIndex
 	// HistoryEvents is the setting of that state. Only a swap of the whole store uses it.
 	HistoryEvents int
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
@@ -32,6 +39,8 @@ type Swap struct {
 
 const (
 	swapOverwrite = 1
+	swapMinIndex  = 2
+	swapFlagsEnd  = 4
 	// maxSwapBytes is the length of the longest encoded Swap.
 	maxSwapBytes = MaxPathBytes + 128
 )
@@ -41,7 +50,11 @@ func (w *Swap) encode() string {
 	if w.Overwrite {
 		flags = swapOverwrite
 	}
-	b := appendString([]byte{flags}, w.Table)
+	b := []byte{flags}
+	if w.MinIndex != 0 {
+		b = binary.AppendUvarint([]byte{flags | swapMinIndex}, uint64(w.MinIndex))
+	}
+	b = appendString(b, w.Table)
 	b = binary.AppendUvarint(b, uint64(w.Index))
 	b = binary.AppendUvarint(b, uint64(w.Now))
 	b = binary.AppendUvarint(b, uint64(w.HistoryEvents))
@@ -52,12 +65,15 @@ func (w *Swap) encode() string {
 func decodeSwap(value string) (w Swap, err error) {
 	r := reader{b: []byte(value)}
 	flags := r.byte()
-	w.Overwrite = flags == swapOverwrite
+	w.Overwrite = flags&swapOverwrite != 0
+	if flags&swapMinIndex != 0 {
+		w.MinIndex = StoreIndex(r.uvarint())
+	}
 	w.Table = r.string(MaxPathBytes, true)
 	w.Index, w.Now = StoreIndex(r.uvarint()), r.time(maxTime)
 	w.HistoryEvents = int(r.uvarint())
 	w.Chunks = r.uvarint()
-	if flags > swapOverwrite || len(r.b) < len(w.Sum) || w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents) {
+	if flags >= swapFlagsEnd || len(r.b) < len(w.Sum) || w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents) {
 		r.fail("a swap")
 	}
 	r.b = r.b[copy(w.Sum[:], r.b):]
@@ -109,7 +125,7 @@ func (s *State) swap(c *Command) (*Event, *Error) {
 	} else {
 		highest = st.modified
 	}
-	s.index = max(s.index, highest) + 1
+	s.index = max(s.index, highest, w.MinIndex) + 1
 	s.eventHistory = newEventHistory(s.settings.HistoryEvents, s.index+1)
 	s.staging, s.swapped = nil, swapped{st.id, Swapped{s.index, w.Index, w.Table, w.Overwrite, w.Now}}
 	return s.event(ActionInternal, s.index, nil, nil), nil

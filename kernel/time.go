@@ -88,6 +88,9 @@ func (c *clock) advance(s ClockSession, elapsed Time) {
 	}
 }
 
+// unixMicro returns the leader's wall clock at the current cluster time, in Unix microseconds.
+func (c *clock) unixMicro() int64 { return c.shown().UnixNano(c.now) / 1000 }
+
 // shown returns the Clock for clients.
 func (c *clock) shown() Clock {
 	return Clock{Now: c.now, WallOffset: c.wall - int64(c.base)}

@@ -18,6 +18,9 @@ type View struct {
 	Members []Member
 	// ClusterVersion is the API version that all members support.
 	ClusterVersion string
+	// FeatureLevel and Lineage are those of the cluster: see State.ClusterFeatureLevel and State.Lineage.
+	FeatureLevel int
+	Lineage      Lineage
 	// Restoring describes a restore that is under way, Restored is the id of the last one that was completed.
 	Restoring Restoring
 	Restored  string
@@ -38,7 +41,7 @@ type View struct {
 func (s *State) View() *View {
 	return &View{
 		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
-		Clock: s.clock.shown(), Members: s.members, ClusterVersion: s.version,
+		Clock: s.clock.shown(), Members: s.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
 		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.removed, Secrets: s.secrets, Access: s.access, Labels: s.labels,
 	}
 }

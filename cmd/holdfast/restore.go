@@ -17,6 +17,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/kernel/archive"
+	"holdfast/kernel/cluster"
 )
 
 func snapshotRestoreCommand() *cli.Command {
@@ -27,8 +28,14 @@ func snapshotRestoreCommand() *cli.Command {
 			"run. All keys and values of now are gone afterwards; the members of the cluster stay.\n" +
 			"Watches end: their clients have to read again. A store that is not empty is replaced only\n" +
 			"after a question, or with --yes. If FILE is -, the snapshot is read from the standard input, and\n" +
-			"--yes is needed.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "replace a store that is not empty, without a question", Local: true}},
+			"--yes is needed.\n\n" +
+			"With --data-dir, no cluster is contacted. The command creates a new cluster of one member in an\n" +
+			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "yes", Usage: "replace a store that is not empty, without a question", Local: true},
+			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline one.
+			&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this new or empty data `DIRECTORY`", Local: true},
+		},
 		Action: snapshotRestore,
 	}
 }
@@ -37,6 +44,9 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
 		return err
+	}
+	if cmd.IsSet("data-dir") {
+		return restoreOffline(cmd, args[0])
 	}
 	c, err := newClient(cmd)
 	if err != nil {
@@ -79,6 +89,39 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return printJSON(cmd.Root().Writer, meta)
 	}
 	return write(cmd.Root().Writer, []byte("Restored snapshot\n"))
+}
+
+// restoreOffline creates a cluster of one from the snapshot in the named file.
+func restoreOffline(cmd *cli.Command, name string) error {
+	if err := refuseFlags(cmd, "endpoints", "timeout", "yes"); err != nil {
+		return err
+	}
+	dir := cmd.String("data-dir")
+	if dir == "" {
+		return program.Usage(cmd, "--data-dir is empty; specify a directory, or omit the flag to restore into a running cluster")
+	}
+	var state *kernel.State
+	var meta archive.Meta
+	file, err := openArchive(cmd, name)
+	if err == nil {
+		defer file.Close()
+		meta, err = archive.Read(file, func(_ archive.Meta, from io.Reader) (err error) {
+			state, err = kernel.Restore(from)
+			return err
+		})
+	}
+	if err != nil {
+		return fail("snapshot restore", name, plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
+	}
+	if err := cluster.Restore(dir, state); err != nil {
+		return fmt.Errorf("snapshot restore: %w", err)
+	}
+	if outputFormat(cmd) == formatJSON {
+		return printJSON(cmd.Root().Writer, meta)
+	}
+	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new cluster of one member.\n"+
+		"Start it with: holdfast agent --data-dir %[1]s\n"+
+		"Add other members with empty directories. Restoring on another machine would create a separate cluster.\n", dir))
 }
 
 // confirmReplace asks before a store that is not empty is replaced.

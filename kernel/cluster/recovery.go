@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,6 +27,9 @@ var (
 	// ErrMajority says that a majority still exists, or may exist.
 	ErrMajority = errors.New("a majority is left")
 )
+
+// placeholderAddr is the peer address of a recovered member whose address is unknown. Its next start corrects it.
+const placeholderAddr = "127.0.0.1:" + defaultPeerPort
 
 // Recovery makes a cluster of one from the data directory of a stopped member. It is for a cluster whose
 // majority is lost for good.
@@ -123,20 +125,22 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 // findSelf sets the server that the cluster will consist of. A server that has left cannot come back under its old id.
 func (r *Recovery) findSelf() error {
 	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member }
-	if i := slices.IndexFunc(r.member.Servers, isSelf); i >= 0 && !r.id.Removed {
+	// The log may end with the member's own removal, which it has not applied or recorded in raft/id yet.
+	left := r.id.Removed || r.member.State.MemberRemoved(r.id.Member)
+	if i := slices.IndexFunc(r.member.Servers, isSelf); i >= 0 && !left {
 		r.self = r.member.Servers[i]
 		return nil
 	}
-	if !r.id.Removed && !r.id.Recovering {
+	if !left && !r.id.Recovering {
 		return fmt.Errorf("%s: member %016x: %w any more; recover another one", r.dir, r.id.Member, ErrNotMember)
 	}
-	r.self = replica.Server{Addr: net.JoinHostPort("127.0.0.1", defaultPeerPort)} // its next start corrects that
+	r.self = replica.Server{Addr: placeholderAddr}
 	for _, former := range append(r.member.Former, r.member.Servers...) {
 		if isSelf(former) {
 			r.self.Addr = former.Addr
 		}
 	}
-	if !r.id.Recovering {
+	if left {
 		r.Left, r.former, r.id.Member = true, r.id.Member, NewMemberID()
 	}
 	r.self.ID = r.id.Member

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/kernel"
 	"holdfast/kernel/replica"
 	"holdfast/kernel/replica/logs"
 	"holdfast/wal"
@@ -82,7 +84,7 @@ func TestRecovery(t *testing.T) {
 			require.Equal(t, before.Member, first.ID())
 			require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
 			require.NotEqual(t, before.Lineage, first.identity.Lineage)
-			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index)
+			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e9)
 
 			empty := c.config(3)
 			empty.DataDir, empty.BootstrapTimeout = filepath.Join(c.dir, "empty"), 50*time.Millisecond
@@ -104,6 +106,62 @@ func TestRecovery(t *testing.T) {
 			requireKeys(t, c.start(1), append(keys, "/new")...)
 		})
 	}
+}
+
+// A log that ends with the member's own removal is recovered under a new member ID.
+func TestRecoveryAfterOwnRemoval(t *testing.T) {
+	c, keys := newLost(t, func(*Config) {})
+	before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+	require.NoError(t, err)
+	remove, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: before.Member}})
+	require.NoError(t, err)
+	log, err := wal.Open(filepath.Join(c.data(1), raftDir, logDir), wal.Options{})
+	require.NoError(t, err)
+	last, err := log.LastIndex()
+	require.NoError(t, err)
+	var entry raft.Log
+	require.NoError(t, log.GetLog(last, &entry))
+	require.NoError(t, log.StoreLog(&raft.Log{Index: last + 1, Term: entry.Term, Data: kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, [][]byte{remove})}))
+	require.NoError(t, log.Close())
+
+	require.True(t, recoverFrom(t, c, 1).Left)
+	m := c.start(1)
+	requireKeys(t, m, keys...)
+	require.NotEqual(t, before.Member, m.ID())
+	members, _, _ := m.Replica().Cluster()
+	require.Len(t, members, 1)
+	require.Equal(t, m.ID(), members[0].ID)
+}
+
+// An offline restore that is interrupted at any step can be repeated, and a complete one is never overwritten.
+func TestRestoreInterrupted(t *testing.T) {
+	c, keys := newLost(t, func(*Config) {})
+	old, err := OpenRecovery(context.Background(), c.data(2), c.memory.Host("shell"), io.Discard)
+	require.NoError(t, err)
+	require.NoError(t, old.Close())
+	require.NoError(t, os.RemoveAll(c.data(1)))
+	do := diskOp
+	t.Cleanup(func() { diskOp = do })
+	injected := errors.New("the process exits here")
+	for step := 0; !HasMember(c.data(1)); step++ {
+		left := step
+		diskOp = func(op, path string, f func() error) error {
+			if left--; left < 0 {
+				return injected
+			}
+			return do(op, path, f)
+		}
+		require.ErrorIs(t, Restore(c.data(1), old.member.State.Copy()), injected)
+	}
+	diskOp = do
+	for _, dir := range []string{c.data(1), c.data(3)} {
+		before := files(t, filepath.Join(dir, raftDir))
+		require.ErrorIs(t, Restore(dir, kernel.New()), ErrHasData)
+		require.Equal(t, before, files(t, filepath.Join(dir, raftDir)))
+	}
+	m := c.start(1)
+	requireKeys(t, m, keys...)
+	require.ErrorIs(t, Restore(c.data(1), kernel.New()), ErrInUse)
 }
 
 // A recovery is interrupted at each of its steps. After that either the member starts as if there had been

@@ -32,7 +32,6 @@ func (r *Replica) runLeadership(rf *raftInstance, notify <-chan bool) {
 	tick := time.NewTicker(r.cfg.Tick)
 	defer tick.Stop()
 	tick.Stop() // only a leader expires keys
-	idle := idleRestore{}
 	for {
 		select {
 		case isLeader := <-notify:
@@ -57,7 +56,7 @@ func (r *Replica) runLeadership(rf *raftInstance, notify <-chan bool) {
 			if r.hasTTLs.Load() {
 				r.batcher.expire()
 			}
-			idle.check(r)
+			r.superviseRestore()
 		case <-rf.stopping:
 			r.batcher.setLeadership(nil)
 			return

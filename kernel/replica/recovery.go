@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -34,12 +35,26 @@ type StoppedMember struct {
 // OpenStopped opens the files in dir with the same checks and repairs as [Open], and reads all of them.
 // Lines about repairs go to log.
 func OpenStopped(dir string, log io.Writer) (*StoppedMember, error) {
+	return openStopped(dir, log, (*StoppedMember).read)
+}
+
+// CreateStopped creates the files of a member in the empty directory dir, and gives it the state of another cluster.
+// KeepOnly must follow, which saves that state.
+func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
+	return openStopped(dir, io.Discard, func(m *StoppedMember) error {
+		// A leader in the term of the state's clock session would continue that session instead of opening its own.
+		m.State, m.term = state, state.ClockSession().Term+1
+		return m.stores.stable.SetUint64(keyTerm, m.term)
+	})
+}
+
+func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*StoppedMember, error) {
 	stores := &Replica{cfg: Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true}), Fatal: func(error) {}}, counters: newCounters()}
 	if err := stores.openStores(); err != nil {
 		return nil, err
 	}
 	m := &StoppedMember{stores: stores}
-	if err := m.read(); err != nil {
+	if err := load(m); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
@@ -50,7 +65,7 @@ func (m *StoppedMember) read() error {
 	if err != nil {
 		return fmt.Errorf("read the commit index: %w", err)
 	}
-	if m.term, err = m.stores.stable.GetUint64([]byte("CurrentTerm")); err != nil {
+	if m.term, err = m.stores.stable.GetUint64(keyTerm); err != nil {
 		return fmt.Errorf("read the term: %w", err)
 	}
 	latest, err := m.restoreSnapshot()
@@ -97,7 +112,7 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 // does when a leader has sent a snapshot. So there is no moment at which a crash does harm, and KeepOnly may
 // be called again.
 func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
-	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1)
+	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())
 	sole := raft.Configuration{Servers: []raft.Server{{ID: serverID(self.ID), Address: raft.ServerAddress(self.Addr)}}}
 	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, end, m.term, sole, end, nil)

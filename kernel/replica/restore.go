@@ -19,14 +19,15 @@ const (
 	restoreStepTime = time.Minute
 	// restoreRetryPause is the pause between two tries.
 	restoreRetryPause = 100 * time.Millisecond
-	// restoreIdleTime is how long a restore may make no progress before the leader gives it up: the member
+	// restoreIdleTime is the cluster time for which a restore may make no progress before the leader gives it up: the member
 	// that carries it out tries each step for a shorter time.
 	restoreIdleTime = 2 * restoreStepTime
 )
 
 // Restore replaces the whole store, or one table, on all members. id names the restore. stage gives the new nodes to the
 // Stager, and says what they replace. Nothing changes for clients before stage has returned, and then all
-// changes at once. Watches end, and their clients have to read the store anew.
+// changes at once. Watches end, and their clients have to read the store anew. If the nodes come from another lineage, the store index
+// rises to their [kernel.SuccessorIndex].
 //
 // The members stay those of the cluster. If another member becomes the leader, the restore goes on. It
 // returns when this member has the new state.
@@ -39,12 +40,20 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 		return ErrOldMembers
 	}
 	// Each command is tried through changes of the leader, which takes long if there is none at all.
-	if _, err := r.Linearizable(ctx); err != nil {
+	view, err := r.Linearizable(ctx)
+	if err != nil {
 		return err
 	}
 	s := kernel.NewStager(id, func(c *kernel.Command) error { return r.proposeStep(ctx, c) })
 	w, err := stage(s)
 	if err == nil {
+		switch {
+		case w.Origin == view.Lineage: // this cluster knows every index that was issued
+		case view.FeatureLevel >= kernel.RecoveryLevel:
+			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
+		default:
+			r.warnf("restore: the data may be from another cluster, whose indices can repeat here; upgrade all members and restore again to prevent that")
+		}
 		err = s.Swap(w)
 	}
 	var refusal *kernel.Error
@@ -131,37 +140,34 @@ func (r *Replica) reopenSession() {
 	}
 }
 
-// idleRestore notices a restore that makes no progress, on the leader.
-type idleRestore struct {
-	last  kernel.Restoring
-	since time.Time
-}
-
-// check gives up a restore that has not changed for restoreIdleTime. The member that carried it out has
-// stopped, and what is staged takes memory. A restore of several tables goes on at another member.
-func (i *idleRestore) check(r *Replica) {
+// superviseRestore runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
+// that has staged nothing for restoreIdleTime, which frees its memory and allows the next one. The age is replicated, so a
+// new leader does not start over.
+func (r *Replica) superviseRestore() {
 	r.state.mu.Lock()
-	now, job := r.state.kernel.Restoring(), r.state.kernel.Job()
+	staged, idle, job := r.state.kernel.Restoring(), r.state.kernel.StagingIdle(), r.state.kernel.Job()
 	isMember := job == nil
 	if !isMember {
 		_, isMember = r.state.kernel.Member(job.Member)
 	}
 	r.state.mu.Unlock()
 	r.takeOverJob(job, isMember)
-	if now != i.last {
-		i.last, i.since = now, time.Now()
-	}
-	if now.ID == "" || time.Since(i.since) < restoreIdleTime {
+	if staged.ID == "" {
 		return
 	}
-	i.since = time.Now()
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpUnstage, Path: now.ID})
+	if time.Duration(idle) < restoreIdleTime {
+		r.batcher.expire() // only entries advance cluster time
+		return
+	}
+	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpUnstage, Path: staged.ID})
 	if err == nil {
-		err = r.batcher.submit(proposal{command: command, done: func(ProposeResult, error) {}})
+		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
+			if err == nil && result.Err == nil {
+				r.warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
+			}
+		}})
 	}
 	if err != nil {
 		r.warnf("restore: %v; the next check tries again", err)
-		return
 	}
-	r.warnf("restore: given up after %v without progress; nothing was changed", restoreIdleTime)
 }

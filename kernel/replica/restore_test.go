@@ -145,21 +145,45 @@ func TestRestoreThatAnotherFollows(t *testing.T) {
 	require.NotErrorIs(t, stepError(kernel.OpRestoreStep, running, false), ErrUnknown)
 }
 
-// The leader gives up a restore that makes no progress.
+// The leader advances cluster time while data is staged, and aborts a restore that makes no progress.
 func TestIdleRestore(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.raiseLevel()
 	lead := c.live[c.leader()]
-	stage, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1})
-	require.NoError(t, err)
-	_, err = lead.Propose(context.Background(), stage)
-	require.NoError(t, err)
-	idle := idleRestore{}
-	idle.check(lead)
+	require.NoError(t, lead.proposeStep(context.Background(), &kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1}))
+	staged := lead.state.view().Clock.Now
+	c.eventually("cluster time advances without clients", func() bool { return lead.state.view().Clock.Now > staged })
 	require.Equal(t, kernel.Restoring{ID: "r", Chunks: 1}, lead.state.view().Restoring, "it has just begun")
-	idle.since = time.Now().Add(-restoreIdleTime)
-	idle.check(lead)
-	c.eventually("it is given up", func() bool { return lead.state.view().Restoring.ID == "" })
+	expire, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpExpire})
+	require.NoError(t, err)
+	c.eventually("it is aborted", func() bool {
+		lead = c.live[c.leader()]
+		later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTime), [][]byte{expire})
+		_ = lead.currentRaft().Apply(later, 0).Error() // repeated if the leader changes
+		return lead.state.view().Restoring.ID == ""
+	})
+}
+
+// Only data from another lineage raises the index, whether it replaces the store or one table.
+func TestRestoreFromAnotherLineage(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	c.raiseLevel()
+	r := c.live[0]
+	saved := archiveOf(t, r)
+	restore := func(change func(*kernel.Swap)) kernel.StoreIndex {
+		require.NoError(t, r.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+			w, err := s.Snapshot(bytes.NewReader(saved))
+			change(&w)
+			return w, err
+		}))
+		return r.state.view().Index
+	}
+	require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
+	for _, table := range []string{"", "t"} {
+		now := kernel.StoreIndex(time.Now().UnixMicro())
+		require.Greater(t, restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table }), now)
+	}
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.

@@ -17,27 +17,26 @@ func (r *Restores) CarryOn(ctx context.Context, store Store) error {
 	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
 		return err
 	}
-	job := *view.Job
-	p, err := progressOf(&job)
+	job := newRecorder(view, *view.Job)
+	p, err := progressOf(view)
 	if err != nil {
 		r.Logf("restore: ended, because %v", err)
-		return record(ctx, store, &job, kernel.RestoreStep{Ended: true}, step{})
+		return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{}, 0)
 	}
 	// This step ends what an earlier process has begun, here or at another member. If the swap of a table was
 	// its last act, the table is done.
 	var first step
-	if i := p.next(); i < len(p.Tables) && job.IsTable(view.Restored, i) {
+	if i := p.next(); p.noteSwap(view) {
 		first = step{Table: i, State: Completed}
-		p.Tables[i].end(Completed, "")
 	}
-	if err := record(ctx, store, &job, kernel.RestoreStep{Anywhere: job.Anywhere}, first); err != nil {
+	if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, first, 0); err != nil {
 		return err
 	}
-	return r.restoreTables(ctx, store, &job, p)
+	return r.restoreTables(ctx, store, job, p)
 }
 
 // restoreTables restores the tables that wait.
-func (r *Restores) restoreTables(ctx context.Context, store Store, job *kernel.RestoreJob, p *RestoreProgress) error {
+func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder, p *RestoreProgress) error {
 	s, tables, failure := r.reopen(ctx, p)
 	if failure != nil && ctx.Err() != nil {
 		return failure
@@ -58,7 +57,7 @@ func (r *Restores) restoreTables(ctx context.Context, store Store, job *kernel.R
 		if done.State == Failed {
 			r.Logf("restore %q: table %s: %s", p.BackupID, p.Tables[i].Name, done.Error)
 		}
-		if err := record(ctx, store, job, kernel.RestoreStep{Anywhere: job.Anywhere}, done); err != nil {
+		if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, done, len(p.Tables)-i); err != nil {
 			return err
 		}
 		p.Tables[i].end(done.State, done.Error)
@@ -68,7 +67,7 @@ func (r *Restores) restoreTables(ctx context.Context, store Store, job *kernel.R
 		why = failure.Error()
 		r.Logf("restore %q: %v", p.BackupID, failure)
 	}
-	return record(ctx, store, job, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: why})
+	return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: why}, 0)
 }
 
 // reopen opens the backup of a restore that has begun.
@@ -99,7 +98,11 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 			unread = nil
 			return kernel.Swap{}, refused
 		}
-		return kernel.Swap{Table: t.part().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime}, unread
+		origin, _ := kernel.ParseLineage(s.manifest.Lineage) // without one, the backup counts as another cluster's
+		return kernel.Swap{
+			Table: t.part().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime,
+			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
+		}, unread
 	})
 	var refusal *kernel.Error
 	switch {
@@ -120,23 +123,28 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 // Cancel ends the job of the cluster. Tables that are not restored yet stay as they are. It returns the
 // restore that has ended, or nil if none was under way.
 func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
-	for {
+	var rejected error
+	for tried := uint64(0); ; {
 		view, err := store.View(ctx)
 		if err != nil || !view.Job.Running() {
 			return nil, err
 		}
-		job, now := *view.Job, time.Now().UTC()
-		s := step{Ended: &now, Error: "the restore was cancelled"}
-		err = record(ctx, store, &job, kernel.RestoreStep{Ended: true}, s)
-		var refusal *kernel.Error
-		if errors.As(err, &refusal) {
-			continue // there was another step meanwhile
+		if view.Job.Revision == tried { // no other step came between, so a retry would fail too
+			return nil, rejected
 		}
-		if err != nil {
-			return nil, err
+		tried = view.Job.Revision
+		job, now := newRecorder(view, *view.Job), time.Now().UTC()
+		end := kernel.RestoreStep{Ended: true, AnyRevision: view.FeatureLevel >= kernel.RecoveryLevel}
+		rejected = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
+		if errors.As(rejected, new(*kernel.Error)) {
+			continue
+		}
+		if rejected != nil {
+			return nil, rejected
 		}
 		if view, err = store.View(ctx); err != nil {
-			return nil, err
+			// Not wrapped: the store's errors mean that nothing was done.
+			return nil, fmt.Errorf("%w: %v", ErrNoResult, err)
 		}
 		return LastRestore(view), nil
 	}

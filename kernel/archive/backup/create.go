@@ -90,6 +90,9 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 			Format: version, Index: v.Index, ClusterTime: v.Clock.Now,
 		},
 	}
+	if v.FeatureLevel >= kernel.RecoveryLevel {
+		w.manifest.Lineage = v.Lineage.String()
+	}
 	w.shards, err = newShardWriter(now.Truncate(time.Second), func(keys, nodes uint64) {
 		b.update(func(p *Progress) { p.Keys, p.Nodes = p.Keys+keys, p.Nodes+nodes })
 	})

@@ -46,7 +46,10 @@ type Manifest struct {
 	// live is the deadline of the node minus this.
 	Index       kernel.StoreIndex `json:"index"`
 	ClusterTime kernel.Time       `json:"cluster_time"`
-	Tables      []Table           `json:"tables"`
+	// Lineage identifies the cluster in hexadecimal. It is omitted below kernel.RecoveryLevel, because older builds
+	// would compute another checksum.
+	Lineage string  `json:"lineage,omitempty"`
+	Tables  []Table `json:"tables"`
 	// SHA256 is the checksum of the manifest without this field: see sum.
 	SHA256 string `json:"sha256"`
 }

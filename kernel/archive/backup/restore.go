@@ -54,8 +54,8 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		return nil, ErrRestoring
 	}
 	defer r.checking.Unlock()
-	job := kernel.RestoreJob{ID: rand.Text()}
-	p, err := r.check(ctx, request, store, &job)
+	job := new(recorder)
+	p, err := r.check(ctx, request, store, job)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		}
 		result.Tables = append(result.Tables, TableResult{Name: t.Name, Status: status})
 	}
-	err = record(ctx, store, &job, kernel.RestoreStep{Anywhere: !isFile(request.Location)}, step{Begun: p})
+	err = job.record(ctx, store, kernel.RestoreStep{Anywhere: !isFile(request.Location)}, step{Begun: p}, len(p.Tables)+1)
 	result.Revision = job.Revision
 	var refusal *kernel.Error
 	switch {
@@ -77,32 +77,62 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		// The step had been made, but this was unknown, so it was repeated. The job has gone on meanwhile.
 		return result, nil
 	case errors.Is(err, kernel.ErrLimit) || refusal != nil:
-		return nil, refuse("%d tables are too many for one restore: %v; nothing was changed; restore fewer at a time", len(p.Tables), err)
+		return nil, refuse("%d tables are too many for one restore: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
 	case err != nil:
 		return nil, err
 	}
 	return result, nil
 }
 
-// record makes the next step of a job, which this member carries out.
-func record(ctx context.Context, store Store, job *kernel.RestoreJob, next kernel.RestoreStep, s step) error {
-	if s != (step{}) {
+const (
+	// minStepBytes is the space that a job's text reserves for each later step. It holds any step without its error message.
+	minStepBytes = 56
+	// maxStepBytes limits a step with an error message.
+	maxStepBytes = 64 << 10
+)
+
+// recorder records the steps of a job so that its text never runs out of space.
+type recorder struct {
+	kernel.RestoreJob
+	free int // bytes that the text may still grow
+}
+
+func newRecorder(v *kernel.View, job kernel.RestoreJob) *recorder {
+	return &recorder{job, kernel.RestoreJobLimit(v.FeatureLevel) - len(job.Text)}
+}
+
+// record proposes the next step of the job on behalf of this member. At most later steps follow it. The first step fails with
+// kernel.ErrLimit unless they all fit. An error message is shortened to the step's share of the free space.
+func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreStep, s step, later int) error {
+	for message := s.Error; s != (step{}); {
 		text, err := json.Marshal(s)
 		if err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
-		next.Text = string(text)
+		if next.Text = string(text); message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
+			break
+		}
+		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
+		s.Error = message + "..."
+	}
+	switch need := len(next.Text) + later*minStepBytes; {
+	case need <= j.free:
+	case s.Begun != nil:
+		return fmt.Errorf("their progress record needs %d bytes: %w of %d", need, kernel.ErrLimit, j.free)
+	case next.Ended:
+		next.Text = "" // a job that an older build started may have no space left, and must still end
 	}
 	next.Member = store.ID()
-	if err := store.RestoreStep(ctx, job.Next(next)); err != nil {
+	if err := store.RestoreStep(ctx, j.Next(next)); err != nil {
 		return err
 	}
-	job.Revision++
+	j.Revision++
+	j.free -= len(next.Text)
 	return nil
 }
 
 // check checks everything that can keep a restore from being completed. It prepares the first step of the job.
-func (r *Restores) check(ctx context.Context, request RestoreRequest, store Store, job *kernel.RestoreJob) (_ *RestoreProgress, err error) {
+func (r *Restores) check(ctx context.Context, request RestoreRequest, store Store, job *recorder) (_ *RestoreProgress, err error) {
 	s, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
 		return nil, err
@@ -116,6 +146,7 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	if err != nil {
 		return nil, err
 	}
+	*job = *newRecorder(view, kernel.RestoreJob{ID: rand.Text()})
 	if view.Job != nil {
 		job.Revision = view.Job.Revision
 	}
@@ -155,13 +186,11 @@ func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
 
 // inPlace reports whether all tables of the restore that is under way are done.
 func inPlace(v *kernel.View) bool {
-	p, err := progressOf(v.Job)
+	p, err := progressOf(v)
 	if err != nil || p == nil || v.Restoring.ID != "" {
 		return false
 	}
-	if i := p.next(); i < len(p.Tables) && v.Job.IsTable(v.Restored, i) {
-		p.Tables[i].end(Completed, "") // the step that says so follows
-	}
+	p.noteSwap(v)
 	return p.next() == len(p.Tables)
 }
 

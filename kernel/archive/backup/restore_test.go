@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,6 +24,8 @@ type singleStore struct {
 	before func() error
 	// killed is the number of the command of a restore before which its member is killed.
 	killed, commands int
+	// swap is the last one that was staged.
+	swap kernel.Swap
 }
 
 func newStore(t testing.TB, commands ...kernel.Command) *singleStore {
@@ -37,7 +40,9 @@ func newStore(t testing.TB, commands ...kernel.Command) *singleStore {
 
 func (s *singleStore) apply(c *kernel.Command) error {
 	wire, err := kernel.AppendCommand(nil, c)
-	require.NoError(s.t, err)
+	if err != nil {
+		return err
+	}
 	out, err := s.state.Apply(s.state.AppliedIndex()+1, kernel.AppendBatch(nil, s.state.ClockSession(), 0, [][]byte{wire}))
 	require.NoError(s.t, err)
 	if out.Results[0].Err != nil {
@@ -73,7 +78,7 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 	s.restores++
 	to := kernel.NewStager(id, s.do)
 	w, err := stage(to)
-	if err == nil {
+	if s.swap = w; err == nil {
 		err = to.Swap(w)
 	}
 	var refusal *kernel.Error
@@ -337,6 +342,87 @@ func TestCancel(t *testing.T) {
 	p, err := f.restore(s, SkipIfExists)
 	require.NoError(t, err)
 	assert.Equal(t, "completed: _root skipped, a completed, a-b completed, users completed", states(p))
+}
+
+// busyStore calls meanwhile between the read and the step of a cancellation.
+type busyStore struct {
+	*singleStore
+	meanwhile func()
+}
+
+// RestoreStep implements Store.
+func (s busyStore) RestoreStep(ctx context.Context, step kernel.Command) error {
+	s.meanwhile()
+	return s.singleStore.RestoreStep(ctx, step)
+}
+
+// A cancellation succeeds although the job always takes a step first, and reports a table whose step is missing.
+func TestCancelFastJob(t *testing.T) {
+	f := newFixture(t)
+	_, err := f.create("n", someView(t))
+	require.NoError(t, err)
+	s := newStore(t, kernel.RaiseFeatureLevel(kernel.RecoveryLevel, kernel.Lineage{1}))
+	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+	require.NoError(t, err)
+	p, err := Cancel(t.Context(), busyStore{s, func() {
+		s.killed = s.commands + 3 // a step, a chunk and a swap
+		require.ErrorIs(t, r.CarryOn(t.Context(), s), errKilled)
+		s.killed = -1
+	}})
+	require.NoError(t, err)
+	require.NotNil(t, p)
+	assert.Equal(t, "partial: _root completed, a failed, a-b failed, users failed", states(p))
+}
+
+// A job that an older build started can be canceled although its text is full.
+func TestCancelFullJob(t *testing.T) {
+	text := `{"begun":{"status":"running","tables":[{"name":"a","state":"waiting"}]}}`
+	text += strings.Repeat(" ", kernel.RestoreJobLimit(0)-len(text))
+	s := newStore(t, (&kernel.RestoreJob{ID: "j"}).Next(kernel.RestoreStep{Member: 1, Text: text}))
+	p, err := Cancel(t.Context(), s)
+	require.NoError(t, err)
+	assert.Equal(t, "failed: a failed", states(p))
+}
+
+// A job is rejected at its first step, or has space for all of them, even if every table fails with a long message.
+func TestJobText(t *testing.T) {
+	for _, c := range []struct {
+		level, tables, nameBytes int
+		fits                     bool
+	}{{4, 100, 10_000, true}, {4, 100, 10_400, false}, {5, 100, 10_400, true}, {5, 100, 10_500, false}} {
+		s := newStore(t, kernel.RaiseFeatureLevel(c.level, kernel.Lineage{1}))
+		p := &RestoreProgress{Status: Running}
+		for i := range c.tables {
+			p.Tables = append(p.Tables, TableProgress{Name: fmt.Sprintf("%0*d", c.nameBytes, i), State: Waiting})
+		}
+		job := newRecorder(s.state.View(), kernel.RestoreJob{ID: "j"})
+		err := job.record(t.Context(), s, kernel.RestoreStep{}, step{Begun: p}, c.tables+1)
+		if !c.fits {
+			require.ErrorIs(t, err, kernel.ErrLimit, c)
+			continue
+		}
+		require.NoError(t, err, c)
+		long := "cause: " + strings.Repeat("<é", 10_000)
+		for i := range c.tables {
+			require.NoError(t, job.record(t.Context(), s, kernel.RestoreStep{}, step{Table: i, State: Failed, Error: long}, c.tables-i), c)
+		}
+		require.NoError(t, job.record(t.Context(), s, kernel.RestoreStep{Ended: true}, step{Ended: &p.Started, Error: long}, 0), c)
+		p = LastRestore(s.state.View())
+		assert.Equal(t, Failed, p.Status)
+		assert.Regexp(t, `^cause: <é.*\.\.\.$`, p.Tables[0].Error)
+	}
+}
+
+// A restore passes on the lineage of the cluster that created the backup.
+func TestRestoreOrigin(t *testing.T) {
+	f := newFixture(t)
+	s := newStore(t, kernel.RaiseFeatureLevel(kernel.RecoveryLevel, kernel.Lineage{1}))
+	_, err := f.create("n", s.state.View())
+	require.NoError(t, err)
+	_, err = f.restore(s, Overwrite)
+	require.NoError(t, err)
+	assert.Equal(t, kernel.Lineage{1}, s.swap.Origin)
 }
 
 // lateStore repeats the first step of a job, as package replica does when the outcome is unknown.

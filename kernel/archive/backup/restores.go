@@ -16,6 +16,12 @@ import (
 // ErrRestoring says that a restore is under way, here or at another member.
 var ErrRestoring = errors.New("another restore is under way")
 
+// ErrNoResult means that Cancel ended the restore, but could not read its result.
+var ErrNoResult = errors.New("the restore was canceled, but its result could not be read")
+
+// canceled is the error of the tables that a canceled restore did not reach.
+const canceled = "the restore was cancelled"
+
 // The states of a table that is restored, besides Completed and Failed.
 const (
 	Waiting = "waiting"
@@ -89,7 +95,7 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	if v == nil {
 		return nil
 	}
-	p, err := progressOf(v.Job)
+	p, err := progressOf(v)
 	if err != nil || p == nil {
 		return nil
 	}
@@ -100,11 +106,13 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	return p
 }
 
-// progressOf reads the text of a job.
-func progressOf(job *kernel.RestoreJob) (p *RestoreProgress, err error) {
+// progressOf reads the text of the job in v.
+func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
+	job := v.Job
 	if job == nil {
 		return nil, nil
 	}
+	var end step
 	for steps := json.NewDecoder(strings.NewReader(job.Text)); steps.More(); {
 		var s step
 		if err := steps.Decode(&s); err != nil {
@@ -116,7 +124,7 @@ func progressOf(job *kernel.RestoreJob) (p *RestoreProgress, err error) {
 		case p == nil || s.Table < 0 || s.Table >= len(p.Tables):
 			return nil, errors.New("the record of the restore is of another version")
 		case s.Ended != nil:
-			p.end(*s.Ended, s.Error)
+			end = s
 		default:
 			p.Tables[s.Table].end(s.State, s.Error)
 		}
@@ -124,8 +132,25 @@ func progressOf(job *kernel.RestoreJob) (p *RestoreProgress, err error) {
 	if p == nil {
 		return nil, errors.New("the record of the restore is empty")
 	}
+	if job.Ended {
+		if end.Ended == nil { // the text had no space for the last step
+			end = step{Ended: &p.Started, Error: canceled}
+		}
+		p.noteSwap(v) // a cancellation can come between a swap and its step
+		p.end(*end.Ended, end.Error)
+	}
 	p.JobID, p.Revision, p.Member = job.ID, job.Revision, strconv.FormatUint(job.Member, 16)
 	return p, nil
+}
+
+// noteSwap marks the next table as completed if v shows its swap, whose step is still missing. It reports whether it did.
+func (p *RestoreProgress) noteSwap(v *kernel.View) bool {
+	i := p.next()
+	swapped := i < len(p.Tables) && v.Job.IsTable(v.Restored, i)
+	if swapped {
+		p.Tables[i].end(Completed, "")
+	}
+	return swapped
 }
 
 // next returns the number of the first table that is not done, or that of all tables.
