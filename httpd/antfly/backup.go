@@ -192,11 +192,13 @@ func decode(ctx *fasthttp.RequestCtx, v any) bool {
 }
 
 // temporary are errors that another attempt may not have.
-var temporary = []error{backup.ErrBusy, backup.ErrRestoring, replica.ErrNoLeader, replica.ErrNotReady, replica.ErrStopped, replica.ErrTimeout}
+var temporary = []error{backup.ErrBusy, backup.ErrRestoring, replica.ErrNoLeader, replica.ErrNotReady, replica.ErrStopped, replica.ErrTimeout, replica.ErrBusy}
 
 func failBackup(ctx *fasthttp.RequestCtx, err error) {
 	var refusal *backup.Refusal
 	switch {
+	case errors.Is(err, replica.ErrUnknown) || errors.Is(err, backup.ErrNoResult): // first, because it may wrap a temporary error
+		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; check GET /api/v1/restore before you try again")
 	case errors.As(err, &refusal):
 		Fail(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, replica.ErrForbidden):

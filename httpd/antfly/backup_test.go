@@ -1,10 +1,14 @@
 package antfly
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/valyala/fasthttp"
+
+	"holdfast/kernel/archive/backup"
+	"holdfast/kernel/replica"
 )
 
 // What is wrong with a body is said in the words of JSON.
@@ -23,4 +27,20 @@ func TestBodies(t *testing.T) {
 		assert.Equal(t, fasthttp.StatusBadRequest, ctx.Response.StatusCode())
 		assert.Contains(t, string(ctx.Response.Body()), `{"error":"`+want)
 	}
+}
+
+// An unknown outcome is 500 whatever ended the last attempt, because 503 means that nothing was done.
+func TestUnknownOutcome(t *testing.T) {
+	status := func(fail func(*fasthttp.RequestCtx, error), err error) int {
+		var ctx fasthttp.RequestCtx
+		fail(&ctx, err)
+		return ctx.Response.StatusCode()
+	}
+	for _, fail := range []func(*fasthttp.RequestCtx, error){failBackup, failSecret} {
+		for _, cause := range temporary {
+			assert.Equal(t, fasthttp.StatusServiceUnavailable, status(fail, cause), cause)
+			assert.Equal(t, fasthttp.StatusInternalServerError, status(fail, fmt.Errorf("%w (%w)", replica.ErrUnknown, cause)), cause)
+		}
+	}
+	assert.Equal(t, fasthttp.StatusInternalServerError, status(failBackup, backup.ErrNoResult))
 }

@@ -138,7 +138,8 @@ func failWith(ctx *fasthttp.RequestCtx, err error) {
 		return
 	}
 	status := fasthttp.StatusInternalServerError
-	if errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrNotReady) {
+	// 503 means that nothing was done, and ErrUnknown may wrap the other two.
+	if !errors.Is(err, replica.ErrUnknown) && (errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrNotReady)) {
 		status = fasthttp.StatusServiceUnavailable
 	}
 	if errors.Is(err, cluster.ErrNoConsent) {
