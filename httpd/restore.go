@@ -26,7 +26,7 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx, x *requestState) {
 	case query.Has("stale"):
 		plainError(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
 		return
-	case consul.OtherDatacenter(query):
+	case s.consul.Load().OtherDatacenter(query):
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	case s.uploads.path == "":

@@ -10,7 +10,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/consul"
 	"holdfast/kernel"
 	"holdfast/kernel/archive"
 	"holdfast/kernel/replica"
@@ -53,7 +52,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 	case stale && query.Has("consistent"):
 		plainError(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
 		return
-	case consul.OtherDatacenter(query):
+	case s.consul.Load().OtherDatacenter(query):
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	}

@@ -127,6 +127,7 @@ func agentFlags(config *string) []cli.Flag {
 		flag("client", "start a client agent: it stores nothing, and passes requests on to the servers"),
 		flag("bootstrap", "make a new server a cluster of one; only for the first server"),
 		number("bootstrap-expect", 0, "create the cluster when this `NUMBER` of servers with this flag know each other"),
+		text("datacenter", cluster.DefaultDatacenter, "`NAME` of the cluster; nodes with different names never join each other"),
 		text("join", "", "comma-separated peer `ADDRESSES` of other nodes to join at the start; fails if none answers"),
 		text("retry-join", "", "the same, but try until one answers; a host name may stand for several `ADDRESSES`"),
 		text("join-credential-file", "", "`FILE` with USER:PASSWORD or a token with the role root, which admits this server to a cluster with authentication"),

@@ -73,6 +73,7 @@ type agentOptions struct {
 	Mode              cluster.Mode
 	Bootstrap         bool
 	BootstrapExpect   int
+	Datacenter        string
 	DeadServerAfter   time.Duration // 0: not set
 	MaxClockOffset    time.Duration
 	SocketDir         string

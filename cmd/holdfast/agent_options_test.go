@@ -40,7 +40,7 @@ func optionsOf(t *testing.T, args ...string) agentOptions {
 // Without flags the agent is a single member that listens on loopback.
 func TestAgentDefaults(t *testing.T) {
 	assert.Equal(t, agentOptions{
-		Name: "default", DataDir: "holdfast.data",
+		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1",
 		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
 		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
 		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
@@ -54,7 +54,7 @@ func TestAgentDefaults(t *testing.T) {
 // the addresses to listen on.
 func TestAgentFlags(t *testing.T) {
 	assert.Equal(t, agentOptions{
-		Name: "n1", DataDir: "d",
+		Name: "n1", DataDir: "d", Datacenter: "west",
 		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
 		ListenPeerURLs:      []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
@@ -69,7 +69,7 @@ func TestAgentFlags(t *testing.T) {
 		},
 		CertificateUsers: true, MaxClockOffset: time.Minute, SocketDir: "/run/h",
 		Browsers: httpd.BrowserPolicy{Origins: []string{"https://a.example", "http://b:1"}, Hosts: []string{"store.example", "node1.example.org"}},
-	}, optionsOf(t, "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
+	}, optionsOf(t, "--datacenter", "West", "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
 		"--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "-name", "n1", "--data-dir=d", "-listen-client-urls=http://0.0.0.0:1/, http://[::1]:2",
 		"--advertise-client-urls", "http://node1.example.org:1", "--listen-peer-urls", "http://10.0.0.1:3",
 		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
@@ -111,7 +111,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
 		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5,
 		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
-		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t",
+		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t", Datacenter: "west",
 	}
 	config := func(o agentOptions) cluster.Config {
 		c := memberConfig(o, nil, nil)

@@ -185,7 +185,7 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 		Name: o.Name, DataDir: o.DataDir, Network: network,
 		PeerURL: o.InitialAdvertisePeerURL, ClientURLs: o.AdvertiseClientURLs,
 		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
-		HistoryEvents: o.HistoryEvents, Log: log.Module("cluster"), Build: program.Version,
+		HistoryEvents: o.HistoryEvents, Log: log.Module("cluster"), Build: program.Version, Datacenter: o.Datacenter,
 		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
 		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
 		Replica: replica.Config{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"strings"
 
 	"holdfast/kernel/cluster"
@@ -43,11 +44,17 @@ func (p *optionParser) consulOptions(o *agentOptions) {
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
 		p.fail("initial-cluster", "a node with --server or --client gets its cluster from others", "leave out one of the two")
 	}
+	if o.Datacenter = strings.ToLower(p.cmd.String("datacenter")); !datacenterPattern.MatchString(o.Datacenter) {
+		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter), "use 1 to 64 letters, digits, hyphens and underscores")
+	}
 	o.JoinAuthorization = p.joinAuthorization(o)
 	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
 		o.Name = urlHost(o.InitialAdvertisePeerURL)
 	}
 }
+
+// datacenterPattern matches the datacenter names that Consul accepts.
+var datacenterPattern = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
 
 // joinAuthorization reads the join credential. A member does not need it, so the file may be deleted after the join.
 func (p *optionParser) joinAuthorization(o *agentOptions) string {

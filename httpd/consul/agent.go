@@ -30,13 +30,13 @@ type member struct {
 	DelegateCur uint8
 }
 
-func newMember(n *cluster.Node) member {
+func (h *Handler) newMember(n *cluster.Node) member {
 	host, portText, _ := net.SplitHostPort(n.PeerAddr)
 	port, _ := strconv.ParseUint(portText, 10, 16)
 	m := member{
 		Name: n.Name, Addr: host, Port: uint16(port), Status: int(n.Status),
 		ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4,
-		Tags: map[string]string{"build": n.Build + ":", "dc": datacenter, "role": "node", "vsn": "2"},
+		Tags: map[string]string{"build": n.Build + ":", "dc": h.Agent.Datacenter(), "role": "node", "vsn": "2"},
 	}
 	if n.Role == cluster.RoleServer {
 		m.Tags["role"], m.Tags["id"], m.Tags["port"] = "consul", formatID(n.Member), portText
@@ -54,7 +54,7 @@ func (h *Handler) members(_ context.Context, ctx *fasthttp.RequestCtx, _ string)
 	list := []member{}
 	if wan := string(ctx.QueryArgs().Peek("wan")); wan != "1" {
 		for _, n := range h.Agent.Nodes() {
-			list = append(list, newMember(&n))
+			list = append(list, h.newMember(&n))
 		}
 	}
 	send(ctx, list)
@@ -64,10 +64,10 @@ func (h *Handler) self(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	self := h.Agent.Self()
 	send(ctx, map[string]any{
 		"Config": map[string]any{
-			"Datacenter": datacenter, "PrimaryDatacenter": datacenter, "NodeName": self.Name, "NodeID": formatID(self.Member),
+			"Datacenter": h.Agent.Datacenter(), "PrimaryDatacenter": h.Agent.Datacenter(), "NodeName": self.Name, "NodeID": formatID(self.Member),
 			"Revision": h.Revision, "Server": self.Role == cluster.RoleServer, "Version": h.Version,
 		},
-		"Member": newMember(&self),
+		"Member": h.newMember(&self),
 		"Meta":   map[string]string{},
 		"Stats":  h.stats(&self),
 	})

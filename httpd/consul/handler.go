@@ -32,9 +32,6 @@ const (
 // PermissionDenied is the body of a 403 response.
 const PermissionDenied = "Permission denied: this needs a user or a token with the role root"
 
-// datacenter is the name of the only datacenter.
-const datacenter = "dc1"
-
 const typeText = "text/plain; charset=utf-8"
 
 // Handler answers requests for one node. Its methods may be called from any goroutine.
@@ -72,7 +69,7 @@ var endpoints = []endpoint{
 // Serve serves one request. work carries the caller's permission: see [replica.WithPermission].
 func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
-	if OtherDatacenter(ctx.QueryArgs()) {
+	if h.OtherDatacenter(ctx.QueryArgs()) {
 		fail(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	}
@@ -114,9 +111,13 @@ func NotImplemented(ctx *fasthttp.RequestCtx) {
 }
 
 // OtherDatacenter reports whether a request is for another datacenter than ours, to which there is no path.
-func OtherDatacenter(query *fasthttp.Args) bool {
+// A nil Handler is in the default datacenter.
+func (h *Handler) OtherDatacenter(query *fasthttp.Args) bool {
 	dc := string(query.Peek("dc"))
-	return dc != "" && dc != datacenter
+	if h == nil {
+		return dc != "" && dc != cluster.DefaultDatacenter
+	}
+	return dc != "" && !strings.EqualFold(dc, h.Agent.Datacenter())
 }
 
 // NotFound answers a path that does not exist.

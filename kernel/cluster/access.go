@@ -36,16 +36,16 @@ func (a *Agent) SeeksCluster() bool { return a.isNewJoiner() && a.view.Load().cl
 // not admitted it yet.
 func (a *Agent) AwaitsConsent() bool { return a.isNewJoiner() && a.ClusterRequiresAuth() }
 
-// follows reports whether this node may enter the cluster of a member that only gossip has suggested. Anyone who
-// bootstraps an open server can join its gossip to other nodes, and must not capture those that belong elsewhere.
-func (a *Agent) follows(member *status) bool {
+// follows reports whether this idle server may enter a cluster that its own operator has not specified. Anyone who
+// bootstraps an open server can join it to other nodes, and must not capture those that belong elsewhere.
+func (a *Agent) follows(cluster uint64, lineage kernel.Lineage) bool {
 	switch found := a.view.Load().cluster; {
 	case a.cfg.Mode == Server && (a.retained == nil || a.retained.Enabled):
-		return member.Lineage == a.retainedLineage
+		return lineage == a.retainedLineage
 	case !a.JoinsAtStart():
 		return true
 	case found != 0:
-		return member.Cluster == found
+		return cluster == found
 	}
 	return a.contacted.Load()
 }

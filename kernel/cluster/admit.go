@@ -49,9 +49,18 @@ func (m *Member) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if _, err := m.replica.Linearizable(ctx); err != nil {
-		return fmt.Errorf("the cluster is not ready: %w", err)
+		return fmt.Errorf("%w: %w", errNotReady, err)
 	}
 	return nil
+}
+
+var errNotReady = errors.New("the cluster is not ready")
+
+// expects reports whether a server with an ID and a peer address has been added, or is in the initial configuration.
+func (m *Member) expects(id uint64, addr string) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
+		len(table) == 0 && slices.Contains(m.replica.Servers(), replica.Server{ID: id, Addr: addr})
 }
 
 // admit adds the idle server with an ID and a peer address, on behalf of the caller in ctx, and returns the member ID
@@ -60,9 +69,10 @@ func (m *Member) catchUp(ctx context.Context) error {
 func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := "http://" + addr
-	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && (k.ID == id || len(k.ClientURLs) == 0) })
+	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
+	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID) })
 	switch {
-	case added >= 0 && table[added].ID == id:
+	case m.expects(id, addr):
 		return id, nil
 	case added < 0 && !replica.Permitted(ctx, m.replica.Access()):
 		return 0, replica.ErrForbidden
@@ -71,12 +81,17 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("member %s cannot reach the server: %w; check its --initial-advertise-peer-urls", a.cfg.Name, err)
+	case n.Member == id && n.Starting:
+		return 0, fmt.Errorf("%s is already becoming a member", n.label())
 	case n.Member != id || n.PeerAddr != addr || !n.idle():
 		return 0, fmt.Errorf("another node, %s, responds at this address; give each server its own --initial-advertise-peer-urls", n.label())
 	case n.Waits:
 		return 0, fmt.Errorf("the last bootstrap request of %s failed; repeat it, or run 'holdfast join' there", n.label())
 	case added >= 0 && n.Replaces == 0:
 		return table[added].ID, nil
+	}
+	if m.lists(id) || m.replica.MemberRemoved(id) { // an initial member that has moved or was removed before its first start
+		id = NewMemberID()
 	}
 	if err = m.removeReplaced(ctx, table, n); err == nil {
 		err = m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}})
@@ -89,10 +104,12 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 	return id, nil
 }
 
-// removeReplaced removes the member that an idle server replaces, and the member at its address, which has lost its data.
+// removeReplaced removes the member that an idle server replaces, the member at its address, which has lost its data, and
+// the entry that it had at an earlier address and never used.
 func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *status) error {
 	for _, k := range table {
-		if !hasPeerURL(&k, "http://"+n.PeerAddr) {
+		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
+		if !unused && !hasPeerURL(&k, "http://"+n.PeerAddr) {
 			if n.Replaces == 0 || k.UID != n.Replaces {
 				continue
 			}

@@ -149,11 +149,11 @@ func TestGossipOnlySuggests(t *testing.T) {
 	require.True(t, web.ClusterRequiresAuth())
 }
 
-// Forged supporters do not make a server create a cluster.
-func TestExpectIgnoresForgedSupport(t *testing.T) {
+// Forged candidates do not make a server create a cluster.
+func TestExpectIgnoresForgedCandidates(t *testing.T) {
 	c := newServers(t)
 	a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
-	c.memoryGossip.forge("a:2380", Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1<<64 - 1, Expect: 2, Supports: a.memberID()})
+	c.memoryGossip.forge("a:2380", Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1<<64 - 1, Expect: 2})
 	for range 3 {
 		require.ErrorIs(t, a.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +18,6 @@ import (
 // a client agent, which never has one. Its methods may be called from any goroutine.
 type Agent struct {
 	cfg  Config
-	id   uint64    // the member id of an idle server
 	lock io.Closer // of the data directory of an idle server
 	// disk is the lock of the directory in which raft/ is, if that is elsewhere.
 	disk   io.Closer
@@ -29,7 +27,10 @@ type Agent struct {
 	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
 	retained        *kernel.Access
 	retainedLineage kernel.Lineage
-	contacted       atomic.Bool // a node has responded at an address that the operator specified
+	// former is the ID under which an idle server was added at another address before it ever voted, or 0.
+	former    uint64
+	contacts  contacts
+	contacted atomic.Bool // a node has responded at an address that the operator specified
 
 	changed  chan struct{} // has a token after a change of the nodes
 	admitted chan memberIdentity
@@ -43,16 +44,15 @@ type Agent struct {
 
 	joins atomic.Pointer[JoinHandler]
 	view  atomic.Pointer[clusterView] // of a client agent or an idle server; never nil
-	// surveying is a lock for updates of view and for candidates, the last responses of the servers that take
-	// part in --bootstrap-expect.
-	surveying  chan struct{}
-	candidates map[string]Node
+	// surveying is a lock for updates of view and acceptor, and for waitsFor, the last logged reason not to create a cluster.
+	surveying chan struct{}
+	waitsFor  string
 
 	found    atomic.Bool // an idle server has got its identity
 	mu       sync.Mutex
 	member   *Member
-	self     Node // as the others know it
-	supports uint64
+	self     Node     // as the others know it
+	acceptor acceptor // of an idle server, whose member ID it contains
 	entry    Entry
 }
 
@@ -78,7 +78,7 @@ const (
 func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
-		surveying: make(chan struct{}, 1),
+		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}, resolved: map[string][]string{}},
 	}
 	a.view.Store(&clusterView{})
 	a.background, a.stop = context.WithCancel(context.Background())
@@ -101,8 +101,11 @@ func (a *Agent) start(ctx context.Context) error {
 	if a.gossip == nil {
 		return nil
 	}
+	if err := a.joinAtStart(ctx); err != nil {
+		return err
+	}
 	a.wg.Go(func() { a.keepJoined(a.background) })
-	return a.joinAtStart(ctx)
+	return nil
 }
 
 // open starts the member if there is one, and otherwise only opens the peer port.
@@ -134,12 +137,19 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if restart && a.cfg.Bootstrap {
 		a.warnf("settings: --bootstrap is ignored: %s has the data of a member already; leave the flag out", a.cfg.DataDir)
 	}
-	if restart && !id.Removed {
+	if restart && id.JoinAddr != "" && id.JoinAddr != a.peerAddr() {
+		// The cluster cannot reach it, and its log may not list any member to report the move to.
+		a.logf("the peer address changed from %s before this server had finished joining; it must be joined again", id.JoinAddr)
+		a.former = id.Member
+	} else if restart && !id.Removed {
 		a.member, err = startMember(ctx, a.cfg, locked, nil, nil)
 		return err
 	}
-	a.id = NewMemberID()
-	kept, err := filepath.Glob(filepath.Join(a.cfg.DataDir, leftPrefix+"*"))
+	a.acceptor.ID = NewMemberID()
+	kept, err := keptDirs(a.cfg.DataDir, "")
+	if err == nil && !restart {
+		a.acceptor, err = loadAcceptor(a.cfg.DataDir)
+	}
 	if err != nil {
 		return errors.Join(err, locked.Close())
 	}
@@ -153,7 +163,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 		a.member, err = startMember(ctx, a.cfg, locked, nil, &first)
 		return err
 	}
-	if restart {
+	if id.Removed {
 		a.logf("this server has left its cluster, and waits to be joined to one; its old data stays in %s until then", a.cfg.DataDir)
 	}
 	if restart {
@@ -188,7 +198,7 @@ func (a *Agent) startGossip() error {
 	}
 	a.self = a.describe()
 	gossip, err := a.cfg.StartGossip(GossipConfig{
-		Self: a.self, Streams: a.mux.Listener(transport.ProtoGossip), Check: checkMerge, Changed: a.wake, Logf: a.cfg.Log.Module("gossip").Warnf,
+		Self: a.self, Streams: a.mux.Listener(transport.ProtoGossip), Check: a.checkGossip, Changed: a.wake, Logf: a.cfg.Log.Module("gossip").Warnf,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoGossip, a.mux.Identity())
 			return c, err
@@ -304,18 +314,18 @@ func sameNode(a, b *Node) bool {
 func (a *Agent) describe() Node {
 	n := Node{
 		Name: a.cfg.Name, Role: RoleServer, PeerAddr: a.peerAddr(), Status: Alive, ClientURLs: a.cfg.ClientURLs,
-		Bootstrap: a.cfg.Bootstrap, Expect: a.cfg.BootstrapExpect, Build: a.cfg.Build,
+		Bootstrap: a.cfg.Bootstrap, Expect: a.cfg.BootstrapExpect, Datacenter: a.cfg.Datacenter, Build: a.cfg.Build,
 	}
 	if a.cfg.Mode == Client {
 		n.Role = RoleClient
 	}
 	a.mu.Lock()
 	m := a.member
-	n.Member, n.Supports = a.id, a.supports
+	n.Member = a.acceptor.ID
 	a.mu.Unlock()
 	if m != nil {
 		id := m.mux.Identity()
-		n.Member, n.Cluster, n.Lineage, n.Supports = m.id, id.Cluster, id.Lineage, 0
+		n.Member, n.Cluster, n.Lineage = m.id, id.Cluster, id.Lineage
 		if m.leaving.Load() {
 			n.Status = Leaving
 		}

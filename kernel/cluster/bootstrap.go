@@ -122,7 +122,7 @@ func (a *Agent) OpenRecovery(ctx context.Context, dir string) (*Recovery, error)
 
 // adopt makes the data of a stopped member that of this server. The lock on it stays.
 func (a *Agent) adopt(r *Recovery) error {
-	dir, err := filepath.Abs(r.dir)
+	dir, err := filepath.Abs(r.target)
 	if err == nil {
 		err = a.checkOwnRaftDir()
 	}

@@ -93,13 +93,15 @@ type Config struct {
 	// Mode says how the process finds its cluster. The fields below have no effect on Start, only on
 	// StartAgent.
 	Mode Mode
-	// Bootstrap makes a new server a cluster of one. With BootstrapExpect it waits for so many servers.
+	// Datacenter is a name that nodes compare before they join each other. Default: DefaultDatacenter.
+	Datacenter string
+	// Bootstrap makes a new server a cluster of one. With BootstrapExpect, that many servers create a cluster together.
 	Bootstrap       bool
 	BootstrapExpect int
 	// DeadServerAfter is how long a member may not answer before the leader removes it. 0: it stays.
 	DeadServerAfter time.Duration
 	// Join are peer addresses of other nodes, "host:port". A node without a cluster does not start if
-	// it reaches none of them. It tries those of RetryJoin until it reaches one.
+	// it reaches none of them. With RetryJoin it starts anyway. It returns to both lists whenever it has lost its cluster.
 	Join, RetryJoin []string
 	// JoinCredential is presented to the members at those addresses if their cluster requires authentication.
 	JoinCredential Credential
@@ -124,6 +126,9 @@ type Discovery interface {
 
 // apiVersion is the cluster version: the version of etcd's API that all members support.
 const apiVersion = "3.4.0"
+
+// DefaultDatacenter is the default of Config.Datacenter, as in Consul.
+const DefaultDatacenter = "dc1"
 
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second

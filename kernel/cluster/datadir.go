@@ -12,7 +12,7 @@ import (
 
 // The data directory has raft/ with the identity, the log and the snapshots of the member,
 // tmp/, which may be deleted, and LOCK with the pid of the process that uses it. Without raft/
-// the member is new. left-*/ have the data of other clusters that this server has left. keystore/
+// the member is new. left-*/ have data from before this server left a cluster. keystore/
 // has the key of the stored secrets; see package keystore.
 const (
 	raftDir     = "raft"
@@ -22,6 +22,8 @@ const (
 	TLSDir = "tls"
 	logDir = "log" // in raft/, used by the replica
 	idFile = "id"  // in raft/
+	// acceptorFile is in raft/ while a server with --bootstrap-expect has no log.
+	acceptorFile = "bootstrap"
 	// ownerFile is in raft/, too: whoever can write there could as well replace the log.
 	ownerFile = "owner"
 	lockFile  = "LOCK"
@@ -51,7 +53,7 @@ func checkEntries(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
 		return fmt.Errorf("data directory: %s: %w: it contains etcd's data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client", dir, ErrNotDataDirectory)
 	}
-	ours := []string{raftDir, raftDir + oldSuffix, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
+	ours := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
 		if !slices.Contains(ours, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
 			return fmt.Errorf("data directory: %s: %w: it holds %q; give --data-dir an empty directory or one of holdfast's own", dir, ErrNotDataDirectory, e.Name())
@@ -107,6 +109,18 @@ func makeDir(dir string) error {
 		return err
 	}
 	return syncDir(filepath.Dir(dir))
+}
+
+// replaceFile writes a file atomically and durably.
+func replaceFile(path string, b []byte) error {
+	err := writeSynced(path+".tmp", b)
+	if err == nil {
+		err = diskOp("rename", path, func() error { return os.Rename(path+".tmp", path) })
+	}
+	if err == nil {
+		err = syncDir(filepath.Dir(path))
+	}
+	return err
 }
 
 func writeSynced(path string, b []byte) error {

@@ -1,119 +1,203 @@
 package cluster
 
 import (
-	"context"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
-	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/replica"
 )
 
-// With --bootstrap-expect N the servers choose one among them, which makes a cluster of one. That
-// cluster then adds the others as it adds every server. So one server alone writes the first
-// configuration, and there is nothing on which servers with different views could disagree.
+// With --bootstrap-expect N, the servers agree on an initial Raft configuration of N voters by single-decree Paxos
+// (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no Paxos
+// messages: each server writes its state to disk, reports it in its status, and polls the others.
 //
-// They choose by support. A server that sees N idle servers with the same N supports the one with the
-// lowest id. A server creates the cluster when it supports itself and N servers support it.
-//
-// Two of them cannot both do that while fewer than 2N servers run. Each would need N supporters, so one
-// server would have supported both. But a server changes its support only after the one that it
-// supported is gone, or supports another itself. And that one supports another only if it has not
-// created a cluster. If it is to create one later, it does so under a new id, which nobody has supported
-// before.
-//
-// One case is left: a server creates the cluster, and fails before any other has heard of that. Then N
-// others may choose again. Nothing is lost by that, because the first one has served no client: see
-// awaitExpected. When it returns, the two clusters refuse each other.
+// A quorum is every candidate that responds, provided that at least N do and that fewer than N known servers do not. With
+// fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of the other, through
+// the join list or gossip, because the other quorum would be N servers that do not respond.
 
-// supported returns the server that the server self should support, or 0 while there are too few.
-func supported(self, current uint64, expect int, nodes []Node) uint64 {
-	var lowest uint64
-	count := 0
-	for _, n := range nodes {
-		if n.Role == RoleServer && n.Cluster != 0 && n.Status != Left {
-			return 0 // there is a cluster, which adds this server, now or when its leader is back
+// ballot orders proposals. Only the server with the ID Server proposes in it. The zero value precedes all others.
+type ballot struct{ Round, Server uint64 }
+
+func (b ballot) compare(o ballot) int {
+	return cmp.Or(cmp.Compare(b.Round, o.Round), cmp.Compare(b.Server, o.Server))
+}
+
+// acceptor is the Paxos state of one server. It is stored in raft/bootstrap until the server has a log.
+type acceptor struct {
+	replica.Server
+	Promised, Accepted ballot
+	// Voters is the configuration that the server accepted in ballot Accepted.
+	Voters []replica.Server
+}
+
+// step returns the server's next state, given the states of the rest of a quorum, and reports whether its Voters are chosen.
+func (p acceptor) step(others []acceptor, expect int) (next acceptor, chosen bool) {
+	latest := p
+	for _, o := range others {
+		if o.Promised.compare(p.Promised) > 0 {
+			p.Promised = o.Promised
 		}
-		if !n.idle() || n.Expect != expect {
-			continue
-		}
-		count++
-		if lowest == 0 || n.Member < lowest {
-			lowest = n.Member
+		if o.Accepted.compare(latest.Accepted) > 0 {
+			latest = o
 		}
 	}
-	if current != 0 && current != self && slices.ContainsFunc(nodes, func(n Node) bool {
-		return n.Member == current && n.idle() && (n.Supports == 0 || n.Supports == current)
-	}) {
-		return current
+	all := func(holds func(acceptor) bool) bool {
+		return !slices.ContainsFunc(others, func(o acceptor) bool { return !holds(o) })
 	}
-	if count < expect {
+	switch {
+	case latest.Voters != nil && latest.Accepted == p.Promised:
+		p.Accepted, p.Voters = latest.Accepted, latest.Voters
+	case p.Promised.Server == p.ID && all(func(o acceptor) bool { return o.Promised == p.Promised }):
+		if p.Accepted, p.Voters = p.Promised, latest.Voters; p.Voters == nil {
+			for _, o := range append(others[:expect-1:expect-1], p) {
+				p.Voters = append(p.Voters, o.Server)
+			}
+		}
+	case p.Promised.Server != p.ID && all(func(o acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock
+		p.Promised = ballot{p.Promised.Round + 1, p.ID}
+	}
+	return p, p.Voters != nil && all(func(o acceptor) bool { return o.Accepted == p.Accepted })
+}
+
+// cluster returns the ID of the cluster with the accepted configuration, or 0.
+func (p acceptor) cluster() uint64 {
+	var ids []uint64
+	for _, v := range p.Voters {
+		ids = append(ids, v.ID)
+	}
+	if ids == nil {
 		return 0
 	}
-	return lowest
+	return clusterID(ids)
 }
 
-// countSupporters returns how many servers support the server self, which supports itself.
-func countSupporters(self uint64, nodes []Node) int {
-	count := 1
-	for _, n := range nodes {
-		if n.Member != self && n.idle() && n.Supports == self {
-			count++
-		}
-	}
-	return count
-}
-
-// expectServers creates the cluster if the expected servers have chosen this one. Only their own responses count. Gossip
-// can delay the choice but not cause it: by reporting a cluster, or that a candidate that does not respond still runs.
-func (a *Agent) expectServers(found map[string]*status, gossiped []Node) {
-	if a.cfg.BootstrapExpect == 0 || a.view.Load().cluster != 0 { // gossip cannot hide a cluster that has responded
+// expectServers takes one step toward creating the cluster, unless a cluster may exist already.
+func (a *Agent) expectServers(r *round, gossiped []Node) {
+	if a.cfg.BootstrapExpect == 0 {
 		return
 	}
-	candidates := map[string]Node{}
+	others, err := a.quorum(r, gossiped)
+	if err == nil {
+		own := a.ownAcceptor()
+		next, chosen := own.step(others, a.cfg.BootstrapExpect)
+		if next.Promised != own.Promised || next.Accepted != own.Accepted {
+			err = a.saveAcceptor(next)
+		}
+		if err == nil && chosen {
+			a.startAsFounder()
+		}
+		a.wake() // poll again soon
+	}
+	if err != nil && err.Error() != a.waitsFor {
+		a.waitsFor = err.Error()
+		if errors.Is(err, errTooFew) {
+			a.logf("bootstrap: %v", err)
+		} else {
+			a.warnf("bootstrap: not creating a cluster: %v", err)
+		}
+	}
+}
+
+var errTooFew = errors.New("waiting for more servers")
+
+// quorum returns the states of the other candidates, or the reason why they are not a quorum. Only their own responses count
+// toward it. Gossip can prevent a quorum, but cannot create one. None of the reasons times out, because that could create a
+// second cluster.
+func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
+	expect := a.cfg.BootstrapExpect
+	if id := cmp.Or(a.view.Load().cluster, a.contacts.anyCluster()); id != 0 {
+		return nil, fmt.Errorf("cluster %x exists, but none of its members responds; start them, or restart this server if that cluster is gone", id)
+	}
+	candidates, names := map[uint64]acceptor{}, map[string]bool{a.cfg.Name: true}
+	for _, s := range r.found {
+		names[s.Name] = true
+		switch {
+		case !s.idle() || s.Expect == 0:
+		case s.Expect != expect:
+			return nil, fmt.Errorf("%s has --bootstrap-expect %d, and this server has %d; use the same number on all servers", s.label(), s.Expect, expect)
+		default:
+			candidates[s.Member] = s.Acceptor
+		}
+	}
+	silent := 0
 	for _, n := range gossiped {
-		if last, ok := a.candidates[n.PeerAddr]; ok && n.Status == Alive {
-			last.Supports = 0
-			candidates[n.PeerAddr] = last
+		switch {
+		case n.Status == Left || r.found[n.PeerAddr] != nil:
+		case n.Cluster != 0:
+			return nil, fmt.Errorf("gossip reports a cluster at %s, which does not respond; start that server, or restart all new servers if it does not exist", n.PeerAddr)
+		case n.Expect != 0 && !names[n.Name]:
+			silent++
 		}
 	}
-	for _, s := range found {
-		candidates[s.PeerAddr] = s.Node
+	switch silent = max(silent, r.down); {
+	case len(candidates)+1 < expect:
+		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
+	case r.unknown != nil:
+		return nil, fmt.Errorf("cannot tell whether a cluster exists at an address to join: %w; make the address reachable, or remove it from the list", r.unknown)
+	case silent >= expect:
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may be a cluster already; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
 	}
-	a.candidates = candidates
-	clustered := slices.DeleteFunc(gossiped, func(n Node) bool { return n.Cluster == 0 || found[n.PeerAddr] != nil })
-	// The report may be forged. But if it is true, creating a cluster would make two, so it never times out.
-	if len(clustered) > 0 {
-		a.warnf("bootstrap: gossip reports a cluster at %s, which does not respond; start that server, or restart all new servers if it does not exist", clustered[0].PeerAddr)
-	}
-	if !a.chooseCreator(slices.AppendSeq(append(clustered, a.describe()), maps.Values(candidates))) {
-		return
-	}
-	if first, err := a.firstIdentity(); err == nil && a.claim() {
-		a.admitted <- first
-		a.logf("bootstrap: %d servers know each other, and this one creates the cluster", a.cfg.BootstrapExpect)
-	}
+	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
-// chooseCreator takes part in the choice. It reports whether this server is to create the cluster.
-func (a *Agent) chooseCreator(nodes []Node) bool {
+// startAsFounder makes this server a member if it is in the accepted configuration, which must be chosen. It reports whether it is.
+func (a *Agent) startAsFounder() bool {
+	own := a.ownAcceptor()
+	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {
+		return false
+	}
+	if a.claim() {
+		a.logf("bootstrap: %d servers have agreed to create the cluster", len(own.Voters))
+		a.admitted <- memberIdentity{Member: own.ID, Cluster: own.cluster(), Voters: own.Voters}
+	}
+	return true
+}
+
+func (a *Agent) ownAcceptor() acceptor {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next := supported(a.id, a.supports, a.cfg.BootstrapExpect, nodes)
-	if next == a.id && a.supports != 0 && a.supports != a.id {
-		a.id, next = NewMemberID(), 0
-	}
-	a.supports = next
-	return next == a.id && countSupporters(a.id, nodes) >= a.cfg.BootstrapExpect
+	own := a.acceptor
+	own.Addr = a.peerAddr()
+	return own
 }
 
-// expectTime limits how long awaitExpected waits.
-const expectTime = 10 * time.Second
+func acceptorPath(dir string) string { return filepath.Join(dir, raftDir, acceptorFile) }
 
-// awaitExpected waits until a majority of the expected servers votes. Before that a write could be
-// acknowledged that only one disk has.
-func (a *Agent) awaitExpected(ctx context.Context, m *Member) {
-	ctx, cancel := context.WithTimeout(ctx, expectTime)
-	defer cancel()
-	for len(m.replica.Voters()) < a.cfg.BootstrapExpect/2+1 && ctx.Err() == nil {
-		pause(ctx, retryPause)
+// saveAcceptor makes a state durable, and only then visible to the other servers.
+func (a *Agent) saveAcceptor(p acceptor) error {
+	b, err := json.Marshal(p)
+	if err == nil {
+		err = replaceFile(acceptorPath(a.cfg.DataDir), b)
 	}
+	if err != nil {
+		return fmt.Errorf("%w; check that the disk is writable and has free space", err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.acceptor = p
+	return nil
+}
+
+// loadAcceptor reads the state of a server that has no log. A new server gets a random ID.
+func loadAcceptor(dir string) (p acceptor, err error) {
+	b, err := os.ReadFile(acceptorPath(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		p.ID = NewMemberID()
+		return p, nil
+	}
+	if err != nil {
+		return p, fmt.Errorf("identity: %w", err)
+	}
+	if json.Unmarshal(b, &p) != nil || p.ID == 0 || len(p.Voters) > kernel.MaxMembers {
+		return p, fmt.Errorf("identity: %s: %w; delete the file, and start this server while the other servers are running", acceptorPath(dir), ErrDamaged)
+	}
+	return p, nil
 }

@@ -1,44 +1,195 @@
 package cluster
 
 import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
+	"holdfast/kernel/replica"
+
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
-// A server supports the lowest id when it sees enough servers, and keeps to it.
-func TestSupported(t *testing.T) {
-	server := func(id, supports uint64) Node {
-		return Node{Role: RoleServer, Status: Alive, Member: id, Expect: 3, Supports: supports}
+// However servers interleave, and however stale and partial their views are, only one configuration is chosen while quorums
+// intersect. One is chosen once all servers see each other.
+func TestOneConfigurationIsChosen(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		expect := rapid.IntRange(1, 4).Draw(t, "expect")
+		history := make([][]acceptor, rapid.IntRange(expect, 2*expect-1).Draw(t, "servers")) // every state of each server
+		for i := range history {
+			history[i] = []acceptor{{Server: replica.Server{ID: uint64(i + 1)}}}
+		}
+		var decided []replica.Server
+		step := func(i int, others []acceptor) bool {
+			next, chosen := history[i][len(history[i])-1].step(others, expect)
+			history[i] = append(history[i], next)
+			if chosen && decided == nil {
+				decided = next.Voters
+			}
+			require.True(t, !chosen || len(next.Voters) == expect && slices.Equal(decided, next.Voters), "%v and %v", decided, next.Voters)
+			return chosen
+		}
+		current := func(j int) acceptor { return history[j][len(history[j])-1] }
+		all := make([]int, len(history))
+		for i := range all {
+			all[i] = i
+		}
+		for range rapid.IntRange(0, 12).Draw(t, "partitions") {
+			quorum := rapid.Permutation(all).Draw(t, "order")[:rapid.IntRange(expect, len(all)).Draw(t, "size")]
+			for n := range rapid.IntRange(1, 5*len(quorum)).Draw(t, "steps") {
+				i := quorum[n%len(quorum)]
+				var others []acceptor
+				for _, j := range quorum {
+					if age := max(0, rapid.IntRange(-20, 5).Draw(t, "age")); j != i {
+						others = append(others, history[j][max(0, len(history[j])-1-age)])
+					}
+				}
+				step(i, others)
+			}
+		}
+		for n := range 7 * len(all) {
+			var others []acceptor
+			for j := range all {
+				if j != n%len(all) {
+					others = append(others, current(j))
+				}
+			}
+			chosen := step(n%len(all), others)
+			require.True(t, chosen || n < 6*len(all), "nothing is chosen")
+		}
+	})
+}
+
+func expecting(count int, join ...string) func(*Config) {
+	return func(cfg *Config) { cfg.BootstrapExpect, cfg.RetryJoin = count, join }
+}
+
+func (r *runningServer) logs(text string) {
+	r.servers.t.Helper()
+	eventually(r.servers.t, text, func() bool { return r.log.contain(text) })
+}
+
+// Twice as many servers as expected create one cluster.
+func TestExpectWithSurplusServers(t *testing.T) {
+	t.Parallel()
+	c, list := newServers(t), []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+	all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
+	all[0].logs("2 known servers are down")
+	all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
+	for _, r := range all {
+		r.votes(4)
 	}
-	gone := server(1, 1)
-	gone.Status = Failed
-	other := server(1, 0)
-	other.Expect = 5
-	member := server(1, 0)
-	member.Cluster = 9
-	failedMember := member
-	failedMember.Status = Failed
-	for _, row := range []struct {
-		name    string
-		current uint64 // of server 3
-		nodes   []Node
-		want    uint64
-	}{
-		{"too few", 0, []Node{server(2, 0), server(3, 0)}, 0},
-		{"enough", 0, []Node{server(3, 0), server(2, 0), server(4, 0)}, 2},
-		{"one expects another number", 0, []Node{server(3, 0), server(2, 0), other}, 0},
-		{"a lower one appears", 2, []Node{server(1, 0), server(2, 2), server(3, 2)}, 2},
-		{"the supported one has given up", 2, []Node{server(1, 0), server(2, 1), server(3, 2)}, 1},
-		{"it supports itself and has not acted", 3, []Node{server(1, 0), server(3, 3), server(4, 3)}, 1},
-		{"the supported one has failed", 1, []Node{gone, server(2, 0), server(3, 1), server(4, 0)}, 2},
-		{"there is a cluster", 2, []Node{member, server(2, 2), server(3, 2), server(4, 2)}, 0},
-		{"there was a cluster", 2, []Node{failedMember, server(2, 2), server(3, 2), server(4, 2)}, 0},
-	} {
-		t.Run(row.name, func(t *testing.T) {
-			require.Equal(t, row.want, supported(3, row.current, 3, row.nodes))
-		})
+}
+
+// Servers that disagree about the number create nothing.
+func TestExpectMustMatch(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	c.start("d", expecting(3))
+	a, b := c.start("a", expecting(2, "b:2380", "d:2380")), c.start("b", expecting(2, "a:2380"))
+	a.logs("use the same number on all servers")
+	require.Nil(t, a.Member())
+	require.Nil(t, b.Member())
+}
+
+// An initial member cannot serve alone, also after a restart. A server that has accepted the configuration keeps its ID.
+func TestFounderWaitsForMajority(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	cfg := c.config("b")
+	expecting(2, "a:2380")(&cfg)
+	stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+	require.NoError(t, err)
+	a := c.start("a", expecting(2))
+	eventually(t, "a member", func() bool { return a.Member() != nil })
+	id := stalled.memberID()
+	require.NoError(t, stalled.Close())
+	a.end()
+
+	a = c.start("a", expecting(2))
+	require.Len(t, a.Member().replica.Voters(), 2)
+	require.False(t, a.Member().replica.Ready())
+	b := c.start("b", expecting(2))
+	b.votes(2)
+	require.Equal(t, id, b.Member().ID())
+	require.NoFileExists(t, acceptorPath(cfg.DataDir))
+}
+
+// New servers do not create a cluster while an address in their join list may belong to one, wherever DNS lists it.
+func TestExpectContactsEveryAddress(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	slow, err := c.memory.Host("old").Listen("old:2380") // it accepts connections and does not respond
+	require.NoError(t, err)
+	byName := func(cfg *Config) {
+		expecting(2, "servers:2380")(cfg)
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
 	}
+	a, b := c.start("a", byName), c.start("b", byName)
+	a.logs("cannot tell whether a cluster exists")
+	b.logs("cannot tell whether a cluster exists")
+	for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
+		r.surveying <- struct{}{}
+	}
+	require.NoError(t, slow.Close())
+	old := c.first("old")
+	for _, r := range []*runningServer{a, b} {
+		<-r.surveying
+	}
+	old.votes(3)
+}
+
+// A cluster does not absorb a new server at the address of a lost member, even if their gossip meets.
+func TestAddressIsNotAnIdentity(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	lost := d.Self()
+	d.end()
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
+
+	d = c.start("d", expecting(2, "d:2380", "e:2380"))
+	b.reconnect(t.Context(), []Node{lost})
+	require.Empty(t, d.contacts.addrs())
+	require.ErrorIs(t, d.checkGossip(nil, []Node{a.Self()}), ErrNotJoined)
+	_, err := a.contact(t.Context(), false, "d:2380") // a join list that is out of date
+	require.NoError(t, err)
+	require.Len(t, d.gossip.Nodes(), 1)
+
+	c.start("e", expecting(2, "d:2380", "e:2380"))
+	d.votes(2)
+	require.NotEqual(t, a.Self().Cluster, d.Self().Cluster)
+}
+
+// Nodes of different datacenters do not join, from either side.
+func TestDatacenter(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	west := func(cfg *Config) { cfg.Datacenter = "west" }
+	a, b := c.first("a"), c.start("b", west)
+	web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
+	for _, err := range []error{a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}), web.Join(t.Context(), "a", Credential{})} {
+		require.ErrorIs(t, err, ErrTwoClusters)
+		require.ErrorContains(t, err, "--datacenter")
+	}
+}
+
+// A join list that leads to two clusters is not resolved by chance.
+func TestAmbiguousJoinList(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	c.first("a")
+	c.first("x")
+	b := c.start("b", expecting(0, "a:2380", "x:2380"))
+	b.logs("specify only one of them")
+	require.Nil(t, b.Member())
+	b.joins("x")
+	b.votes(2)
 }
 
 // Servers that expect each other make one cluster, whoever joins whom.

@@ -15,8 +15,8 @@ import (
 // Gossip tells each node which others there are. It only suggests: any node, including a client agent, can
 // gossip anything about any other. Its methods may be called from any goroutine.
 type Gossip interface {
-	// Join contacts the node at addr, "host:port", and through it all that it knows. If one of them
-	// belongs to another cluster, it fails on both sides with an error that wraps ErrTwoClusters.
+	// Join contacts the node at addr, "host:port", and through it all that it knows. If GossipConfig.Check rejects
+	// them, the error wraps ErrTwoClusters or ErrNotJoined.
 	Join(ctx context.Context, addr string) error
 	// Nodes returns all known nodes, this one included, in any order.
 	Nodes() []Node
@@ -83,17 +83,17 @@ type Node struct {
 	Lineage kernel.Lineage
 	// Bootstrap says that the server was started with --bootstrap.
 	Bootstrap bool
-	// Expect is the value of --bootstrap-expect, and Supports the server that is to create the cluster:
-	// see expect.go. Supports is not gossiped.
-	Expect   int
-	Supports uint64
+	// Expect is the value of --bootstrap-expect.
+	Expect int
+	// Datacenter is Config.Datacenter. Empty stands for DefaultDatacenter.
+	Datacenter string
 	// Build is the version of the program.
 	Build string
 }
 
 // Validate returns an error if the strings of a node that came from the network are unsafe to log or display.
 func (n *Node) Validate() error {
-	for _, text := range []string{n.Name, n.PeerAddr, n.Build} {
+	for _, text := range []string{n.Name, n.PeerAddr, n.Build, n.Datacenter} {
 		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}

@@ -33,6 +33,9 @@ type memberIdentity struct {
 	// Recovering says that a [Recovery] of this directory has begun and not ended. Lineage may not be
 	// that of the log.
 	Recovering bool
+	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
+	// state, which is before it can become a voter.
+	JoinAddr string
 	// Labels and UID are what the member still has to publish: see Entry.
 	Labels []kernel.Label
 	UID    uint64
@@ -49,6 +52,7 @@ type identityJSON struct {
 	LogCreated bool        `json:"started"`
 	Removed    bool        `json:"removed,omitempty"`
 	Recovering bool        `json:"recovering,omitempty"`
+	JoinAddr   string      `json:"join_addr,omitempty"`
 	Labels     []labelJSON `json:"labels,omitempty"`
 	UID        uint64      `json:"uid,omitempty"`
 }
@@ -153,7 +157,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		}
 		id.HadLog = append(id.HadLog, member)
 	}
-	id.UID = file.UID
+	id.UID, id.JoinAddr = file.UID, file.JoinAddr
 	for _, l := range file.Labels {
 		label := kernel.Label{Member: id.Member, Name: l.Name, Value: l.Value}
 		if l.OfCluster {
@@ -195,7 +199,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 	for _, member := range id.HadLog {
 		file.HadLog = append(file.HadLog, formatID(member))
 	}
-	file.UID = id.UID
+	file.UID, file.JoinAddr = id.UID, id.JoinAddr
 	for _, l := range id.Labels {
 		file.Labels = append(file.Labels, labelJSON{l.Member == 0, l.Name, l.Value})
 	}
@@ -206,15 +210,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	path := filepath.Join(dir, raftDir, idFile)
-	err = writeSynced(path+".tmp", append(b, '\n'))
-	if err == nil {
-		err = diskOp("rename", path, func() error { return os.Rename(path+".tmp", path) })
-	}
-	if err == nil {
-		err = syncDir(filepath.Dir(path))
-	}
-	if err != nil {
+	if err := replaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
 		return fmt.Errorf("identity: %w; see that the disk has room and may be written", err)
 	}
 	return nil

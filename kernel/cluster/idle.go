@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -8,24 +9,15 @@ import (
 	"fmt"
 	"maps"
 	mathrand "math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
 
-// An idle server belongs to no cluster. It draws a member ID, and requests admission from a member that an operator
-// specified or that gossip suggests. It starts its replica only after that member has confirmed that it is in the log.
-
-// oldSuffix marks the old raft/ of a server for the moment in which a new one takes its place.
-const oldSuffix = ".being-replaced"
-
-// leftPrefix begins the names of the directories that keep what a server had as a member of another cluster. Each is a data
-// directory of its own for a [Recovery].
-const leftPrefix = "left-"
+// An idle server belongs to no cluster. It draws a member ID, and requests admission from a member of a cluster that one of its
+// contacts reports. It starts its replica only after that member has confirmed that it is in the log.
 
 // NewMemberID draws the id of a member that is added to a running cluster.
 func NewMemberID() uint64 {
@@ -51,11 +43,11 @@ func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
 		a.logf("no known peers: this server waits for others; run 'holdfast join ADDRESS' here, or there with %s", a.peerAddr())
 	}
 	a.mu.Lock()
-	through, credential, choosing := a.entry.Through, a.entry.Credential, a.supports != 0
+	through, credential := a.entry.Through, a.entry.Credential
 	a.mu.Unlock()
 	err := a.requestAdmission(ctx, through, credential)
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
-		return choosing
+		return false
 	}
 	if err.Error() != t.refusal {
 		t.refusal, t.refusals = err.Error(), 0
@@ -74,41 +66,84 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		if a.found.Load() {
 			return nil
 		}
-		named := a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)
+		entries := []string{through}
 		if through == "" {
-			credential = a.cfg.JoinCredential
-		} else {
-			named = a.resolve(ctx, through)
+			entries, credential = a.joinList(), a.cfg.JoinCredential
 		}
-		gossiped := a.gossip.Nodes()
-		found := a.survey(ctx, slices.Concat(named, a.suggested(gossiped), slices.Collect(maps.Keys(a.candidates))))
-		unverified := through != "" && a.AwaitsConsent() // anyone may have specified through
-		maps.DeleteFunc(found, func(addr string, s *status) bool {
-			return s.Cluster != 0 && !a.follows(s) && (unverified || !slices.Contains(named, addr))
-		})
-		addr := chooseMember(found, named, credential.Authorization != "")
-		if addr == "" {
-			a.expectServers(found, gossiped)
+		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // anyone may have specified through
+		if err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+		if id := a.ownAcceptor().cluster(); r.reports(id) && a.startAsFounder() { // so the configuration was chosen
+			return nil
+		}
+		member := r.chooseMember(credential.Authorization != "")
+		if member == nil {
+			if through == "" {
+				a.expectServers(r, a.gossip.Nodes())
+			}
 			return errNoMember
 		}
-		member := found[addr]
 		view := a.view.Load().with(member)
 		a.view.Store(&view)
-		if !slices.Contains(named, addr) {
+		if !slices.Contains(r.named, member.dialed) {
 			credential = Credential{}
 		}
-		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage}
-		err := a.callAs(ctx, addr, request{Op: opAdmit, Member: a.memberID(), PeerAddr: a.peerAddr()}, credential, &id.Member)
+		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.peerAddr()}
+		err = a.callAs(ctx, member.dialed, request{Op: opAdmit, Member: a.memberID(), PeerAddr: a.peerAddr()}, credential, &id.Member)
 		switch {
 		case errors.Is(err, ErrNoConsent):
 			return adviseConsent(err, a.peerAddr())
 		case err == nil && id.Member == 0:
-			return fmt.Errorf("%s returned no member ID", addr)
+			return fmt.Errorf("%s returned no member ID", member.dialed)
 		case err == nil && a.claim():
 			a.admitted <- id
 		}
 		return err
 	})
+}
+
+// findMembers queries the nodes behind some entries, the contacts, and the servers that they or gossip suggest. The result
+// omits the nodes of clusters that this idle server may not enter. If unverified is set, the entries get no special trust.
+func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
+	own := a.ownAcceptor()
+	for _, v := range own.Voters {
+		a.contacts.add(v.Addr, 0)
+	}
+	contacts := a.contacts.addrs()
+	r := a.query(ctx, entries, slices.Concat(contacts, a.suggested(a.gossip.Nodes()))...)
+	named, err := r.namedCluster()
+	if err != nil {
+		return nil, err
+	}
+	trusted := func(s *status) bool {
+		return s.Found == own.cluster() || !unverified && slices.Contains(r.named, s.dialed)
+	}
+	var hints []string
+	for addr, s := range r.found {
+		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
+			continue
+		}
+		if trusted(s) || slices.Contains(contacts, addr) && a.follows(s.Found, s.FoundLineage) {
+			a.contacts.add(addr, s.Found)
+			if s.Cluster == 0 {
+				hints = append(hints, a.suggested(s.Members)...)
+			}
+		}
+	}
+	maps.Copy(r.found, a.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool { return r.found[addr] != nil || r.failed[addr] != nil })))
+	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
+		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
+			return true
+		}
+		return s.Cluster != 0 && !trusted(s) && !(a.contacts.leadTo(s.Cluster) && a.follows(s.Cluster, s.Lineage))
+	})
+	return r, nil
+}
+
+// reports reports whether a node that responded belongs to a cluster or has found it.
+func (r *round) reports(cluster uint64) bool {
+	return cluster != 0 && slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
 }
 
 // adviseConsent adds to ErrNoConsent how root admits the server at a peer address.
@@ -117,23 +152,21 @@ func adviseConsent(err error, addr string) error {
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
 }
 
-// chooseMember returns the address of the leader or else of a random member among the nodes that responded, or "". If
-// a member responded at one of the named addresses, it chooses within that cluster, and with onlyNamed among those addresses.
-func chooseMember(found map[string]*status, named []string, onlyNamed bool) string {
-	i := slices.IndexFunc(named, func(addr string) bool { return found[addr] != nil && found[addr].Cluster != 0 })
-	var addrs []string
-	for addr, s := range found {
-		if s.Cluster != 0 && (i < 0 || s.Cluster == found[named[i]].Cluster && (!onlyNamed || slices.Contains(named, addr))) {
-			if s.Leader {
-				return addr
-			}
-			addrs = append(addrs, addr)
-		}
+// chooseMember returns the leader or else a random member among the nodes that responded, or nil. With preferNamed it chooses
+// among the named nodes if one of them is a member.
+func (r *round) chooseMember(preferNamed bool) *status {
+	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
+	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
+	if preferNamed && len(named) > 0 {
+		members = named
 	}
-	if len(addrs) == 0 {
-		return ""
+	if i := slices.IndexFunc(members, func(s *status) bool { return s.Leader }); i >= 0 {
+		return members[i]
 	}
-	return addrs[mathrand.IntN(len(addrs))]
+	if len(members) == 0 {
+		return nil
+	}
+	return members[mathrand.IntN(len(members))]
 }
 
 // memberID returns the id of this server.
@@ -143,7 +176,7 @@ func (a *Agent) memberID() uint64 {
 	if a.member != nil {
 		return a.member.id
 	}
-	return a.id
+	return a.acceptor.ID
 }
 
 // peerAddr returns the address at which others reach this node.
@@ -152,16 +185,15 @@ func (a *Agent) peerAddr() string {
 	return addr
 }
 
-// become starts the member of a server that was idle. What an earlier member of this server has left
-// behind is removed now, and not before. What it had in another cluster is kept.
+// become starts the member of a server that was idle. The data of an earlier member is set aside.
 func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) {
 	if id.Member != 0 { // else it is in the data directory
-		err := a.keepOtherCluster(&id)
-		if err == nil {
-			err = a.replaceRaftDir()
-		}
+		kept, err := setAside(a.cfg.DataDir)
 		if err != nil {
-			return nil, fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
+			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+		}
+		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
+			a.warnf("data directory: the data of this server's former cluster is kept in %s; delete it when it is no longer needed, or see docs/recovery.md", kept)
 		}
 		a.logf("this server is member %016x of cluster %x now", id.Member, id.Cluster)
 	}
@@ -177,58 +209,7 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 	a.member, a.entry.Credential = m, Credential{}
 	a.mu.Unlock()
 	a.wake()
-	a.awaitExpected(ctx, m)
 	return m, nil
-}
-
-// keepOtherCluster sets aside the data of a cluster that is not the one to which this server belongs now. Nobody else may have
-// it.
-func (a *Agent) keepOtherCluster(id *memberIdentity) error {
-	old, restart, err := loadIdentity(a.cfg.DataDir)
-	if err != nil || !restart || old.Lineage == (kernel.Lineage{}) || old.Lineage == id.Lineage {
-		return err
-	}
-	first := filepath.Join(a.cfg.DataDir, leftPrefix+old.Lineage.String()[:8])
-	kept := first
-	for i := 2; HasMember(kept); i++ { // an earlier state may have more, if this one had not caught up
-		kept = fmt.Sprint(first, "-", i)
-	}
-	if err := makeDir(kept); err != nil {
-		return err
-	}
-	link, to := filepath.Join(a.cfg.DataDir, raftDir), filepath.Join(kept, raftDir)
-	current := linkTarget(link)
-	err = diskOp("rename", kept, func() error {
-		if current == link {
-			return os.Rename(current, to)
-		}
-		beside := current + strings.TrimPrefix(kept, filepath.Join(a.cfg.DataDir, "left")) // on the same disk
-		return errors.Join(os.Rename(current, beside), os.Symlink(beside, to))
-	})
-	if err != nil {
-		return err
-	}
-	a.warnf("data directory: what this server had in cluster %x stays in %s; remove that when nobody needs it, or see docs/recovery.md", old.Cluster, kept)
-	return errors.Join(syncDir(kept), makeDir(current))
-}
-
-func (a *Agent) replaceRaftDir() error {
-	current := linkTarget(filepath.Join(a.cfg.DataDir, raftDir))
-	if isEmpty(current) {
-		return makeDir(current)
-	}
-	old := current + oldSuffix
-	err := diskOp("remove", old, func() error { return os.RemoveAll(old) })
-	if err == nil {
-		err = diskOp("rename", old, func() error { return os.Rename(current, old) })
-	}
-	if err == nil {
-		err = makeDir(current)
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(syncDir(filepath.Dir(old)), diskOp("remove", old, func() error { return os.RemoveAll(old) }))
 }
 
 // NoCluster is what an idle server answers to everything that needs a cluster.

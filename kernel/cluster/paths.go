@@ -186,7 +186,7 @@ func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	to := linkTarget(link)
 	_, err := os.Stat(to)
-	moved, _ := filepath.Glob(to + "[.-]*") // see keepOtherCluster and replaceRaftDir; the pattern is valid
+	moved, _ := filepath.Glob(to + "[.-]*") // see setAside; the pattern is valid
 	if to != link && err != nil && len(moved) == 0 {
 		return fmt.Errorf("data directory: %s is in %s: %w; mount the disk, or put the directory back", link, to, err)
 	}

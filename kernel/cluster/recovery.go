@@ -56,6 +56,8 @@ type Recovery struct {
 	member *replica.StoppedMember
 	// alone says that it is a cluster of one already. Before it is open, it allows that.
 	alone bool
+	// target is the directory that the operator specified. It differs from dir if the data was set aside for a join that did not finish.
+	target string
 }
 
 // OpenRecovery reads the data directory of a stopped member. It asks the other members whether they are
@@ -77,7 +79,7 @@ func openRecovery(ctx context.Context, dir string, network transport.Network, lo
 	if err != nil {
 		return nil, err
 	}
-	r := &Recovery{dir: dir, lock: locked, alone: alone}
+	r := &Recovery{dir: completeCopy(dir), target: dir, lock: locked, alone: alone}
 	if err := r.open(ctx, network, log); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -237,8 +239,11 @@ func (r *Recovery) Run() error {
 	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
 		return fmt.Errorf("write the snapshot: %w; see to the disk and the room on it", err)
 	}
-	r.id.Recovering = false
-	return saveIdentity(r.dir, r.id)
+	r.id.Recovering, r.id.JoinAddr = false, ""
+	if err := saveIdentity(r.dir, r.id); err != nil || r.dir == r.target {
+		return err
+	}
+	return moveBack(r.dir, r.target)
 }
 
 // Close frees the data directory.

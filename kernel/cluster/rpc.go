@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,8 @@ const (
 	opHealth   = "health"
 	opAdmit    = "admit"
 	opDescribe = "describe"
+	// opIntroduce tells an idle server that an operator has connected the caller with it: see contacts.
+	opIntroduce = "introduce"
 )
 
 type request struct {
@@ -43,25 +46,38 @@ type request struct {
 	// Member and PeerAddr identify the server to admit.
 	Member   uint64 `json:"member,omitempty"`
 	PeerAddr string `json:"peer_addr,omitempty"`
+	// An introduction has the caller's PeerAddr, and the cluster that it belongs to or has found. Direct is false if the
+	// caller only has the server in its join list.
+	Cluster uint64         `json:"cluster,omitempty"`
+	Lineage kernel.Lineage `json:"lineage,omitzero"`
+	Direct  bool           `json:"direct,omitempty"`
 }
 
 type response struct {
-	Error  string          `json:"error,omitempty"`
-	Denied bool            `json:"denied,omitempty"` // the request needs root's consent
-	Result json.RawMessage `json:"result,omitempty"`
+	Error    string          `json:"error,omitempty"`
+	Denied   bool            `json:"denied,omitempty"`    // the request needs root's consent
+	NotReady bool            `json:"not_ready,omitempty"` // the cluster has no leader
+	Result   json.RawMessage `json:"result,omitempty"`
 }
 
 // status is a node's description of itself and its cluster.
 type status struct {
 	Node
 	Gossip bool // the node runs gossip
-	// Replaces is [Entry.Replaces] of an idle server. Waits is set after a failed Entry: the server must not be added.
-	Replaces uint64
-	Waits    bool
+	// Found and FoundLineage identify the cluster that the node belongs to or has found. Members lists its members.
+	Found        uint64
+	FoundLineage kernel.Lineage
+	Members      []Node
+	// Replaces is [Entry.Replaces] of an idle server, and Former is Agent.former. Waits is set after a failed Entry: the server
+	// must not be added. Starting is set once it has an identity.
+	Replaces, Former uint64
+	Waits, Starting  bool
+	Acceptor         acceptor `json:",omitzero"`
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
 	Auth, Ready, Leader bool
 	Applied             uint64
-	Members             []Node
+
+	dialed string // the address at which the node responded
 }
 
 // Credential is root's password or token, which a joining server presents to a member.
@@ -135,6 +151,8 @@ func (a *Agent) call(ctx context.Context, addr string, q request, needsTLS bool,
 		return fmt.Errorf("no valid response from %s: %w", addr, err)
 	case r.Denied:
 		return ErrNoConsent
+	case r.NotReady:
+		return errNotReady
 	case r.Error != "":
 		return errors.New(r.Error)
 	}
@@ -145,11 +163,11 @@ func (a *Agent) call(ctx context.Context, addr string, q request, needsTLS bool,
 func (a *Agent) statusOf(ctx context.Context, addr string) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	s := new(status)
+	s := &status{dialed: addr}
 	if err := a.call(ctx, addr, request{Op: opStatus}, false, s); err != nil {
 		return nil, err
 	}
-	if err := s.Validate(); err != nil {
+	if err := cmp.Or(s.Validate(), a.checkDatacenter(&s.Node)); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -210,7 +228,7 @@ func (a *Agent) serveNode(ctx context.Context, c net.Conn) {
 		r.Result, err = json.Marshal(result)
 	}
 	if err != nil {
-		r.Error, r.Denied = err.Error(), errors.Is(err, replica.ErrForbidden)
+		r.Error, r.Denied, r.NotReady = err.Error(), errors.Is(err, replica.ErrForbidden), errors.Is(err, errNotReady)
 	}
 	_ = json.NewEncoder(c).Encode(r) // the caller retries
 }
@@ -222,6 +240,8 @@ func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error)
 		return a.status(), nil
 	case q.Op != opHealth && transport.IsAgent(c):
 		return nil, transport.ErrAgentCertificate
+	case q.Op == opIntroduce:
+		return struct{}{}, a.acceptIntroduction(q)
 	case m == nil:
 		return nil, errors.New("this node has no cluster yet")
 	case q.Op == opHealth:
@@ -230,7 +250,7 @@ func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error)
 		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Op)
 	case h == nil && (q.Op == opDescribe || q.Authorization != ""):
 		return nil, errors.New("this member is still starting; try again")
-	case q.Op == opAdmit && m.lists(q.Member): // needs no leader
+	case q.Op == opAdmit && m.expects(q.Member, q.PeerAddr): // needs no leader
 		return q.Member, nil
 	}
 	if err := m.catchUp(ctx); err != nil {
@@ -256,7 +276,11 @@ func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error)
 }
 
 func (a *Agent) status() *status {
-	s := &status{Node: a.describe(), Gossip: a.cfg.StartGossip != nil}
+	s := &status{Starting: a.found.Load(), Node: a.describe(), Gossip: a.cfg.StartGossip != nil, Former: a.former}
+	if s.Found, s.FoundLineage = s.Cluster, s.Lineage; s.Cluster == 0 {
+		v := a.view.Load()
+		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.ownAcceptor()
+	}
 	a.mu.Lock()
 	s.Replaces, s.Waits = a.entry.Replaces, a.entry.failed
 	a.mu.Unlock()

@@ -93,7 +93,7 @@ func (m *Member) nextCommand(ctx context.Context) *kernel.Command {
 		}
 	}
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == m.id })
-	if i < 0 {
+	if i < 0 || !m.finishJoin() {
 		return nil
 	}
 	if c := m.labelCommand(); c != nil { // before the client URLs, without which it does not vote

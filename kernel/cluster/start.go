@@ -35,6 +35,7 @@ type Member struct {
 	// deadServerAfter is Config.DeadServerAfter, unless it was changed since the start.
 	deadServerAfter atomic.Int64
 	removed         chan struct{} // closed when a member that leaves is no longer in the cluster
+	removal         sync.Once
 	stop            context.CancelFunc
 	wg              sync.WaitGroup
 }
@@ -141,7 +142,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	if m.replica, err = replica.Open(rc); err != nil {
 		return errors.Join(adviseDisk(err), m.mux.Close())
 	}
-	if restart {
+	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
 		if err := m.compareFlags(id); err != nil {
 			return errors.Join(err, m.replica.Close())
 		}
@@ -150,6 +151,10 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 		if err := m.updateIdentity(func(id *memberIdentity) { id.LogCreated, id.Voters = true, nil }); err != nil {
 			return errors.Join(err, m.replica.Close())
 		}
+	}
+	// The ID in this file must not outlive the log: the member could vote twice in a term.
+	if err := removeAll(acceptorPath(m.cfg.DataDir)); err != nil {
+		return errors.Join(adviseDisk(err), m.replica.Close())
 	}
 	return nil
 }
@@ -184,7 +189,7 @@ func (m *Member) fatal(err error) {
 	if errors.Is(err, replica.ErrRemoved) {
 		saveErr := m.updateIdentity(func(id *memberIdentity) { id.Removed = true })
 		if m.leaving.Load() && saveErr == nil {
-			close(m.removed)
+			m.removal.Do(func() { close(m.removed) })
 			return
 		}
 		err = errors.Join(m.errRemoved(m.id), saveErr)

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
-	"net"
 	"slices"
-	"sync"
 
 	"holdfast/kernel"
 )
@@ -36,40 +34,19 @@ func (v clusterView) with(s *status) clusterView {
 
 // survey queries nodes concurrently, and returns the responses by address.
 func (a *Agent) survey(ctx context.Context, addrs []string) map[string]*status {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	found := map[string]*status{}
-	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
-		wg.Go(func() {
-			if s, err := a.statusOf(ctx, addr); err == nil && s.PeerAddr != a.peerAddr() {
-				mu.Lock()
-				defer mu.Unlock()
-				found[addr] = s
-			}
-		})
-	}
-	wg.Wait()
-	return found
+	return a.query(ctx, nil, addrs...).found
 }
 
 // resolve returns all addresses behind a list of "host:port".
-func (a *Agent) resolve(ctx context.Context, addrs ...string) (all []string) {
-	if a.cfg.LookupHost == nil {
-		return addrs
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	for _, addr := range addrs {
-		host, port, _ := net.SplitHostPort(addr)
-		ips, _ := a.cfg.LookupHost(ctx, host) // Gossip.Join reports a name that does not resolve
-		for _, ip := range ips {
-			all = append(all, net.JoinHostPort(ip, port))
-		}
+func (a *Agent) resolve(ctx context.Context, entries ...string) (all []string) {
+	for _, entry := range entries {
+		addrs, _ := a.lookup(ctx, entry) // contact reports a name that does not resolve
+		all = append(all, addrs...)
 	}
 	return all
 }
 
-// suggested returns the addresses of other servers according to gossip. Gossip can invent any number of them, so a long
+// suggested returns the addresses of the other running servers in a list. Gossip can invent any number of them, so a long
 // list is sampled.
 func (a *Agent) suggested(gossiped []Node) (addrs []string) {
 	for _, n := range gossiped {

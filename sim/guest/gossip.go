@@ -200,7 +200,7 @@ func (g *gossip) Update(self cluster.Node) {
 	if self.Role == cluster.RoleServer {
 		noteIdentity(self.Cluster, self.Member)
 	}
-	self.ClientURLs, self.Supports = nil, 0 // not gossiped
+	self.ClientURLs = nil // not gossiped
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.self.Node = self

@@ -51,7 +51,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel/replica", kind, "smallBytes", "restoreLevel", "kernel.RecoveryLevel", "lineageKnownLevel", "kernel.PrivilegedLevel"),
 	fixed("kernel/replica", absent, "maxMemberChanges", "takeOverTimeouts"),
 	fixed("kernel/cluster", format, "maxIdentityBytes", "kernel.BuildFeatureLevel"),
-	fixed("kernel/cluster", absent, "aloneTicks", "quietRefusals", "maxNodeTextBytes", "maxCalls", "kernel.MaxMembers"),
+	fixed("kernel/cluster", absent, "aloneTicks", "quietRefusals", "maxNodeTextBytes", "maxCalls", "maxContacts", "kernel.MaxMembers"),
 	fixed("transport/certs", absent, "renewBefore", "maxFileBytes"),
 	fixed("kernel/replica", absent, "warningTTL", "maxWarningBytes"),
 	fixed("kernel/cluster", uncompared, "leaveTime", "aloneTime"),

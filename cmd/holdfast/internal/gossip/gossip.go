@@ -111,6 +111,8 @@ func explain(err error) error {
 		return fmt.Errorf("%w%s", cluster.ErrTwoClusters, cause) // memberlist keeps only the text
 	}
 	switch {
+	case text == cluster.ErrNotJoined.Error():
+		return cluster.ErrNotJoined
 	case isKeyError(text):
 		return errors.New("the other node has another --encrypt key, or one of the two has none; start both with the same --encrypt KEY")
 	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the other node chose the rest

@@ -186,7 +186,7 @@ func (n *nodes) check(except string, theirs ...cluster.Node) error {
 	}
 	n.mu.Unlock()
 	err := n.cfg.Check(ours, theirs)
-	if err != nil {
+	if err != nil && !errors.Is(err, cluster.ErrNotJoined) {
 		n.cfg.Logf("a node is refused: %v", err)
 	}
 	return err
@@ -213,21 +213,23 @@ func (n *nodes) MergeRemoteState([]byte, bool) {}
 
 // meta is what a node tells about itself. memberlist allows it 512 bytes.
 type meta struct {
-	Name      string `json:"n"`
-	Client    bool   `json:"a,omitempty"` // a client agent
-	Leaving   bool   `json:"q,omitempty"`
-	Member    string `json:"m,omitempty"`
-	Cluster   string `json:"c,omitempty"`
-	Lineage   string `json:"l,omitempty"`
-	Bootstrap bool   `json:"b,omitempty"`
-	Expect    int    `json:"e,omitempty"`
-	Build     string `json:"v,omitempty"`
+	Name       string `json:"n"`
+	Client     bool   `json:"a,omitempty"` // a client agent
+	Leaving    bool   `json:"q,omitempty"`
+	Member     string `json:"m,omitempty"`
+	Cluster    string `json:"c,omitempty"`
+	Lineage    string `json:"l,omitempty"`
+	Bootstrap  bool   `json:"b,omitempty"`
+	Expect     int    `json:"e,omitempty"`
+	Build      string `json:"v,omitempty"`
+	Datacenter string `json:"d,omitempty"`
 }
 
 func encode(node cluster.Node) ([]byte, error) {
 	m := meta{
 		Name: node.Name, Client: node.Role == cluster.RoleClient, Leaving: node.Status == cluster.Leaving,
 		Member: formatID(node.Member), Cluster: formatID(node.Cluster), Bootstrap: node.Bootstrap, Expect: node.Expect, Build: node.Build,
+		Datacenter: node.Datacenter,
 	}
 	if node.Lineage != (kernel.Lineage{}) {
 		m.Lineage = node.Lineage.String()
@@ -249,7 +251,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	}
 	node := cluster.Node{
 		Name: strings.Clone(m.Name), Role: cluster.RoleServer, PeerAddr: from.Name, Status: cluster.Alive,
-		Bootstrap: m.Bootstrap, Expect: m.Expect, Build: m.Build,
+		Bootstrap: m.Bootstrap, Expect: m.Expect, Build: m.Build, Datacenter: m.Datacenter,
 	}
 	if m.Client {
 		node.Role = cluster.RoleClient
