@@ -150,6 +150,7 @@ var kinds = []kind{
 	{name: "neighbor", about: "seconds until it starts", hi: 8,
 		strike: asProcedure("another cluster starts at the address of a removed server", (*formation).neighbor), armed: true, formation: procedure},
 	{name: "strand", strike: asProcedure("a server permanently loses the other servers, but not the client agents", (*formation).strand), armed: true, formation: procedure},
+	{name: "slow-cluster", shortest: time.Second, longest: 6 * time.Second, strike: (*nemesis).slowCluster, armed: true, formation: atStart},
 }
 
 // FaultKinds lists the names of all kinds of faults.

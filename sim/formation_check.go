@@ -32,7 +32,10 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 		n.life.connected = true
 	case note.Configuration:
 		var c jepsen.Configuration
-		if err = json.Unmarshal(b, &c); err == nil && c.Stage != jepsen.Applied {
+		if err = json.Unmarshal(b, &c); c.Stage == jepsen.Applied { // a response may state the index of this entry
+			c.Member, c.Life, c.At = p.m.name, p.m.incarnation, p.local
+			f.w.reported = append(f.w.reported, c)
+		} else if err == nil {
 			n.life.used = c.Servers
 			n.life.updateVotes()
 		}
@@ -116,6 +119,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 	}
 	own := *run
 	own.Commits = slices.DeleteFunc(slices.Clone(run.Commits), func(c jepsen.Commit) bool { return outside(c.Member, c.Life) })
+	own.Configurations = slices.DeleteFunc(slices.Clone(run.Configurations), func(c jepsen.Configuration) bool { return outside(c.Member, c.Life) })
 	own.Roles = slices.DeleteFunc(slices.Clone(run.Roles), func(r jepsen.Role) bool { return outside(r.Member, r.Life) })
 	own.History = slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
 		n := run.NodeOf(&o)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -274,6 +275,22 @@ func (n *nemesis) creatorKill(f *Fault) (string, func()) {
 		}}
 	}
 	return fmt.Sprintf("the first server that writes a log dies %d host calls later", f.N), nil
+}
+
+// slowCluster pauses the first servers of a cluster that grows, just before the new servers start.
+func (n *nemesis) slowCluster(f *Fault) (string, func()) {
+	w := n.s.w
+	if plan := &w.plan.Formation; plan.Mode == formGrow {
+		servers := w.formation.servers()
+		first := slices.MinFunc(servers[plan.Expect:], func(a, b *machine) int { return cmp.Compare(a.cond.downUntil, b.cond.downUntil) })
+		w.at(max(first.cond.downUntil, w.now), func() {
+			w.hit(f)
+			for _, m := range servers[:plan.Expect] {
+				m.cond.pausedUntil = max(m.cond.pausedUntil, min(w.now+f.For, w.plan.QuietAtNanos))
+			}
+		})
+	}
+	return "if the cluster grows, its servers pause when the new ones start", nil
 }
 
 func (n *nemesis) dnsOutage(*Fault) (string, func()) {
