@@ -15,7 +15,7 @@ import (
 	"holdfast/kernel/replica"
 )
 
-// With --bootstrap-expect N, the servers agree on an initial Raft configuration of N voters by single-decree Paxos
+// With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree Paxos
 // (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no Paxos
 // messages: each server writes its state to disk, reports it in its status, and polls the others.
 //
@@ -39,7 +39,7 @@ type acceptor struct {
 }
 
 // step returns the server's next state, given the states of the rest of a quorum, and reports whether its Voters are chosen.
-func (p acceptor) step(others []acceptor, expect int) (next acceptor, chosen bool) {
+func (p acceptor) step(others []acceptor) (next acceptor, chosen bool) {
 	latest := p
 	for _, o := range others {
 		if o.Promised.compare(p.Promised) > 0 {
@@ -57,7 +57,8 @@ func (p acceptor) step(others []acceptor, expect int) (next acceptor, chosen boo
 		p.Accepted, p.Voters = latest.Accepted, latest.Voters
 	case p.Promised.Server == p.ID && all(func(o acceptor) bool { return o.Promised == p.Promised }):
 		if p.Accepted, p.Voters = p.Promised, latest.Voters; p.Voters == nil {
-			for _, o := range append(others[:expect-1:expect-1], p) {
+			p.Voters = []replica.Server{p.Server}
+			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
 				p.Voters = append(p.Voters, o.Server)
 			}
 		}
@@ -87,7 +88,7 @@ func (a *Agent) expectServers(r *round, gossiped []Node) {
 	others, err := a.quorum(r, gossiped)
 	if err == nil {
 		own := a.ownAcceptor()
-		next, chosen := own.step(others, a.cfg.BootstrapExpect)
+		next, chosen := own.step(others)
 		if next.Promised != own.Promised || next.Accepted != own.Accepted {
 			err = a.saveAcceptor(next)
 		}

@@ -24,12 +24,12 @@ func TestOneConfigurationIsChosen(t *testing.T) {
 		}
 		var decided []replica.Server
 		step := func(i int, others []acceptor) bool {
-			next, chosen := history[i][len(history[i])-1].step(others, expect)
+			next, chosen := history[i][len(history[i])-1].step(others)
 			history[i] = append(history[i], next)
 			if chosen && decided == nil {
 				decided = next.Voters
 			}
-			require.True(t, !chosen || len(next.Voters) == expect && slices.Equal(decided, next.Voters), "%v and %v", decided, next.Voters)
+			require.True(t, !chosen || len(next.Voters) >= expect && slices.Equal(decided, next.Voters), "%v and %v", decided, next.Voters)
 			return chosen
 		}
 		current := func(j int) acceptor { return history[j][len(history[j])-1] }
