@@ -78,7 +78,7 @@ const (
 func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
-		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}, resolved: map[string][]string{}},
+		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}},
 	}
 	a.view.Store(&clusterView{})
 	a.background, a.stop = context.WithCancel(context.Background())
@@ -154,6 +154,11 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return errors.Join(err, locked.Close())
 	}
 	hasData := restart || len(kept) > 0
+	if a.cfg.Bootstrap && !hasData {
+		if a.cfg.Bootstrap, err = a.mayBootstrap(ctx); err != nil {
+			return errors.Join(err, locked.Close())
+		}
+	}
 	if a.cfg.Bootstrap && !hasData {
 		a.logf("bootstrap: this server makes a cluster of its own; 3 or 5 servers are recommended, since 1 loses its data with its disk")
 		first, err := a.firstIdentity()

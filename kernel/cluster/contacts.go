@@ -21,8 +21,6 @@ type contacts struct {
 	mu sync.Mutex
 	// clusters has the cluster that the node at each peer address last belonged to or had found, or 0.
 	clusters map[string]uint64
-	// resolved has the last addresses of each entry of the join list, so that a DNS outage does not hide servers.
-	resolved map[string][]string
 	// viaAgent is set if a contact has an agent certificate. Only gossip can reveal its cluster.
 	viaAgent bool
 }
@@ -79,15 +77,6 @@ func (a *Agent) lookup(ctx context.Context, entry string) (addrs []string, err e
 	for _, ip := range ips {
 		addrs = append(addrs, net.JoinHostPort(ip, port))
 	}
-	c := &a.contacts
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err != nil && c.resolved[entry] != nil {
-		return c.resolved[entry], nil
-	}
-	if slices.Contains(a.joinList(), entry) {
-		c.resolved[entry] = addrs
-	}
 	return addrs, err
 }
 
@@ -103,7 +92,8 @@ type round struct {
 	failed map[string]error
 	// self reports whether this node is one of the named nodes.
 	self bool
-	// down counts the named nodes that certainly do not run. unknown is the error of one that might.
+	// down counts the named nodes that certainly do not run. unknown is the error of one that might, or of a name
+	// that does not resolve, which might stand for any number of nodes.
 	down    int
 	unknown error
 }
@@ -153,18 +143,20 @@ func (a *Agent) query(ctx context.Context, entries []string, more ...string) *ro
 		}
 	}
 	for _, addr := range slices.Sorted(maps.Keys(silent)) {
-		var dns *net.DNSError
 		switch err := silent[addr]; {
-		case transport.IsRefused(err), errors.As(err, &dns) && dns.IsNotFound:
+		case transport.IsRefused(err):
 			r.down++
 		case errors.Is(err, transport.ErrAgentCertificate):
 			a.contacts.addAgent()
-			if a.gossip != nil && a.gossip.Join(ctx, addr) != nil {
+			if a.gossip == nil || a.gossip.Join(ctx, addr) != nil {
 				r.unknown = fmt.Errorf("the client agent at %s does not respond to gossip", addr)
 			}
 		default:
 			r.unknown = err
 		}
+	}
+	if r.unknown != nil {
+		r.unknown = fmt.Errorf("cannot tell whether a cluster exists at an address to join: %w; make the address reachable, or remove it from the list", r.unknown)
 	}
 	return r
 }

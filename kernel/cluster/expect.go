@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -97,14 +98,38 @@ func (a *Agent) expectServers(r *round, gossiped []Node) {
 		}
 		a.wake() // poll again soon
 	}
-	if err != nil && err.Error() != a.waitsFor {
-		a.waitsFor = err.Error()
-		if errors.Is(err, errTooFew) {
-			a.logf("bootstrap: %v", err)
-		} else {
-			a.warnf("bootstrap: not creating a cluster: %v", err)
-		}
+	if err != nil {
+		a.logWait(err)
 	}
+}
+
+// mayBootstrap reports whether a new server with --bootstrap may create a cluster, which it may unless its join list leads to
+// one. It waits while that is unknown. The flag is easily left in place on a server that later loses its disk.
+func (a *Agent) mayBootstrap(ctx context.Context) (bool, error) {
+	for ; ctx.Err() == nil; pause(ctx, rejoinPause) {
+		r := a.query(ctx, a.joinList())
+		if peer, err := r.namedCluster(); peer != nil || err != nil {
+			a.warnf("settings: --bootstrap is ignored: the addresses to join lead to an existing cluster; remove the flag")
+			return false, nil
+		}
+		if r.unknown == nil {
+			return true, nil
+		}
+		a.logWait(r.unknown)
+	}
+	return false, ctx.Err()
+}
+
+// logWait logs why this server is not creating a cluster, if the reason has changed.
+func (a *Agent) logWait(reason error) {
+	switch text := reason.Error(); {
+	case text == a.waitsFor:
+	case errors.Is(reason, errTooFew):
+		a.logf("bootstrap: %s", text)
+	default:
+		a.warnf("bootstrap: not creating a cluster: %s", text)
+	}
+	a.waitsFor = reason.Error()
 }
 
 var errTooFew = errors.New("waiting for more servers")
@@ -142,7 +167,7 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	case len(candidates)+1 < expect:
 		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
 	case r.unknown != nil:
-		return nil, fmt.Errorf("cannot tell whether a cluster exists at an address to join: %w; make the address reachable, or remove it from the list", r.unknown)
+		return nil, r.unknown
 	case silent >= expect:
 		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may be a cluster already; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
 	}

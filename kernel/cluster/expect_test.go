@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -203,4 +204,26 @@ func TestBootstrapExpect(t *testing.T) {
 		r.votes(3)
 		require.Equal(t, a.Self().Cluster, r.Self().Cluster)
 	}
+}
+
+// A name that does not resolve may stand for a cluster.
+func TestExpectWaitsForDNS(t *testing.T) {
+	t.Parallel()
+	a := newServers(t).start("a", func(cfg *Config) {
+		expecting(1, "old:2380")(cfg)
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
+	})
+	a.logs("cannot tell whether a cluster exists")
+	require.Nil(t, a.Member())
+}
+
+// A server that has lost its disk and still has --bootstrap joins the cluster in its join list.
+func TestBootstrapChecksJoinList(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	flags := func(cfg *Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{"a:2380", "b:2380"} }
+	require.NotNil(t, c.start("a", flags).Member())
+	b := c.start("b", flags)
+	b.votes(2)
+	b.logs("--bootstrap is ignored")
 }
