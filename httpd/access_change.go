@@ -55,6 +55,10 @@ func (s *Server) changeAccess(ctx *fasthttp.RequestCtx, x *requestState, change 
 			sendAccessError(ctx, err)
 			return false
 		}
+		if over := view.Usage.Check(next.Size() - view.Access.Size()); over != nil {
+			s.sendError(ctx, x, over)
+			return false
+		}
 		command := next.Replace()
 		wire, err := kernel.AppendCommand(nil, &command)
 		if err != nil {

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,8 @@ type PortStats struct {
 // Stats are the counters of a server.
 type Stats struct {
 	Client, Ops PortStats
+	// Latency is the time that requests on the client port took to handle, by index into Methods, in nanoseconds.
+	Latency [len(Methods)]replica.Histogram
 	// LongPolls and Streams are the numbers of watches that wait for an event.
 	LongPolls, Streams int
 	// ReadsSuccess and ReadsFail count reads of keys, without watches.
@@ -59,6 +62,9 @@ func (s *Server) Stats() Stats {
 		Snapshots: s.snapshots.load(), ClientMemory: s.clientMemory.load(), Proxied: replica.Gauge{Limit: uint64(s.maxProxied())},
 		LastBackup: s.backups.LastSuccess(), Passwords: s.credentials.Waiting(),
 	}
+	for i := range s.latency {
+		out.Latency[i] = s.latency[i].Read()
+	}
 	if (s.hasReplica.Load() || s.clientAgent() != nil) && s.proxyClient != nil { // it is set before
 		out.Proxied.Now = uint64(s.proxyClient.Inflight())
 	}
@@ -68,6 +74,20 @@ func (s *Server) Stats() Stats {
 	out.Ops.Conns, out.Ops.ConnsRefused = s.opsPort.conns.Total(), s.opsPort.refused
 	out.LongPolls, out.Streams = int(s.longPolls.Load()), int(s.streams.Load())
 	return out
+}
+
+// observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as backups,
+// are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
+func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, x *requestState, took time.Duration) {
+	if ctx.Hijacked() {
+		return
+	}
+	method := methodNumber(ctx.Method())
+	s.latency[method].Observe(took)
+	if took >= replica.SlowThreshold && isUnder(x.path, keysPrefix) {
+		s.log.Trouble("slow request", fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
+			Methods[method], keysPrefix, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
+	}
 }
 
 // requestCounts are the live counters behind RequestCounts.

@@ -14,6 +14,18 @@ import (
 // the path is not found. It must be called before ServeOps.
 func (s *Server) HandleMetrics(handler fasthttp.RequestHandler) { s.metrics = handler }
 
+// HandlePprof serves /debug/pprof/ on the ops port with handler. It must be called before ServeOps.
+func (s *Server) HandlePprof(handler fasthttp.RequestHandler) {
+	r, queue := route{path: "/debug/pprof", subtree: true, read: public}, newOpsQueue()
+	r.serve = func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
+		if awaitTurn(ctx, queue) {
+			defer queue.Release()
+			handler(ctx)
+		}
+	}
+	s.opsRoutes = append(s.opsRoutes, r)
+}
+
 // handleOps answers one request on the ops port: opsRoutes lists its paths.
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	if !ctx.IsGet() && !ctx.IsHead() {

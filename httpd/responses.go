@@ -51,7 +51,7 @@ func statusOf(c kernel.Code) int {
 		return fasthttp.StatusUnauthorized
 	case kernel.CodeKeyNotFound:
 		return fasthttp.StatusNotFound
-	case kernel.CodeNotFile, kernel.CodeDirNotEmpty:
+	case kernel.CodeNotFile, kernel.CodeDirNotEmpty, kernel.CodeQuotaExceeded: // etcd's clients would hide the message of a 507, and retry
 		return fasthttp.StatusForbidden
 	case kernel.CodeTestFailed, kernel.CodeNodeExist:
 		return fasthttp.StatusPreconditionFailed

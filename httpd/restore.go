@@ -122,6 +122,8 @@ func refuseRestore(err error) (status int, text string) {
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, errTooLarge) || errors.Is(err, errNoRoom):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
+	case errors.As(err, &refusal) && refusal.Code == kernel.CodeQuotaExceeded:
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE", refusal.Cause, unchanged)
 	case errors.As(err, &refusal) && refusal.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, refusal.Cause, unchanged)
 	case errors.As(err, &refusal):

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -73,6 +74,8 @@ func clientRoutes() []route {
 		{path: authPrefix + "/users", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveUsers, forwarded: true},
 		{path: authPrefix + "/roles", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveRoles, forwarded: true},
 		{path: authPrefix + "/tokens", subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveTokens, forwarded: true},
+		{path: quotaPath, read: anyUser, write: rootOnly, serve: (*Server).serveQuota, forwarded: true},
+		{path: usagePrefix, subtree: true, read: rootOnly, write: rootOnly, serve: (*Server).serveUsage, forwarded: true},
 		{path: "/version", read: public, write: public, serve: (*Server).serveVersion},
 		{path: "/health", read: public, write: public, serve: (*Server).serveHealth},
 		{path: snapshotPath, read: rootOnly, write: rootOnly, serve: (*Server).serveSnapshot, forwarded: true},
@@ -183,6 +186,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		// The body has not been read. Unless the handler hijacks the connection, it must be closed.
 		ctx.SetConnectionClose()
 	}
+	began := time.Since(s.started) // cheaper than time.Now, which also reads the wall clock
 	x := requestStates.Get().(*requestState)
 	defer x.release()
 	x.client = clientOf(ctx)
@@ -202,6 +206,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	switch result {
 	case routed:
 		s.dispatch(ctx, x)
+		s.observeLatency(ctx, x, time.Since(s.started)-began)
 	case isOptions: // etcd responds with 200 to every path
 	case hostRejected:
 		x.denied = true

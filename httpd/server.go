@@ -141,6 +141,9 @@ type Server struct {
 	refusedConns                   refusedConns
 	clientMemory                   *clientMemory
 	vouchers, scrapes, stateHashes *fair.Queue
+	usageScans                     *fair.Queue
+	latency                        [len(Methods)]replica.TimeHistogram
+	started                        time.Time
 	metrics                        fasthttp.RequestHandler
 	consul                         atomic.Pointer[consul.Handler]  // nil until SetAgent
 	bootstrap                      atomic.Pointer[redis.Bootstrap] // the same, and on a client agent
@@ -182,6 +185,10 @@ func New(cfg Config) *Server {
 	s.clientMemory = newClientMemory(s.limits.MaxClientMemory)
 	s.clientPort.limit, s.opsPort.limit = s.limits.MaxConns, MaxOpsConns
 	s.vouchers, s.scrapes, s.stateHashes = newVoucherQueue(), newOpsQueue(), newOpsQueue()
+	for i := range s.latency {
+		s.latency[i] = replica.NewTimeHistogram()
+	}
+	s.usageScans, s.started = newOpsQueue(), time.Now()
 	s.deadlineSlack = s.limits.deadlineSlack()
 	s.http = s.newHTTP(s.handle, &s.requests)
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)

@@ -80,7 +80,7 @@ func misanswered(o *Operation) string {
 	case o.Status != 0:
 		return fmt.Sprintf("was answered with status %d, which does not go with what was answered (code %d): %s", o.Status, o.ErrorCode, o.Error)
 	case o.ErrorCode == 0, o.ErrorCode == code, internal(o.ErrorCode), slices.Contains(codesOf[o.Op], o.ErrorCode),
-		o.ErrorCode == codeRootReadOnly && o.Key == "/" && !o.Op.Reads():
+		o.OverQuota() && o.mayGrow(), o.ErrorCode == codeRootReadOnly && o.Key == "/" && !o.Op.Reads():
 		return ""
 	}
 	return fmt.Sprintf("was refused with code %d, which there is not for such a request: %s", o.ErrorCode, o.Error)

@@ -9,6 +9,7 @@ import (
 const (
 	tableExists  = "it exists, and nothing was changed"
 	fileExists   = "it exists already in"
+	overQuota    = "and its quota is"
 	cannotRemove = "cannot be removed"
 )
 
@@ -39,7 +40,7 @@ func checkBackups(r *Run, _ Limits) Result {
 		switch {
 		case o.Op == Backup && refused && strings.Contains(o.Error, fileExists) && b.Outcome == Fail && !strings.Contains(b.Error, cannotRemove):
 			c.add(o.Key, o.Return, "%s of backup %s was refused: %s; %s had failed, and must have left nothing: %s", r.describe(o), o.BackupID, o.Error, r.describe(b), b.Error)
-		case o.Op == RestoreTable && refused && b.Outcome == OK && !(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
+		case o.Op == RestoreTable && refused && b.Outcome == OK && !strings.Contains(o.Error, overQuota) && !(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
 			c.add(o.Key, o.Return, "%s from backup %s was refused: %s; %s had been confirmed", r.describe(o), o.BackupID, o.Error, r.describe(b))
 		case o.Op == RestoreTable && o.Outcome == OK && b.Outcome == Fail:
 			c.add(o.Key, o.Return, "%s restored backup %s, though %s had failed: %s", r.describe(o), o.BackupID, r.describe(b), b.Error)

@@ -103,7 +103,7 @@ func asksState(o *Operation) bool {
 			return true
 		}
 	}
-	return o.Outcome == Fail && refusesByState(o.ErrorCode)
+	return o.Outcome == Fail && (refusesByState(o.ErrorCode) || o.OverQuota())
 }
 
 func refusesByState(code int) bool {
@@ -130,7 +130,7 @@ func (p *replay) run() {
 			p.checkOpening(g)
 		}
 		p.wall.follow(g, p.c)
-		p.tree.apply(g.Event, g.nowAt())
+		p.applyWithinQuota(g)
 		p.answers(i)
 	}
 	if p.log.gap != 0 {
@@ -177,6 +177,9 @@ func (p *replay) ask(o *Operation) {
 		return
 	}
 	want := p.tree.answer(o)
+	if want == 0 && o.OverQuota() && p.exceedsQuota(o) {
+		return
+	}
 	got := o.ErrorCode
 	if o.Outcome == OK {
 		got = 0
@@ -248,6 +251,8 @@ func codeName(code int) string {
 		return "code 105 (exists)"
 	case codeRootReadOnly:
 		return "code 107 (root is read only)"
+	case codeQuota:
+		return "code 1005 (quota exceeded)"
 	}
 	return "code 108 (directory not empty)"
 }

@@ -9,7 +9,7 @@ func (p *replay) askSaved(o *Operation) {
 		return
 	}
 	first := o.EtcdIndex + 1 - uint64(len(o.Events))
-	if start := p.log.restores.ringStart(p.r.Ring, o.EtcdIndex); p.r.Ring > 0 && first != start {
+	if start := p.log.ringStart(p.r, o.EtcdIndex); p.r.Ring > 0 && first != start {
 		p.c.add(o.Key, o.Return, "%s has %d events at index %d; the ring of %d events begins at %d there", p.r.describe(o), len(o.Events), o.EtcdIndex, p.r.Ring, start)
 		return
 	}

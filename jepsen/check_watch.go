@@ -181,7 +181,7 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // who gives up may have read the header alone
 		return
 	}
-	start := func(index uint64) uint64 { return w.log.restores.ringStart(w.run.Ring, index) }
+	start := func(index uint64) uint64 { return w.log.ringStart(w.run, index) }
 	if o.EtcdIndex != 0 && cleared != (o.WaitIndex < start(o.EtcdIndex)) {
 		w.c.add(o.Key, o.Return, "%s asked for index %d at index %d, where the ring of %d events begins at %d; refused with code 401: %v",
 			w.run.describe(o), o.WaitIndex, o.EtcdIndex, w.run.Ring, start(o.EtcdIndex), cleared)
@@ -247,7 +247,8 @@ func (w *watchCheck) lostRight(o *Operation, before *logged) bool {
 // that the event ring no longer had the next event, from an index on.
 func (w *watchCheck) fellBehind(o *Operation, t *memberTimes, from uint64) bool {
 	_, most, _ := t.indices(o.Call, o.Return)
-	return o.readsLate() && w.run.Ring > 0 && most >= from+uint64(w.run.Ring)
+	// A few long values can exceed the size limit of the ring before any client has read them.
+	return o.readsLate() && w.run.Ring > 0 && most >= from+uint64(w.run.Ring) || from < w.log.ringStartBySize(w.run, most)
 }
 
 func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }

@@ -63,7 +63,7 @@ func (r *reply) status() int {
 		return fasthttp.StatusOK
 	case codeKeyNotFound:
 		return fasthttp.StatusNotFound
-	case codeNotFile, codeDirNotEmpty:
+	case codeNotFile, codeDirNotEmpty, codeQuota:
 		return fasthttp.StatusForbidden
 	case codeUnauthorized:
 		return fasthttp.StatusUnauthorized

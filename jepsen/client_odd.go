@@ -32,6 +32,7 @@ var messages = map[int]string{
 	codeDirNotEmpty:  "Directory not empty",
 	codeUnauthorized: "The request requires user authentication",
 	codeInvalidField: "Invalid field",
+	codeQuota:        "Storage quota exceeded",
 	codeRaftInternal: "Raft Internal Error",
 	codeEventCleared: "The event in requested index is outdated and cleared",
 }

@@ -19,6 +19,8 @@ type Commit struct {
 	// clock session.
 	Now     int64  `json:"now"`
 	Session uint64 `json:"session"`
+	// Quota is the quota after the entry, in bytes; 0: none.
+	Quota int64 `json:"quota,omitempty"`
 	// Restored reports that the member replaced its whole state by a snapshot, at its start or from
 	// its leader. Then there are no events.
 	Restored bool    `json:"restored,omitempty"`

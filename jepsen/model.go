@@ -15,6 +15,7 @@ const (
 	codeInvalidField = 209
 	codeDirNotEmpty  = 108
 	codeEventCleared = 401
+	codeQuota        = 1005
 )
 
 // The actions of committed events.

@@ -18,7 +18,9 @@ type eventLog struct {
 	entries []*Commit // the first commit of each log index, ordered by log index; no restored states
 	// restores has the events that restore an earlier state.
 	restores restores
-	gap      uint64 // the first store index below the highest that no member reported; 0: none
+	// ringSizes caches the total size of the first i events at i: see ringStartBySize.
+	ringSizes []int64
+	gap       uint64 // the first store index below the highest that no member reported; 0: none
 }
 
 // last returns the highest store index with a reported event.

@@ -28,6 +28,8 @@ type Run struct {
 	Formation *Formation
 	// Ring is the capacity of the event ring; 0: unknown.
 	Ring int
+	// MinRingBytes is the size that the ring may have whatever the quota; 0: the kernel's.
+	MinRingBytes int64
 	// Rho is the greatest rate error of any clock (0.01 is 1 %).
 	Rho float64
 	// Tick is the interval at which the leader looks for expired keys.

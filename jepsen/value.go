@@ -26,13 +26,21 @@ func longForm(name string, length int) string {
 
 // expanded returns the value that a short form stands for. Other values stand for themselves.
 func expanded(short string) string {
-	_, size, _ := strings.Cut(short, "~")
-	n, err := strconv.Atoi(size)
-	if err != nil || n <= len(short) || n > longestSent {
+	n := expandedLength(short)
+	if n == len(short) {
 		return short
 	}
 	part := short + "~"
 	return strings.Repeat(part, n/len(part)+1)[:n]
+}
+
+// expandedLength returns the length of the result of expanded.
+func expandedLength(short string) int {
+	_, size, _ := strings.Cut(short, "~")
+	if n, err := strconv.Atoi(size); err == nil && n > len(short) && n <= longestSent {
+		return n
+	}
+	return len(short)
 }
 
 // shortened returns the short form of a value from the store if each byte is as expanded makes it. Other

@@ -273,7 +273,7 @@ func (s *session) readBack(reads []Operation) bool {
 	answered := s.env.Now()
 	for i := 0; i < len(reads) && s.err == nil; {
 		o := s.perform(reads[i])
-		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) {
+		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) || o.OverQuota() {
 			i, answered = i+1, o.Return
 			continue
 		}

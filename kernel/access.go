@@ -147,6 +147,7 @@ func (s *State) changeAccess(c *Command) *Error {
 	}
 	next.Revision = s.access.Revision + 1
 	s.access = next
+	s.updateOtherSize()
 	return nil
 }
 
@@ -161,7 +162,7 @@ const InternalRevision = uint64(1<<64 - 1)
 // the revision that it replaces.
 func (o Op) Privileged() bool {
 	switch o {
-	case OpMemberAdd, OpMemberUpdate, OpMemberRemove, OpStage, OpSwap, OpSecretSet, OpSecretDelete, OpRestoreStep:
+	case OpMemberAdd, OpMemberUpdate, OpMemberRemove, OpStage, OpSwap, OpSecretSet, OpSecretDelete, OpRestoreStep, OpSetting:
 		return true
 	}
 	return false

@@ -19,7 +19,8 @@ func (o Op) conditional() bool {
 }
 
 // ConditionError returns the error that Apply would give for a command of DecodeConditional if it
-// were the next one. It returns nil if the command would succeed, and for all other commands.
+// were the next one. It returns nil if the command would succeed, and for all other commands. Only Apply
+// checks the quota of a compare-and-swap.
 func (s *State) ConditionError(c *Command) *Error {
 	failure := s.accessError(c)
 	if failure != nil {
@@ -27,7 +28,7 @@ func (s *State) ConditionError(c *Command) *Error {
 	}
 	switch c.Op {
 	case OpCreate:
-		failure = s.checkCreate(c.Path)
+		failure = s.checkCreate(c, c.Path)
 	case OpCompareAndSwap:
 		_, failure = s.compareForSwap(c)
 	case OpCompareAndDelete:

@@ -33,6 +33,8 @@ const (
 	// CodeAccessChanged says that users or roles have changed since the command was allowed, or since the
 	// Access that it replaces. Nothing was done.
 	CodeAccessChanged Code = 1004
+	// CodeQuotaExceeded says that the change would grow the store beyond its quota. Nothing was done.
+	CodeQuotaExceeded Code = 1005
 )
 
 // Message returns etcd's text for the code.
@@ -70,6 +72,8 @@ func (c Code) Message() string {
 		return "The restore has ended"
 	case CodeAccessChanged:
 		return "Users or roles have changed meanwhile"
+	case CodeQuotaExceeded:
+		return "Storage quota exceeded"
 	}
 	return "Unknown error"
 }

@@ -1,50 +1,53 @@
 package kernel
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // eventHistory stores the most recent events, which new watches and slow watches read. Every store
 // index has exactly one event. So the history covers a range of consecutive indices, and finding
 // one costs O(1).
 type eventHistory struct {
-	events []*Event   // a ring buffer once it is full
-	size   int        // capacity
-	head   int        // position of the oldest event
-	next   StoreIndex // index of the next event
+	events   []*Event   // oldest first
+	size     int        // capacity
+	bytes    int64      // total size of the events
+	maxBytes int64      // limit of bytes; 0: none
+	next     StoreIndex // index of the next event
 }
 
-func newEventHistory(size int, next StoreIndex) *eventHistory {
-	return &eventHistory{size: size, next: next}
+func newEventHistory(s Settings, next StoreIndex) *eventHistory {
+	return &eventHistory{size: s.HistoryEvents, maxBytes: s.historyBytes(), next: next}
 }
 
 // first returns the index of the oldest event, or of the next one if the history is empty.
 func (h *eventHistory) first() StoreIndex { return h.next - StoreIndex(len(h.events)) }
 
-func (h *eventHistory) at(i int) *Event { return h.events[(h.head+i)%len(h.events)] }
+func (h *eventHistory) at(i int) *Event { return h.events[i] }
 
 func (h *eventHistory) add(e *Event) {
 	h.next = e.Index + 1
-	if len(h.events) < h.size {
-		h.events = append(h.events, e)
-		return
+	h.events = append(h.events, e)
+	h.bytes += e.Node.Size() + e.Prev.Size()
+	h.trim()
+}
+
+// trim drops the oldest events that exceed a limit. The newest event always stays.
+func (h *eventHistory) trim() {
+	for len(h.events) > h.size || h.maxBytes != 0 && h.bytes > h.maxBytes && len(h.events) > 1 {
+		h.bytes -= h.events[0].Node.Size() + h.events[0].Prev.Size()
+		h.events[0] = nil
+		h.events = h.events[1:]
 	}
-	h.events[h.head] = e
-	h.head = (h.head + 1) % h.size
 }
 
 // list returns a copy of the events, oldest first.
-func (h *eventHistory) list() []*Event {
-	out := make([]*Event, 0, len(h.events))
-	out = append(out, h.events[h.head:]...)
-	return append(out, h.events[:h.head]...)
-}
+func (h *eventHistory) list() []*Event { return slices.Clone(h.events) }
 
-// resize changes the capacity and keeps the newest events that fit.
-func (h *eventHistory) resize(size int) {
-	kept := h.list()
-	if len(kept) > size {
-		kept = kept[len(kept)-size:]
-	}
-	h.events, h.head, h.size = append(make([]*Event, 0, len(kept)), kept...), 0, size
+// resize changes the limits and keeps the newest events that fit.
+func (h *eventHistory) resize(s Settings) {
+	h.size, h.maxBytes = s.HistoryEvents, s.historyBytes()
+	h.trim()
 }
 
 // Replay calls f for the events from index since on, oldest first, until f returns false. If

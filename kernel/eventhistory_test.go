@@ -86,7 +86,7 @@ func TestHistoryResize(t *testing.T) {
 func TestEmptyHistory(t *testing.T) {
 	l := newLeader(t)
 	l.sets(5)
-	l.s.eventHistory = newEventHistory(4, 6)
+	l.s.eventHistory = newEventHistory(Settings{HistoryEvents: 4}, 6)
 	assert.Equal(t, "401 the requested history has been cleared [6/5] at 5", replayed(l.s, 5))
 	assert.Equal(t, "[]", replayed(l.s, 6))
 	l.resize(2)

@@ -21,7 +21,8 @@ import (
 //	   OpStage, OpSwap, OpUnstage, OpSecretSet, OpSecretDelete, OpRestoreStep and OpAccess
 //	3  OpLabel, and a UID in an OpMemberAdd
 //	4  privileged commands carry an access revision; a limit on the parent directories that a command creates
-//	5  Swap.MinIndex, RestoreStep.AnyRevision, longer job texts, and the age of staged data in snapshots
+//	5  Swap.MinIndex, RestoreStep.AnyRevision, longer job texts, and the age of staged data in snapshots;
+//	   the quota, and the size limit of the event history
 //
 // To add an operation, raise this number, and propose the operation only when the cluster has
 // reached it.
@@ -91,14 +92,18 @@ func (s *State) ClusterFeatureLevel() int { return s.level }
 // level is 0.
 func (s *State) Lineage() Lineage { return s.lineage }
 
-// appendFeature appends the record of level and lineage. At level 0 a snapshot has no such
+// appendFeature appends the record of level, lineage and quota. At level 0 a snapshot has no such
 // record, so that older builds can read it.
 func (s *State) appendFeature(b []byte) []byte {
 	if s.level == 0 {
 		return b
 	}
 	b = binary.AppendUvarint(append(b, recordFeature), uint64(s.level))
-	return append(b, s.lineage[:]...)
+	b = append(b, s.lineage[:]...)
+	if s.settings.QuotaBytes != 0 {
+		b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
+	}
+	return b
 }
 
 func (l *loader) feature(r *reader) {
@@ -115,5 +120,13 @@ func (l *loader) feature(r *reader) {
 	r.b = r.b[copy(l.s.lineage[:], r.b):]
 	if level == 0 || l.s.lineage == (Lineage{}) {
 		r.fail("no level or no lineage")
+	}
+	if level >= QuotaLevel && len(r.b) > 0 {
+		quota := r.uvarint()
+		if quota < MinQuotaBytes || quota > MaxQuotaBytes {
+			r.fail("the quota")
+		}
+		l.s.settings.QuotaBytes = int64(quota)
+		l.s.eventHistory.resize(l.s.settings)
 	}
 }

@@ -38,11 +38,14 @@ func TestHistoryHash(t *testing.T) {
 	require.Equal(t, want, step(same))
 
 	for name, change := range map[string]func(*leader){
-		"another log index":    func(l *leader) { l.index++ },
-		"another entry":        func(l *leader) { l.elapsed++ },
-		"an entry more":        func(l *leader) { l.batch() },
-		"another past":         func(l *leader) { l.s.historyHash++ },
-		"another store index":  func(l *leader) { l.s.index++; l.s.eventHistory = newEventHistory(9, l.s.index+1) },
+		"another log index": func(l *leader) { l.index++ },
+		"another entry":     func(l *leader) { l.elapsed++ },
+		"an entry more":     func(l *leader) { l.batch() },
+		"another past":      func(l *leader) { l.s.historyHash++ },
+		"another store index": func(l *leader) {
+			l.s.index++
+			l.s.eventHistory = newEventHistory(Settings{HistoryEvents: 9}, l.s.index+1)
+		},
 		"another clock":        func(l *leader) { l.s.clock.now++ },
 		"another wall clock":   func(l *leader) { l.s.clock.wall++ },
 		"another error":        func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing", Dir: true}) },

@@ -27,11 +27,13 @@ func (s *State) set(c *Command) (*Event, *Error) {
 			_, failure := s.tree.resolve(c.Path, s.index)
 			return nil, failure
 		}
-		if failure := s.checkParents(c.Path); failure != nil {
+		if failure := s.checkNew(c, c.Path); failure != nil {
 			return nil, failure
 		}
 	} else if old.Dir {
 		return nil, s.newError(CodeNotFile, c.Path)
+	} else if failure := s.checkOverwrite(c, old); failure != nil {
+		return nil, failure
 	}
 	n := s.newNode(c, c.Path, old)
 	if c.Refresh && !c.Dir {
@@ -60,7 +62,7 @@ func (s *State) newNode(c *Command, path string, old *Node) *Node {
 }
 
 func (s *State) create(c *Command, path string) (*Event, *Error) {
-	if failure := s.checkCreate(path); failure != nil {
+	if failure := s.checkCreate(c, path); failure != nil {
 		return nil, failure
 	}
 	n := s.newNode(c, path, nil)
@@ -69,26 +71,26 @@ func (s *State) create(c *Command, path string) (*Event, *Error) {
 }
 
 // checkCreate returns the error that a create at path gives, or nil.
-func (s *State) checkCreate(path string) *Error {
+func (s *State) checkCreate(c *Command, path string) *Error {
 	if path == "/" {
 		return s.newError(CodeRootReadOnly, "/")
 	}
 	if s.tree.get(path) != nil {
 		return s.newError(CodeNodeExist, path)
 	}
-	return s.checkParents(path)
+	return s.checkNew(c, path)
 }
 
-// checkParents returns an error if the missing parent directories of a new node cannot be created.
-func (s *State) checkParents(path string) *Error {
-	ancestor, missingBytes := s.tree.nearestAncestor(path)
+// checkParents returns the size of the missing parent directories of a new node, or an error if they cannot be created.
+func (s *State) checkParents(path string) (int64, *Error) {
+	ancestor, missing, missingBytes := s.tree.nearestAncestor(path)
 	if ancestor != nil && !ancestor.Dir {
-		return s.newError(CodeNotDir, ancestor.Path)
+		return 0, s.newError(CodeNotDir, ancestor.Path)
 	}
 	if s.level >= parentLimitLevel && missingBytes > parentBytes+parentFactor*len(path) {
-		return s.newError(CodeInvalidField, "the key needs too many new parent directories; create some of them first")
+		return 0, s.newError(CodeInvalidField, "the key needs too many new parent directories; create some of them first")
 	}
-	return nil
+	return int64(missing*ItemOverheadBytes + missingBytes), nil
 }
 
 // createInOrder creates a key in the directory c.Path. Its name is the next store index with 20
@@ -117,6 +119,9 @@ func (s *State) update(c *Command) (*Event, *Error) {
 	if old.Dir && !c.Recursive && s.access.Enabled && s.level >= PrivilegedLevel {
 		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
 	}
+	if failure := s.checkOverwrite(c, old); failure != nil {
+		return nil, failure
+	}
 	index := s.nextIndex()
 	n := *old
 	n.Deadline = s.deadline(c)
@@ -141,6 +146,9 @@ func (s *State) update(c *Command) (*Event, *Error) {
 
 func (s *State) compareAndSwap(c *Command) (*Event, *Error) {
 	old, failure := s.compareForSwap(c)
+	if failure == nil {
+		failure = s.checkOverwrite(c, old)
+	}
 	if failure != nil {
 		return nil, failure
 	}
@@ -239,7 +247,7 @@ func (s *State) below(path string) []*Node {
 }
 
 func (s *State) drop(n *Node) {
-	s.tree.nodes.Delete(n.Path)
+	s.tree.delete(n.Path)
 	if n.Deadline != 0 {
 		s.deadlines.Delete(deadline{n.Deadline, n.Path})
 	}
@@ -252,12 +260,12 @@ func (s *State) put(n, old *Node) {
 		for p := parentOf(n.Path); p != "/" && s.tree.get(p) == nil; p = parentOf(p) {
 			// A substring would keep the key's whole path in memory.
 			p := strings.Clone(p)
-			s.tree.nodes.Set(p, &Node{Path: p, Created: n.Created, Modified: n.Created, Dir: true})
+			s.tree.set(&Node{Path: p, Created: n.Created, Modified: n.Created, Dir: true})
 		}
 	} else if old.Deadline != 0 {
 		s.deadlines.Delete(deadline{old.Deadline, old.Path})
 	}
-	s.tree.nodes.Set(n.Path, n)
+	s.tree.set(n)
 	if n.Deadline != 0 {
 		s.deadlines.Set(deadline{n.Deadline, n.Path})
 	}

@@ -312,6 +312,7 @@ func checkState(t require.TestingT, s *State) {
 		return true
 	})
 	require.Equal(t, deadlines, s.deadlines.Len())
+	require.Equal(t, nodesSize(s.below("/")), s.tree.size)
 	require.LessOrEqual(t, len(s.eventHistory.events), s.eventHistory.size)
 	require.Equal(t, s.index+1, s.eventHistory.next)
 	for i := range s.eventHistory.events {

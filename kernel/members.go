@@ -94,6 +94,9 @@ func (s *State) memberChange(c *Command) (*Event, *Error) {
 }
 
 func (s *State) setting(c *Command) *Error {
+	if c.Path == SettingQuota && s.level >= QuotaLevel {
+		return s.setQuota(c)
+	}
 	if c.Path != SettingHistoryEvents {
 		return s.newError(CodeInvalidField, "setting "+strings.Clone(c.Path)+" is not known")
 	}
@@ -102,6 +105,6 @@ func (s *State) setting(c *Command) *Error {
 		return s.newError(CodeInvalidField, SettingHistoryEvents+": "+strconv.Itoa(MinHistoryEvents)+" to "+strconv.Itoa(MaxHistoryEvents))
 	}
 	s.settings.HistoryEvents = n
-	s.eventHistory.resize(n)
+	s.eventHistory.resize(s.settings)
 	return nil
 }

@@ -60,6 +60,6 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	}
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
-	s.eventHistory = newEventHistory(s.settings.HistoryEvents, s.index+1)
+	s.eventHistory = newEventHistory(s.settings, s.index+1)
 	s.Skip(index)
 }

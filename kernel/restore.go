@@ -14,6 +14,8 @@ func Restore(r io.Reader) (*State, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", err)
 	}
+	l.s.tree = l.tree.tree
+	l.s.updateOtherSize()
 	return l.s, nil
 }
 
@@ -182,7 +184,7 @@ func (l *loader) state(r *reader) {
 		return
 	}
 	s.settings.HistoryEvents = int(size)
-	s.eventHistory = newEventHistory(int(size), s.index+1)
+	s.eventHistory = newEventHistory(s.settings, s.index+1)
 }
 
 func (l *loader) member(r *reader) {

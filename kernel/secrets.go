@@ -39,6 +39,15 @@ func (c *Command) checkSecret() error {
 // changeSecret applies an operation on a secret. Views share the list, so it is copied.
 func (s *State) changeSecret(c *Command) *Error {
 	i, exists := findSecret(s.secrets, c.Path)
+	if c.Op == OpSecretSet {
+		growth := itemSize(c.Path, c.Value)
+		if exists {
+			growth -= itemSize(c.Path, s.secrets[i].Sealed)
+		}
+		if failure := s.checkGrowth(growth); failure != nil {
+			return failure
+		}
+	}
 	switch {
 	case c.Op == OpSecretDelete && !exists:
 		return s.newError(CodeKeyNotFound, c.Path)
@@ -52,6 +61,7 @@ func (s *State) changeSecret(c *Command) *Error {
 	default:
 		s.secrets = slices.Insert(slices.Clone(s.secrets), i, Secret{strings.Clone(c.Path), strings.Clone(c.Value)})
 	}
+	s.updateOtherSize()
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package kernel
 
-// Sizes are the sizes of a state's tables and their limits. Only the memory of the members
-// limits the number of nodes.
+// Sizes are the sizes of a state's tables and their limits.
 type Sizes struct {
 	// Nodes is the number of keys and directories, without the root. Deadlines is the number of
 	// those with a time to live.
@@ -10,6 +9,10 @@ type Sizes struct {
 	Index StoreIndex
 	// Events is the number of events in the history, EventsLimit its capacity.
 	Events, EventsLimit int
+	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
+	HistoryBytes, HistoryBytesLimit int64
+	// Usage is the size of the store and its quota.
+	Usage Usage
 	// Members is the number of members, at most MaxMembers.
 	Members int
 	// Secrets is the number of secrets, at most MaxSecrets.
@@ -23,6 +26,6 @@ func (s *State) Sizes() Sizes {
 	return Sizes{
 		Nodes: s.tree.nodes.Len(), Deadlines: s.deadlines.Len(), Index: s.index,
 		Events: len(s.eventHistory.events), EventsLimit: s.eventHistory.size, Members: len(s.members), Secrets: len(s.secrets),
-		AccessBytes: len(s.access.append(nil)),
+		AccessBytes: len(s.access.append(nil)), HistoryBytes: s.eventHistory.bytes, HistoryBytesLimit: s.eventHistory.maxBytes, Usage: s.Usage(),
 	}
 }

@@ -88,6 +88,7 @@ func (l *nodeLoader) add(n *Node) (wrong string) {
 		l.dir = parent
 	}
 	l.tree.nodes.Load(n.Path, n)
+	l.tree.size += n.Size()
 	if n.Deadline != 0 {
 		l.deadlines.Set(deadline{n.Deadline, n.Path})
 	}
@@ -114,6 +115,11 @@ func (s *State) stage(c *Command) *Error {
 	if err := st.load([]byte(c.Value)); err != nil {
 		s.staging = nil
 		return s.newError(CodeInvalidField, "chunk "+strconv.FormatUint(number, 10)+": "+err.Error())
+	}
+	// What the restore replaces is not known yet, so only its own size is checked.
+	if size, quota := st.tree.size+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
+		s.staging = nil
+		return s.newError(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
 	st.chunks, st.touched = st.chunks+1, s.clock.now
 	s.staging = st

@@ -30,6 +30,8 @@ type State struct {
 	level    int      // see ClusterFeatureLevel
 	lineage  Lineage
 
+	otherSize int64 // of secrets and access; see Usage
+
 	staging *staging // nil without a restore
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
@@ -44,6 +46,8 @@ type State struct {
 type Settings struct {
 	// HistoryEvents is the capacity of the event history.
 	HistoryEvents int
+	// QuotaBytes limits the size of the store: see Usage. It is 0 until it is set, which needs QuotaLevel.
+	QuotaBytes int64
 }
 
 // SettingHistoryEvents is the name of Settings.HistoryEvents in an OpSetting command.
@@ -51,11 +55,12 @@ const SettingHistoryEvents = "history-events"
 
 // New returns the state of a new cluster: empty, at store index 0.
 func New() *State {
+	settings := Settings{HistoryEvents: DefaultHistoryEvents}
 	return &State{
 		tree:         newTree(),
 		deadlines:    newDeadlines(),
-		eventHistory: newEventHistory(DefaultHistoryEvents, 1),
-		settings:     Settings{HistoryEvents: DefaultHistoryEvents},
+		eventHistory: newEventHistory(settings, 1),
+		settings:     settings,
 		access:       noAccess,
 	}
 }

@@ -126,7 +126,7 @@ func (s *State) swap(c *Command) (*Event, *Error) {
 		highest = st.modified
 	}
 	s.index = max(s.index, highest, w.MinIndex) + 1
-	s.eventHistory = newEventHistory(s.settings.HistoryEvents, s.index+1)
+	s.eventHistory = newEventHistory(s.settings, s.index+1)
 	s.staging, s.swapped = nil, swapped{st.id, Swapped{s.index, w.Index, w.Table, w.Overwrite, w.Now}}
 	return s.event(ActionInternal, s.index, nil, nil), nil
 }
@@ -140,7 +140,8 @@ func (s *State) swapStore(w *Swap) {
 		replaced.Revision = s.access.Revision + 1
 		s.access = &replaced
 	}
-	s.settings.HistoryEvents = w.HistoryEvents
+	s.updateOtherSize()
+	s.settings.HistoryEvents = w.HistoryEvents // the quota stays: it depends on the memory of these members
 	s.clock.restart(w.Now)
 }
 
@@ -166,6 +167,9 @@ func (s *State) swapTable(w *Swap) *Error {
 	})
 	if wrong != "" {
 		return s.newError(CodeNodeExist, wrong)
+	}
+	if failure := s.checkGrowth(s.staging.tree.size - nodesSize(old)); failure != nil {
+		return failure
 	}
 	for _, n := range old {
 		s.drop(n)

@@ -7,11 +7,22 @@ import "github.com/tidwall/btree"
 // and shares its pages until one side writes.
 type tree struct {
 	nodes *btree.Map[string, *Node]
+	size  int64 // the sum of Node.Size
 }
 
 func newTree() tree { return tree{nodes: btree.NewMap[string, *Node](0)} }
 
-func (t tree) copy() tree { return tree{nodes: t.nodes.Copy()} }
+func (t tree) copy() tree { return tree{nodes: t.nodes.Copy(), size: t.size} }
+
+func (t *tree) set(n *Node) {
+	old, _ := t.nodes.Set(n.Path, n)
+	t.size += n.Size() - old.Size()
+}
+
+func (t *tree) delete(path string) {
+	old, _ := t.nodes.Delete(path)
+	t.size -= old.Size()
+}
 
 func (t tree) get(path string) *Node {
 	n, _ := t.nodes.Get(path)
@@ -58,15 +69,16 @@ func (t tree) resolve(path string, index StoreIndex) (*Node, *Error) {
 	return nil, &Error{CodeKeyNotFound, path, index}
 }
 
-// nearestAncestor returns the deepest existing node above path, or nil for the root, and the total length of the
+// nearestAncestor returns the deepest existing node above path, or nil for the root, and the number and total length of the
 // missing paths in between. The search goes upwards, because the parent exists in most cases, and all ancestors
 // of an existing node are directories.
-func (t tree) nearestAncestor(path string) (ancestor *Node, missingBytes int) {
+func (t tree) nearestAncestor(path string) (ancestor *Node, missing, missingBytes int) {
 	for p := parentOf(path); p != "/"; p = parentOf(p) {
 		if n := t.get(p); n != nil {
-			return n, missingBytes
+			return n, missing, missingBytes
 		}
+		missing++
 		missingBytes += len(p)
 	}
-	return nil, missingBytes
+	return nil, missing, missingBytes
 }

@@ -32,6 +32,8 @@ type View struct {
 	Access *Access
 	// Labels are ordered by member and name. The slice is shared: do not modify it.
 	Labels []Label
+	// Usage is the size of the store and its quota.
+	Usage Usage
 
 	removed []uint64
 }
@@ -43,6 +45,7 @@ func (s *State) View() *View {
 		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
 		Clock: s.clock.shown(), Members: s.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
 		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.removed, Secrets: s.secrets, Access: s.access, Labels: s.labels,
+		Usage: s.Usage(),
 	}
 }
 

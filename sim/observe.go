@@ -113,7 +113,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	}
 	c := jepsen.Commit{
 		Member: p.m.name, Life: p.m.incarnation, At: p.local, LogIndex: a.Index, Term: a.Term, Hash: a.Hash,
-		StoreIndex: a.StoreIndex, Now: int64(a.Now), Session: a.Session, Restored: a.Restored,
+		StoreIndex: a.StoreIndex, Now: int64(a.Now), Session: a.Session, Restored: a.Restored, Quota: int64(a.Quota),
 	}
 	if c.Restored {
 		p.m.configurations.restored(c.LogIndex, c.Life)

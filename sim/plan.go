@@ -154,6 +154,7 @@ const (
 	drawBackups
 	drawRights
 	drawDaemonKnobs
+	drawQuota
 	drawClients  = 100 // and above: one per workload
 	drawFaultMix = 200 // and above: two per kind
 )
@@ -319,6 +320,7 @@ func Derive(o Options) Plan {
 		asked = slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsBackups })
 		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
 		p.drawUsers(d, &o)
+		p.drawQuota(d, &o)
 	}
 	if o.Formation != "" {
 		p.drawFormation(d, &o)
@@ -404,6 +406,9 @@ func (p *Plan) Lines() []string {
 	}
 	if len(p.Limits) > 0 {
 		lines = append(lines, "limits="+limits.Encode(p.Limits))
+	}
+	if k.QuotaBytes > 0 {
+		lines = append(lines, fmt.Sprintf("quota=%d bytes", k.QuotaBytes))
 	}
 	if p.LongestValues {
 		lines = append(lines, "a few values as long as the limit, and one byte longer")

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -92,6 +93,7 @@ func (p *Plan) bounds() []bound {
 		{"bulk", p.BulkBytes, 0, maxBulkBytes},
 		{"client_window", p.ClientWindow, 0, receiveWindow},
 		{"knobs.history_events", int64(k.HistoryEvents), kernel.MinHistoryEvents, kernel.MaxHistoryEvents},
+		{"knobs.quota_bytes", cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), kernel.MinQuotaBytes, kernel.MaxQuotaBytes},
 		{"knobs.election_timeout", int64(k.ElectionTimeout), minElectionTimeout, maxElectionTimeout},
 		{"knobs.tick", int64(k.Tick), minPlanTick, maxPlanTick},
 		{"knobs.snapshot_entries", signed(k.SnapshotEntries), 1, maxSnapshotEntries},

@@ -113,7 +113,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		History: keys, Management: management, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(rhoPPM) / 1e6, Tick: w.plan.Knobs.Tick,
 		QuietAt: w.plan.QuietAtNanos, End: w.now, Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
-		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
+		MinRingBytes: w.plan.limit(minHistoryBytes),
+		SmallLimits:  len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
 	if len(w.plan.Upgrades) == 0 { // an earlier version does not report them
 		run.Configurations, run.Tables = w.reported, w.tables
@@ -213,7 +214,7 @@ func (w *world) lackOfWrites(history jepsen.History) string {
 	wrote := int64(-1)
 	for i := range history {
 		o := &history[i]
-		if o.Outcome == jepsen.OK && o.Call >= w.plan.QuietAtNanos && !o.Op.Reads() && (wrote < 0 || o.Return < wrote) {
+		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.QuietAtNanos && !o.Op.Reads() && (wrote < 0 || o.Return < wrote) {
 			wrote = o.Return
 		}
 	}
@@ -257,7 +258,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 			continue
 		}
 		if !o.Op.Reads() {
-			tried, wrote = o.Key, wrote || o.Outcome == jepsen.OK
+			tried, wrote = o.Key, wrote || o.Outcome == jepsen.OK || o.OverQuota()
 			continue
 		}
 		if r := (read{o.Op, o.Key, ""}); !slices.Contains(asked, r) {

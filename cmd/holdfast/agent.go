@@ -143,6 +143,8 @@ func agentFlags(config *string) []cli.Flag {
 		number("snapshot-count", defaultSnapshotCount, "log `ENTRIES` between snapshots; if not set, large snapshots are written less often"),
 		number("history-events", kernel.DefaultHistoryEvents,
 			"`EVENTS` kept for watches with an earlier index; only used when the cluster is created"),
+		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; only used when the cluster is created; default: 2GiB, or an eighth of the memory if that is less"),
+		flag("enable-pprof", "serve Go's profiles at /debug/pprof/ on listen-ops-urls, without authentication"),
 		&cli.BoolFlag{Name: forceNewCluster, Hidden: true, Sources: sources(forceNewCluster), Local: true},
 	}, tlsFlags(text, flag), peerTLSFlags(text, flag), logFlags(text))
 }

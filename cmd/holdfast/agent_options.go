@@ -66,6 +66,8 @@ type agentOptions struct {
 	ElectionTimeout         time.Duration
 	SnapshotCount           uint64 // log entries; 0: not set
 	HistoryEvents           int    // initial value for a new cluster; 0: not set
+	QuotaBytes              int64  // initial value for a new cluster; 0: not set
+	Pprof                   bool   // /debug/pprof/ on the ops port
 	LogLevel                hclog.Level
 	LogFormat               string // logText or logJSON
 	AuditLog                string // a file, "-", or ""
@@ -116,6 +118,8 @@ func parseAgentOptions(cmd *cli.Command) (agentOptions, error) {
 		ElectionTimeout:     p.millis("election-timeout"),
 		SnapshotCount:       p.snapshotCount(),
 		HistoryEvents:       p.historyEvents(),
+		QuotaBytes:          p.quota(),
+		Pprof:               cmd.Bool("enable-pprof"),
 		LogLevel:            p.logLevel(),
 		LogFormat:           p.logFormat(),
 		AuditLog:            p.optional("audit-log"),

@@ -109,7 +109,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
 		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURL: "http://10.0.0.1:3"}},
 		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
-		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5,
+		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5, QuotaBytes: 4096,
 		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
 		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t", Datacenter: "west",
 	}
@@ -119,7 +119,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
 			continue // runAgent uses them itself
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)

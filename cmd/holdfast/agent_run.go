@@ -53,13 +53,14 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		return err
 	}
 	files := &certificates{warning: o.ExpiryWarning}
+	process := limits.ReadProcess()
+	usable := limits.LimitHeap(process)
 	network := transport.TCP()
 	secured, err := files.clientTLS(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	warnPlain(&o, log)
-	process := limits.ReadProcess()
 	limit := limits.For(process)
 	peers, err := files.peerNetwork(&o, network, log)
 	if err != nil {
@@ -69,7 +70,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
 		log.Warnf("TLS: %v", err)
 	}
-	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen(), files)
+	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen(), files, usable)
 	if warning := limit.Warning(process); warning != "" {
 		log.Warnf("%s", warning)
 	}
@@ -93,6 +94,9 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	server.HandleMetrics(metricsHandler)
+	if o.Pprof {
+		server.HandlePprof(pprofHandler())
+	}
 	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
 	started := func(m *cluster.Member) {
@@ -119,6 +123,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	})()
 	member := memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns))
 	member.Replica.Warnings = files.warnings
+	member.DefaultQuotaBytes = usable.DefaultQuota()
 	err = agent.Run(ctx, agent.Config{
 		Member: member, Server: server,
 		Waiting: waiting, Started: started, Leave: leave, Logf: log.Warnf,
@@ -185,7 +190,7 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 		Name: o.Name, DataDir: o.DataDir, Network: network,
 		PeerURL: o.InitialAdvertisePeerURL, ClientURLs: o.AdvertiseClientURLs,
 		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
-		HistoryEvents: o.HistoryEvents, Log: log.Module("cluster"), Build: program.Version, Datacenter: o.Datacenter,
+		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log.Module("cluster"), Build: program.Version, Datacenter: o.Datacenter,
 		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
 		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
 		Replica: replica.Config{

@@ -12,7 +12,10 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/kernel"
 	"holdfast/kernel/cluster"
+	"holdfast/kernel/replica"
 	"holdfast/kernel/replica/logs"
 )
 
@@ -38,14 +41,17 @@ type service struct {
 
 	openPeerPort bool // the peer port requires no credential, and there has been no warning yet
 
+	memory limits.Memory
+	quota  int64 // as last logged
+
 	ready  bool // the service manager knows that the start is complete
 	status string
 }
 
 // startService starts the service of a node with these settings. It ends with ctx, which ends when the node
 // begins to stop.
-func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool, files *certificates) *service {
-	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort, files: files}
+func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool, files *certificates, memory limits.Memory) *service {
+	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort, files: files, memory: memory}
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
 	go s.run(ctx, hangups)
@@ -95,6 +101,7 @@ func (s *service) look(tick *time.Ticker) {
 			change(m)
 		}
 		s.changes = nil
+		s.logUsage(m.Replica().Usage())
 		if s.openPeerPort && m.Replica().Applied().Access.Enabled {
 			s.openPeerPort = false
 			s.log.Warnf("authentication is on, but the peer port requires no credential, so anyone who can reach it has root's permissions; " +
@@ -114,6 +121,26 @@ func (s *service) look(tick *time.Ticker) {
 	}
 	if changes != nil {
 		s.tell(changes...)
+	}
+}
+
+// logUsage logs a new quota, whether it fits in memory, and when the store becomes nearly full or recovers.
+func (s *service) logUsage(u kernel.Usage) {
+	if u.Quota == 0 {
+		return
+	}
+	if u.Quota != s.quota {
+		s.quota = u.Quota
+		s.log.Infof("quota: the store uses %s of %s", formatSize(u.Size), formatSize(u.Quota))
+		if u.Quota > s.memory.MaxQuota() {
+			s.log.Warnf("quota: %s does not fit in this node's %s of memory, so clients can make it run out of memory; add memory, or run: holdfast quota set %dMiB",
+				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
+		}
+	}
+	if 100*u.Size/u.Quota >= replica.QuotaWarnPercent {
+		s.log.Fault("quota: the store is nearly full", fmt.Sprintf("it uses %s of %s; see holdfast du", formatSize(u.Size), formatSize(u.Quota)))
+	} else {
+		s.log.Over("quota: the store is nearly full")
 	}
 }
 

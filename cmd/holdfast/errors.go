@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/client"
+	"holdfast/kernel"
 )
 
 // fail returns an error in the form "what: where: cause; advice".
@@ -70,6 +71,8 @@ func advice(refusal *client.StoreError) string {
 		return `remove what is in it, or use "holdfast rm --recursive"`
 	case 110:
 		return "use an account that has this permission"
+	case int(kernel.CodeQuotaExceeded):
+		return `delete keys ("holdfast du" shows the largest), or raise the quota with "holdfast quota set"`
 	case 401:
 		return `read the key again and watch from there: the store keeps only the latest events`
 	}

@@ -37,10 +37,10 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 		Flags:                 clientFlags(),
 		Commands: append([]*cli.Command{
 			agentCommand(),
-			getCommand(), setCommand(), mkCommand(), updateCommand(), rmCommand(), lsCommand(),
+			getCommand(), setCommand(), mkCommand(), updateCommand(), rmCommand(), lsCommand(), duCommand(),
 			mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
 			watchCommand(), execWatchCommand(),
-			memberCommand(), statusCommand(), clusterHealthCommand(), snapshotCommand(), backupCommand(), restoreCommand(), secretsCommand(), recoverCommand(), bootstrapCommand(),
+			memberCommand(), statusCommand(), quotaCommand(), clusterHealthCommand(), snapshotCommand(), backupCommand(), restoreCommand(), secretsCommand(), recoverCommand(), bootstrapCommand(),
 			userCommand(), roleCommand(), authCommand(), tokenCommand(),
 			walCommand(), certCommand(), versionCommand(), helpCommand(),
 		}, nodeCommands()...),

@@ -22,7 +22,8 @@ func statusCommand() *cli.Command {
 		Usage: "show the health of the cluster, why it is so, and its members",
 		Description: "The health is one of\n" +
 			"  healthy    there is a leader, and each voter has all that is committed\n" +
-			"  degraded   reads and writes are served, but a voter does not answer or lags, or a restore runs\n" +
+			"  degraded   reads and writes are served, but a voter does not answer or lags, a restore runs,\n" +
+			"             or the store uses 80% of its quota\n" +
 			"  unhealthy  there is no leader\n" +
 			"  error      the members have different states\n" +
 			"  unknown    the node that was asked has no cluster\n\n" +

@@ -15,9 +15,8 @@ type family struct {
 	kind       prometheus.ValueType
 	labels     []string
 	collect    func(s *scrape, emit emit)
-	// histogram replaces kind, labels and collect for histograms. Its values are multiplied by
-	// unit.
-	histogram func(s *scrape) replica.Histogram
+	// histogram replaces kind and collect for histograms. Its values are multiplied by unit.
+	histogram func(s *scrape, emit func(h replica.Histogram, labels ...string))
 	unit      float64
 }
 
@@ -33,7 +32,7 @@ func gauge(name, help string, read func(s *scrape) uint64) family {
 }
 
 func histogram(name, help string, unit float64, read func(s *scrape) replica.Histogram) family {
-	return family{name: name, help: help, histogram: read, unit: unit}
+	return family{name: name, help: help, unit: unit, histogram: func(s *scrape, emit func(replica.Histogram, ...string)) { emit(read(s)) }}
 }
 
 // bounded returns the families of a queue or table: its current size and its limit. A unit is
@@ -94,7 +93,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 			return
 		}
 		if f.histogram != nil {
-			out <- constHistogram(c.descs[i], f.histogram(&s), f.unit)
+			f.histogram(&s, func(h replica.Histogram, labels ...string) { out <- constHistogram(c.descs[i], h, f.unit, labels...) })
 			continue
 		}
 		f.collect(&s, func(value float64, labels ...string) {
@@ -117,7 +116,7 @@ func constMetric(desc *prometheus.Desc, kind prometheus.ValueType, value float64
 	return m
 }
 
-func constHistogram(desc *prometheus.Desc, h replica.Histogram, unit float64) prometheus.Metric {
+func constHistogram(desc *prometheus.Desc, h replica.Histogram, unit float64, labels ...string) prometheus.Metric {
 	buckets, count := make(map[float64]uint64, len(h.Bounds)), uint64(0)
 	for i, n := range h.Counts {
 		count += n
@@ -125,7 +124,7 @@ func constHistogram(desc *prometheus.Desc, h replica.Histogram, unit float64) pr
 			buckets[float64(h.Bounds[i])*unit] = count
 		}
 	}
-	m, err := prometheus.NewConstHistogram(desc, count, float64(h.Sum)*unit, buckets)
+	m, err := prometheus.NewConstHistogram(desc, count, float64(h.Sum)*unit, buckets, labels...)
 	if err != nil {
 		return prometheus.NewInvalidMetric(desc, err)
 	}

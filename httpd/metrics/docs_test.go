@@ -21,7 +21,7 @@ func TestDocs(t *testing.T) {
 	content, err := os.ReadFile("../../docs/metrics.md")
 	require.NoError(t, err)
 	page := string(content)
-	shown := newFixture(t, httpd.Limits{}).families()
+	shown := newFixture(t, httpd.Limits{}).withFollower().families()
 	require.Empty(t, checkDocs(page, shown))
 
 	row := "| `holdfast_kernel_keys` | gauge "

@@ -70,6 +70,15 @@ var httpFamilies = slices.Concat([]family{
 			emitRequests(emit, "ops", &s.http.Ops.Requests)
 		},
 	},
+	{
+		name: "holdfast_http_request_seconds", help: "Time to handle a request on the client port, by method, without watches.",
+		labels: []string{"method"}, unit: perNanosecond,
+		histogram: func(s *scrape, emit func(replica.Histogram, ...string)) {
+			for m, method := range httpd.Methods {
+				emit(s.http.Latency[m], method)
+			}
+		},
+	},
 	byPort("holdfast_http_connections", "Open connections, watches included.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.Conns) }),
 	byPort("holdfast_http_connections_limit", "The limit of holdfast_http_connections.", prometheus.GaugeValue,

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -10,7 +11,26 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
+// byFollower returns a family with one value for each follower, on the leader.
+func byFollower(name, help string, kind prometheus.ValueType, read func(f *replica.FollowerMetrics) float64) family {
+	return family{
+		name: name, help: help, kind: kind, labels: []string{"peer", "peer_id"},
+		collect: func(s *scrape, emit emit) {
+			for i := range s.member.Followers {
+				f := &s.member.Followers[i]
+				emit(read(f), f.Name, strconv.FormatUint(f.ID, 16))
+			}
+		},
+	}
+}
+
 var peerFamilies = slices.Concat([]family{
+	byFollower("holdfast_raft_peer_appends_total", "AppendEntries requests that a follower has responded to, on the leader.", prometheus.CounterValue,
+		func(f *replica.FollowerMetrics) float64 { return float64(f.Appends) }),
+	byFollower("holdfast_raft_peer_append_seconds_total", "Total round-trip time of those requests, including the follower's fsync.", prometheus.CounterValue,
+		func(f *replica.FollowerMetrics) float64 { return f.AppendSeconds }),
+	byFollower("holdfast_raft_peer_lag_entries", "Log entries that a follower has not acknowledged yet, on the leader.", prometheus.GaugeValue,
+		func(f *replica.FollowerMetrics) float64 { return float64(f.LagEntries) }),
 	{
 		name: "holdfast_raft_rpc_requests_total", help: "Raft's requests to and from other members.",
 		kind: prometheus.CounterValue, labels: []string{"class", "direction"},

@@ -11,7 +11,12 @@ var storeFamilies = slices.Concat([]family{
 	gauge("holdfast_kernel_keys", "Keys and directories in the store.", func(s *scrape) uint64 { return uint64(s.member.Store.Nodes) }),
 	gauge("holdfast_kernel_keys_with_ttl", "Those of them with a time to live.", func(s *scrape) uint64 { return uint64(s.member.Store.Deadlines) }),
 	gauge("holdfast_kernel_store_index", "The store index, X-Etcd-Index: how many successful changes there were.", func(s *scrape) uint64 { return uint64(s.member.Store.Index) }),
+	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Size) }),
+	gauge("holdfast_kernel_quota_bytes", "The quota of the store; 0 until all members support one.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
 },
+	bounded("holdfast_kernel_ring", "bytes", "Size of the events kept for watches that begin in the past.", func(s *scrape) replica.Gauge {
+		return replica.Gauge{Now: uint64(s.member.Store.HistoryBytes), Limit: uint64(s.member.Store.HistoryBytesLimit)}
+	}),
 	bounded("holdfast_kernel_ring", "events", "Events kept for watches that begin in the past.", func(s *scrape) replica.Gauge {
 		return replica.Gauge{Now: uint64(s.member.Store.Events), Limit: uint64(s.member.Store.EventsLimit)}
 	}),

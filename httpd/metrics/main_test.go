@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/httpd"
+	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
 	"holdfast/transport"
@@ -215,4 +216,11 @@ func moved(before, after figures, want map[string]float64, prefixes ...string) (
 	}
 	slices.Sort(faults)
 	return faults
+}
+
+// withFollower adds a member that never starts, because some metrics exist only for followers.
+func (f *fixture) withFollower() *fixture {
+	_, err := f.member.ProposeAs(f.t.Context(), &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 2, PeerURLs: []string{"http://n2:2380"}}})
+	require.NoError(f.t, err)
+	return f
 }

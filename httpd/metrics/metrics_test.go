@@ -22,7 +22,7 @@ import (
 // The response is in the text format and has its content type. Each metric has a help text, and a
 // name to which Prometheus' own linter has no objection.
 func TestPage(t *testing.T) {
-	f := newFixture(t, httpd.Limits{})
+	f := newFixture(t, httpd.Limits{}).withFollower()
 	answer, body := f.ask(opsAddr, "GET", "/metrics", "")
 	require.Equal(t, 200, answer.StatusCode)
 	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", answer.Header.Get("Content-Type"))
@@ -121,6 +121,7 @@ func TestCounters(t *testing.T) {
 		"holdfast_replica_batch_commands_count":        3, "holdfast_replica_batch_commands_sum": 3,
 		`holdfast_read_rounds_total{result="confirmed"}`: 2, "holdfast_replica_failed_conditions_total": 1,
 		"holdfast_kernel_keys": 3, "holdfast_kernel_store_index": 3, "holdfast_kernel_ring_events": 3,
+		"holdfast_kernel_size_bytes": 3 * 195, "holdfast_kernel_ring_bytes": 3 * 195, `holdfast_http_request_seconds_count{method="PUT"}`: 4,
 		"holdfast_wal_written_entries_total": 3, "holdfast_raft_commit_index": 3, "holdfast_raft_applied_index": 3,
 		"holdfast_raft_last_log_index": 3, "holdfast_replica_propose_seconds_count": 3, "holdfast_replica_apply_seconds_count": 3,
 		"holdfast_wal_fsync_seconds_count": 3, "holdfast_replica_batch_bytes_count": 3,
@@ -226,7 +227,7 @@ func FuzzLabels(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		parsed := parse(t, pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: name}}}))
+		parsed := parse(t, pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))
 		require.Len(t, parsed, len(families()))
 	})

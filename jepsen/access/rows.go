@@ -236,14 +236,14 @@ func (s *stage) management(r *Result) error {
 	r.Said = "401 or 403"
 	var requests [][2]string
 	for _, path := range []string{
-		"/v2/auth/users", "/v2/auth/users/root", "/v2/auth/users/app", "/v2/auth/roles", "/v2/auth/roles/app", "/v2/auth/tokens", "/v1/snapshot", "/v1/snapshot?stale",
+		"/v2/auth/users", "/v2/auth/users/root", "/v2/auth/users/app", "/v2/auth/roles", "/v2/auth/roles/app", "/v2/auth/tokens", "/v2/usage", "/v1/snapshot", "/v1/snapshot?stale",
 		"/v1/agent/self", "/v1/agent/members", "/v1/operator/raft/configuration", "/api/v1/secrets", "/api/v1/backups", "/db/v1/secrets", "/db/v1/backups",
 	} {
 		requests = append(requests, [2]string{"GET", path})
 	}
 	requests = append(requests, [][2]string{
 		{"PUT", "/v2/auth/users/app"}, {"PUT", "/v2/auth/roles/app"}, {"DELETE", "/v2/auth/enable"}, {"POST", "/v2/auth/tokens"}, {"POST", "/v2/members"}, {"DELETE", "/v2/members/1"},
-		{"PUT", "/v1/snapshot"}, {"PUT", "/v1/agent/leave"}, {"POST", "/api/v1/backup"}, {"POST", "/api/v1/restore"}, {"PUT", "/api/v1/secrets/x"},
+		{"PUT", "/v2/quota?bytes=2048"}, {"PUT", "/v1/snapshot"}, {"PUT", "/v1/agent/leave"}, {"POST", "/api/v1/backup"}, {"POST", "/api/v1/restore"}, {"PUT", "/api/v1/secrets/x"},
 	}...)
 	return s.refused(r, user("app"), requests...)
 }

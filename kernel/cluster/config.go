@@ -85,6 +85,9 @@ type Config struct {
 	// HistoryEvents is the initial capacity of the event history in a new cluster. Default:
 	// that of package kernel.
 	HistoryEvents int
+	// QuotaBytes is the initial quota of a cluster that has none yet. If it is 0, DefaultQuotaBytes is used, whose own
+	// default is that of package kernel.
+	QuotaBytes, DefaultQuotaBytes int64
 	// Replica has the options of the replica. Only the fields for times and sizes, and Warnings, are used.
 	Replica replica.Config
 	// BootstrapTimeout limits how long a new member waits for peers that do

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -26,7 +27,7 @@ const (
 //  1. The leader raises the feature level, first to 1, which gives the cluster its lineage, and adds
 //     the members of the initial configuration.
 //  2. Every member publishes its own labels, name and client URLs.
-//  3. The leader sets the cluster version.
+//  3. The leader sets the quota and the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, as in
 // etcd. So the first write of a client gets index 4.
@@ -45,7 +46,7 @@ func (m *Member) setUp(ctx context.Context) {
 			switch {
 			case !m.isSetUp() || !m.forgetLabels():
 				pause(ctx, retryPause)
-			case m.replica.FeatureLevel() < kernel.BuildFeatureLevel:
+			case m.replica.FeatureLevel() < kernel.BuildFeatureLevel || m.replica.Usage().Quota == 0:
 				pause(ctx, featureLevelPause)
 			default:
 				return
@@ -102,6 +103,9 @@ func (m *Member) nextCommand(ctx context.Context) *kernel.Command {
 	if !m.attributesPublished(&known[i]) {
 		return &kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: m.id, Name: m.cfg.Name, ClientURLs: m.cfg.ClientURLs}}
 	}
+	if leads && level >= kernel.QuotaLevel && settings.QuotaBytes == 0 {
+		return m.quotaCommand()
+	}
 	if leads && version == "" {
 		return m.versionCommand(settings)
 	}
@@ -133,6 +137,14 @@ func (m *Member) versionCommand(settings kernel.Settings) *kernel.Command {
 		return &kernel.Command{Op: kernel.OpSetting, Path: kernel.SettingHistoryEvents, Value: strconv.Itoa(n)}
 	}
 	return &kernel.Command{Op: kernel.OpClusterVersion, Value: apiVersion}
+}
+
+// quotaCommand returns the command that gives the cluster its first quota. Unless the operator has specified one, it
+// leaves room for the existing data to grow by half, so that an upgrade does not make a cluster reject writes.
+func (m *Member) quotaCommand() *kernel.Command {
+	size := m.replica.Usage().Size
+	c := kernel.InitQuota(cmp.Or(m.cfg.QuotaBytes, max(cmp.Or(m.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), size+size/2)))
+	return &c
 }
 
 // attributesPublished reports whether the log has this member's current name and client URLs.
@@ -181,6 +193,9 @@ func (m *Member) isSetUp() bool {
 	}
 	if n := m.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
 		m.warnf("settings: --history-events %d is ignored: the cluster has %d; the flag only sets it when the cluster is created", n, settings.HistoryEvents)
+	}
+	if n := m.cfg.QuotaBytes; n != 0 && settings.QuotaBytes != 0 && n != settings.QuotaBytes {
+		m.warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to change it, run: holdfast quota set %d", n, settings.QuotaBytes, n)
 	}
 	return true
 }

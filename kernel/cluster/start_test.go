@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,6 +97,18 @@ func TestRestart(t *testing.T) {
 	m = start(t, cfg)
 	require.Equal(t, status.ID, m.ID(), "nobody is asked")
 	put(t, m.Member, "/c", "3")
+}
+
+// The first quota of a cluster that already has data leaves room for it, unless the operator has specified one.
+func TestFirstQuota(t *testing.T) {
+	cfg, _ := single(t, transport.NewMemory().Host("n1"), t.TempDir())
+	m := start(t, cfg)
+	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))
+	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
+	upgraded := &Member{replica: m.Replica(), cfg: Config{DefaultQuotaBytes: 2000}}
+	require.Equal(t, kernel.InitQuota(6000), *upgraded.quotaCommand())
+	upgraded.cfg.QuotaBytes = 3000
+	require.Equal(t, kernel.InitQuota(3000), *upgraded.quotaCommand())
 }
 
 // --history-events sets the capacity of the event history when the cluster is created. Later it

@@ -20,7 +20,8 @@ const (
 	HealthUnknown HealthState = "unknown"
 	// Healthy: there is a leader, and each voter has what is committed.
 	Healthy HealthState = "healthy"
-	// Degraded: reads and writes are served, but a voter does not answer or lags, or a restore runs.
+	// Degraded: reads and writes are served, but a voter does not answer or lags, a restore runs, or the store is
+	// nearly full.
 	Degraded HealthState = "degraded"
 	// Unhealthy: there is no leader.
 	Unhealthy HealthState = "unhealthy"
@@ -79,6 +80,9 @@ const (
 	// right, and the members ask each other.
 	healthInterval = 250 * time.Millisecond
 )
+
+// QuotaWarnPercent is the share of the quota from which the cluster is degraded.
+const QuotaWarnPercent = 80
 
 // UnknownHealth is the health of a node that has no cluster.
 func UnknownHealth(cause string) Health { return Health{State: HealthUnknown, Causes: []string{cause}} }
@@ -175,6 +179,10 @@ func (r *Replica) addOwnConditions(h *Health, status *Status) {
 		h.add(Degraded, "a restore runs: %d keys and directories have arrived", v.Restoring.Nodes)
 	} else if v.Job.Running() {
 		h.add(Degraded, "%s", h.jobCause(v.Job))
+	}
+	if u := r.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
+		h.add(Degraded, "the store uses %d%% of its quota (%d of %d bytes), and writes that would exceed it are rejected: "+
+			"delete keys (see holdfast du), or raise it with holdfast quota set", 100*u.Size/u.Quota, u.Size, u.Quota)
 	}
 	if !status.Ready && conflict == nil && status.LeaderID != 0 {
 		h.add(Degraded, "this member, %s, started %s ago and has not caught up yet", r.cfg.Name, span(time.Since(r.started)))

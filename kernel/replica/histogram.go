@@ -66,3 +66,15 @@ func (h *histogram) read() Histogram {
 	}
 	return s
 }
+
+// TimeHistogram counts durations. Its methods may be called from any goroutine.
+type TimeHistogram struct{ h *histogram }
+
+// NewTimeHistogram returns an empty histogram with buckets from 30 µs to 10 s.
+func NewTimeHistogram() TimeHistogram { return TimeHistogram{&histogram{bounds: timeBounds}} }
+
+// Observe counts a duration.
+func (t TimeHistogram) Observe(d time.Duration) { t.h.observeDuration(d) }
+
+// Read returns the durations so far, in nanoseconds.
+func (t TimeHistogram) Read() Histogram { return t.h.read() }

@@ -133,6 +133,8 @@ type Metrics struct {
 	LogSinceSnapshot Gauge
 	Transport        raftrpc.Stats
 	Peers            transport.MuxStats
+	// Followers describes the replication to each other member. Only a leader has any.
+	Followers []FollowerMetrics
 }
 
 // counters are the numbers of Metrics that are not kept elsewhere.
@@ -179,6 +181,9 @@ func (r *Replica) Metrics() Metrics {
 	out.Store = r.state.kernel.Sizes()
 	r.state.mu.Unlock()
 	r.queueMetrics(&out)
+	if out.LeaderID == r.cfg.ID {
+		out.Followers = r.followerMetrics(out.LastLogIndex)
+	}
 	return out
 }
 

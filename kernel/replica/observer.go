@@ -69,13 +69,15 @@ type AppliedState struct {
 	Members []kernel.Member
 	// Access says who may do what. It is another pointer after each change.
 	Access *kernel.Access
+	// Quota is the quota in bytes, 0 without one.
+	Quota int64
 }
 
 // newAppliedState describes the kernel's current state.
 func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) AppliedState {
 	return AppliedState{
 		Index: k.AppliedIndex(), Term: term, Hash: k.HistoryHash(), StoreIndex: k.Index(), Now: k.Now(), Session: k.ClockSession(),
-		Events: events, Members: k.Members(), Access: k.Access(),
+		Events: events, Members: k.Members(), Access: k.Access(), Quota: k.Settings().QuotaBytes,
 	}
 }
 

@@ -116,7 +116,7 @@ func (r *Replica) openStores() (err error) {
 	logf := r.cfg.Log.Module("wal").Warnf
 	dir := r.cfg.Dir
 	if r.log, err = wal.Open(filepath.Join(dir, "log"), wal.Options{
-		SegmentBytes: r.cfg.SegmentBytes, Fatal: r.fatal, ObserveSync: r.counters.syncTime.observeDuration, Logf: logf,
+		SegmentBytes: r.cfg.SegmentBytes, Fatal: r.fatal, ObserveSync: r.observeSync, Logf: logf,
 	}); err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
@@ -223,6 +223,7 @@ func (r *Replica) startTransport() (err error) {
 		CurrentTerm:      r.currentTerm,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
+		OnAppend:         r.observeAppend,
 		OnDisconnect:     r.connectionEnded,
 		Replicates:       r.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,

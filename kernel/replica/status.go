@@ -79,3 +79,10 @@ func (r *Replica) Cluster() (members []kernel.Member, version string, settings k
 // Applied returns what this member has applied, whether or not it serves clients. After a start it may be
 // older than what the member has served before.
 func (r *Replica) Applied() *kernel.View { return r.state.view() }
+
+// Usage returns the size and the quota of the applied state. Unlike Applied, it does not make later writes copy pages.
+func (r *Replica) Usage() kernel.Usage {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.kernel.Usage()
+}

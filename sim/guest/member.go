@@ -59,7 +59,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*agent.Con
 	cfg := cluster.Config{
 		Name: name, DataDir: "/" + name + ".data", Network: network,
 		ListenPeer: []string{ip + ":2380"}, PeerURL: "http://" + ip + ":2380", ClientURLs: []string{"http://" + ip + ":2379"},
-		Token: cluster.DefaultToken, Log: log.Module("cluster"), HistoryEvents: knobs.HistoryEvents,
+		Token: cluster.DefaultToken, Log: log.Module("cluster"), HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
 		Replica: replica.Config{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
@@ -133,7 +133,7 @@ func (o *observer) Applied(a replica.AppliedState) {
 	}
 	o.buffer = note.AppendApplied(o.buffer[:0], &note.Applied{
 		Index: uint64(a.Index), Term: a.Term, Hash: a.Hash, StoreIndex: uint64(a.StoreIndex), Now: uint64(a.Now),
-		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped,
+		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped, Quota: uint64(a.Quota),
 	})
 	note.SendBytes(note.Commit, o.buffer)
 }

@@ -11,7 +11,7 @@ var restores = []Mutant{
 		Edits: []patch.Edit{
 			{
 				File: "kernel/swap.go",
-				Old:  "	s.eventHistory = newEventHistory(s.settings.HistoryEvents, s.index+1)\n",
+				Old:  "	s.eventHistory = newEventHistory(s.settings, s.index+1)\n",
 				New:  "",
 			},
 			{

@@ -75,6 +75,9 @@ type Config struct {
 	// true: see [Transport.Recheck]. By default it returns false. It is called from any goroutine
 	// and must not block.
 	Replicates func(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool
+	// OnAppend is called with the round-trip time of each AppendEntries that a peer has responded to, except
+	// heartbeats. It is called from any goroutine and must return quickly. It may be nil.
+	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
 	// OnFault is called with the address and the cause when an inbound connection was closed because of
 	// a peer's fault. It must not block. By default nothing is called.
 	OnFault func(peer net.Addr, cause error)

@@ -154,6 +154,9 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)
+		if err == nil && t.cfg.OnAppend != nil {
+			t.cfg.OnAppend(id, target, took)
+		}
 	}
 	if err != nil {
 		t.suppressor.forget(id)

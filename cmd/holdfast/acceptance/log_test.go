@@ -13,14 +13,15 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// logged returns the lines of a member's log with one of these parts.
+// logged returns the lines of a member's log with one of these parts. It omits those about slow operations, which depend
+// on the load of the machine.
 func logged(t *testing.T, m *process.Member, parts ...string) (lines []string) {
 	t.Helper()
 	log, err := os.ReadFile(m.LogFile)
 	require.NoError(t, err)
 	for line := range strings.Lines(string(log)) {
 		for _, part := range parts {
-			if strings.Contains(line, part) {
+			if strings.Contains(line, part) && !strings.Contains(line, ": slow ") {
 				lines = append(lines, strings.TrimSpace(line))
 				break
 			}

@@ -216,12 +216,14 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 // checkFiles reads all files of the tables. It also finds keys where the store has a directory, and the
 // reverse.
 func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
-	size := uint64(0)
+	size, usage := uint64(0), v.Usage
 	for i, t := range tables {
 		if p.Tables[i].State == Skipped {
 			continue
 		}
+		growth := -v.TableSize(t.part().swapName())
 		err := s.read(ctx, t, func(n *kernel.Node) error {
+			growth += n.Size()
 			size += uint64(len(n.Path) + len(n.Value))
 			if strings.LastIndexByte(n.Path, '/') > 0 {
 				return nil
@@ -242,6 +244,10 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 		if err != nil {
 			return err
 		}
+		if over := usage.Check(growth); over != nil {
+			return refuse("table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE", t.Name, over.Cause)
+		}
+		usage.Size += growth
 		if r.MaxBytes > 0 && size > r.MaxBytes {
 			return refuse("the tables have more than %d MiB, which is what this member has memory for; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
 		}

@@ -181,6 +181,9 @@ func (k *Keystore) readable(c *change) error {
 
 func (c *change) propose(ctx context.Context, command kernel.Command) error {
 	result, err := c.replica.ProposeAs(ctx, &command)
+	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
+		return refuse(Invalid, "secret %s: %s; delete keys, or raise the quota", command.Path, result.Err.Cause)
+	}
 	if err == nil && result.Err != nil {
 		return refuse(Unavailable, "secret %s: %s", command.Path, strings.ToLower(result.Err.Cause))
 	}

@@ -15,6 +15,7 @@ type Applied struct {
 	StoreIndex  uint64
 	Now         uint64
 	Session     uint64 // term of the clock session
+	Quota       uint64 // in bytes; 0: none
 	Restored    bool
 	Events      []*kernel.Event
 	Swapped     *kernel.Swapped
@@ -25,6 +26,7 @@ const (
 	plain    = iota // events
 	restored        // nothing
 	swapped         // a kernel.Swapped, and events
+	limited         // the quota, and one of the above; earlier versions do not write it
 )
 
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.
@@ -36,6 +38,9 @@ func AppendApplied(b []byte, a *Applied) []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = binary.LittleEndian.AppendUint64(b, a.Hash)
+	if a.Quota != 0 {
+		b = binary.AppendUvarint(append(b, limited), a.Quota)
+	}
 	switch {
 	case a.Restored:
 		b = append(b, restored)
@@ -70,8 +75,14 @@ func DecodeApplied(b []byte) (*Applied, error) {
 	if len(b) < 9 {
 		return nil, fmt.Errorf("%w: the hash is cut off", ErrMalformed)
 	}
-	kind := b[8]
-	a.Hash, a.Restored, b = binary.LittleEndian.Uint64(b), kind == restored, b[9:]
+	a.Hash, b = binary.LittleEndian.Uint64(b), b[8:]
+	if b[0] == limited {
+		if b, err = numbers(b[1:], &a.Quota); err != nil || len(b) == 0 {
+			return nil, fmt.Errorf("%w: the quota is cut off", ErrMalformed)
+		}
+	}
+	kind := b[0]
+	a.Restored, b = kind == restored, b[1:]
 	if kind == swapped {
 		var index, from, at, overwrite, length uint64
 		if b, err = numbers(b, &index, &from, &at, &overwrite, &length); err != nil {

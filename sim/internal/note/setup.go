@@ -13,7 +13,8 @@ const SignalPort = 15
 // Knobs are the limits and times of a member that a run draws. They are small, so that events which
 // are rare in production happen often.
 type Knobs struct {
-	HistoryEvents   int           `json:"history_events"` // size of the event ring
+	HistoryEvents   int           `json:"history_events"`        // size of the event ring
+	QuotaBytes      int64         `json:"quota_bytes,omitempty"` // 0: the default
 	ElectionTimeout time.Duration `json:"election_timeout"`
 	Tick            time.Duration `json:"tick"`
 	SnapshotEntries uint64        `json:"snapshot_entries"`

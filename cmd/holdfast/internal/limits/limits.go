@@ -79,7 +79,7 @@ func (l Limits) Warning(p Process) string {
 		text += fmt.Sprintf(" this process may open %d files (ulimit -n);", p.Files)
 	}
 	if p.Memory != unknown {
-		text += fmt.Sprintf(" its control group has %d MiB of memory;", p.Memory>>20)
+		text += fmt.Sprintf(" its control group or ulimit allows %d MiB of memory;", p.Memory>>20)
 	}
 	return text + " raise the limit, or further clients get status 503"
 }

@@ -31,7 +31,7 @@ func TestFor(t *testing.T) {
 		{64, unknown, Limits{16, 16, 256 << 20, 0}, "16 client connections"},
 		{0, 0, Limits{1, 1, 8 << 20, 0}, "1 client connections"},
 		{20_000, 1 << 30, Limits{4096, 576, 128 << 20, 256 << 20}, ""},
-		{unknown, 64 << 20, Limits{256, 576, 8 << 20, 16 << 20}, "limits: only 256 client connections are possible: its control group has 64 MiB of memory; raise"},
+		{unknown, 64 << 20, Limits{256, 576, 8 << 20, 16 << 20}, "limits: only 256 client connections are possible: its control group or ulimit allows 64 MiB of memory; raise"},
 	} {
 		process := Process{row.files, row.memory}
 		got := For(process)

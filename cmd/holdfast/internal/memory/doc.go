@@ -16,5 +16,5 @@
 // The member counts as idle when the runtime does not collect garbage by itself and
 // less than a megabyte per second is allocated, which is some hundred requests.
 //
-// This package does not limit memory under load. Use GOMEMLIMIT for that.
+// This package does not limit memory under load. Package limits does that.
 package memory

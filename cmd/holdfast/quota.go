@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/holdfast/internal/client"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd"
+	"holdfast/kernel"
+)
+
+func quotaCommand() *cli.Command {
+	return &cli.Command{
+		Name: "quota", Category: categoryCluster,
+		Usage: "show and change the limit on the size of the store",
+		Commands: []*cli.Command{
+			{Name: "get", Usage: "show the size of the store and its quota", Action: quotaGet},
+			{
+				Name: "set", Usage: "change the quota of the cluster", ArgsUsage: "SIZE", Action: quotaSet,
+				Description: "SIZE is a number of bytes, or has a unit, as in 512MiB or 4GB. Every member needs at least\n" +
+					"four times the quota in memory. A quota below the current size deletes nothing.",
+			},
+		},
+	}
+}
+
+func duCommand() *cli.Command {
+	return &cli.Command{
+		Name: "du", Category: categoryKeys, ArgsUsage: "[DIR]", Action: du,
+		Usage: "show the largest keys and directories in a directory, as counted against the quota",
+		Flags: []cli.Flag{&cli.Uint64Flag{Name: "limit", Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000; the rest is summed up", Local: true}},
+	}
+}
+
+// parseQuota parses a size such as 1048576, 512MiB or 4GB.
+func parseQuota(text string) (int64, error) {
+	bytes, err := humanize.ParseBytes(strings.TrimSpace(text))
+	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
+		return 0, fmt.Errorf("not a size from %s to %s", formatSize(kernel.MinQuotaBytes), formatSize(kernel.MaxQuotaBytes))
+	}
+	return int64(bytes), nil
+}
+
+const quotaAdvice = "write it like 2GiB, or as a number of bytes"
+
+// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default.
+func (p *optionParser) quota() int64 {
+	text := p.optional(kernel.SettingQuota)
+	if text == "" || text == "0" {
+		return 0
+	}
+	bytes, err := parseQuota(text)
+	if err != nil {
+		p.fail(kernel.SettingQuota, err.Error(), quotaAdvice)
+	}
+	return bytes
+}
+
+func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
+
+func describeQuota(q httpd.Quota) string {
+	if q.QuotaBytes == 0 {
+		return fmt.Sprintf("The store uses %s. It has no quota until all members are upgraded.\n", formatSize(q.SizeBytes))
+	}
+	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n", formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
+}
+
+func quotaGet(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, "/v2/quota", nil) })
+}
+
+func quotaSet(ctx context.Context, cmd *cli.Command) error {
+	text, err := nameArgument(cmd, "the size")
+	if err != nil {
+		return err
+	}
+	bytes, err := parseQuota(text)
+	if err != nil {
+		return program.Usage(cmd, "%q: %v; %s", text, err, quotaAdvice)
+	}
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) {
+		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)
+	})
+}
+
+func du(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	limit := cmd.Uint64("limit")
+	if limit < 1 || limit > httpd.MaxUsageEntries {
+		return program.Usage(cmd, "--limit must be from 1 to %d", httpd.MaxUsageEntries)
+	}
+	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Answer, error) {
+		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})
+	})
+}
+
+func describeUsage(u httpd.Usage) string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SIZE\tNODES\tKEY")
+	row := func(e httpd.UsageEntry, name string) {
+		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(e.Bytes), e.Nodes, name)
+	}
+	for _, e := range u.Children {
+		name := e.Key
+		if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
+			name = strconv.Quote(name) // any client can choose the name
+		} else if e.Dir {
+			name += "/"
+		}
+		row(e, name)
+	}
+	if u.OmittedChildren > 0 {
+		row(u.Omitted, fmt.Sprintf("(%d more; see --limit)", u.OmittedChildren))
+	}
+	if other := u.SizeBytes - u.Total.Bytes; u.Total.Key == "/" && other > 0 {
+		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))
+		u.Total.Bytes += other
+	}
+	row(u.Total, "total")
+	_ = table.Flush() // a builder never fails
+	return text.String() + "\n" + describeQuota(u.Quota)
+}
+
+// requestReport sends a request, and prints its JSON response as it is or as describe formats it.
+func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Answer, error)) error {
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	response, err := request(c)
+	if err != nil {
+		return failRequest(program.CommandName(cmd), c, err)
+	}
+	var report T
+	if json.Unmarshal(response.Body, &report) != nil {
+		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"), "specify the client address of a member with --endpoints")
+	}
+	return printAccess(cmd, response.Body, describe(report))
+}

@@ -1,0 +1,92 @@
+package jepsen
+
+import (
+	"cmp"
+	"sort"
+
+	"holdfast/kernel"
+)
+
+// The model of the quota follows docs/quota.md. It covers only keys and directories, so runs with users must not have a
+// small quota.
+
+// OverQuota reports whether the store rejected the operation because of its quota.
+func (o *Operation) OverQuota() bool { return o.Outcome == Fail && o.ErrorCode == codeQuota }
+
+// mayGrow reports whether the quota applies to the operation. Deletes and refreshes are always allowed.
+func (o *Operation) mayGrow() bool { return writes(o.Op) || o.Op == MakeDir || o.Op == SetDir }
+
+// nodeSize returns what a node counts against the quota. value is in its short form.
+func nodeSize(path, value string) int64 {
+	return int64(kernel.ItemOverheadBytes + len(path) + expandedLength(value))
+}
+
+// bytes returns the size of the descendants of the node at path, which is "" for the root.
+func (n *leaf) bytes(path string) (size int64) {
+	for name, child := range n.children {
+		size += nodeSize(path+"/"+name, child.value) + child.bytes(path+"/"+name)
+	}
+	return size
+}
+
+// smallQuota is the quota below which the model computes sizes. No run comes close to a larger one.
+const smallQuota = 1 << 20
+
+// applyWithinQuota applies an event to the model, and checks that it did not grow the store beyond the quota.
+func (p *replay) applyWithinQuota(g *logged) {
+	previous := p.log.upTo(g.LogIndex - 1) // the quota may have been set in the middle of the event's own entry
+	if previous == nil || previous.Quota == 0 || previous.Quota >= smallQuota {
+		p.tree.apply(g.Event, g.nowAt())
+		return
+	}
+	before := p.tree.root.bytes("")
+	p.tree.apply(g.Event, g.nowAt())
+	if after := p.tree.root.bytes(""); after > before && after > previous.Quota {
+		p.c.add(g.Key, g.At, "event %d (%s) grew the store from %d to %d bytes, beyond its quota of %d", g.Index, g.Event, before, after, previous.Quota)
+	}
+}
+
+// exceedsQuota reports whether an otherwise valid write would grow the model beyond the quota, which never changes once it is set.
+func (p *replay) exceedsQuota(o *Operation) bool {
+	quota := p.log.entries[len(p.log.entries)-1].Quota
+	e := Event{Index: o.EtcdIndex + 1, Action: o.action(), Key: o.Key, Value: o.Arg, Dir: o.Op == MakeDir || o.Op == SetDir}
+	if o.Op == InOrder {
+		e.Key += "/" + inOrderName(e.Index)
+	}
+	next := p.tree.clone()
+	next.change(&e, 0)
+	after := next.root.bytes("")
+	return quota != 0 && after > quota && after > p.tree.root.bytes("")
+}
+
+// ringStart returns the index of the oldest event in the ring of a member that has applied everything up to index.
+func (l *eventLog) ringStart(r *Run, index uint64) uint64 {
+	return max(l.restores.ringStart(r.Ring, index), l.ringStartBySize(r, index))
+}
+
+// ringStartBySize is ringStart for the size limit alone: a quarter of the quota, but at least Run.MinRingBytes.
+func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
+	last := l.at(index)
+	if last == nil || last.Quota == 0 {
+		return 0
+	}
+	if l.ringSizes == nil {
+		l.ringSizes = make([]int64, len(l.events)+1)
+		for i, g := range l.events {
+			l.ringSizes[i+1] = l.ringSizes[i] + g.Event.size()
+		}
+	}
+	limit := max(last.Quota/4, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
+	return 1 + uint64(sort.Search(int(index)-1, func(dropped int) bool { return l.ringSizes[index]-l.ringSizes[dropped] <= limit }))
+}
+
+// size returns what an event counts in the ring: its node and the previous one.
+func (e *Event) size() int64 {
+	switch {
+	case e == nil || e.Action == actionInternal || e.Action == actionRestore:
+		return 0
+	case e.PrevIndex == 0:
+		return nodeSize(e.Key, e.Value)
+	}
+	return nodeSize(e.Key, e.Value) + nodeSize(e.Key, e.PrevValue)
+}

@@ -1,0 +1,174 @@
+package kernel
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// The quota limits the size of the store. The size estimates memory use, but depends only on the replicated state, so
+// that all members reject the same commands. It covers keys, directories, secrets, users, roles and tokens. The nodes
+// that a restore stages are limited to the quota separately, because they replace others. Members, labels and restore
+// jobs have small limits of their own and do not count, so that a full cluster can still be operated.
+const (
+	// QuotaLevel is the first feature level with a quota.
+	QuotaLevel = 5
+	// SettingQuota is the name of Settings.QuotaBytes in an OpSetting command.
+	SettingQuota = "quota-backend-bytes"
+	// DefaultQuotaBytes is the default quota, as in etcd.
+	DefaultQuotaBytes = 2 << 30
+	// MinQuotaBytes and MaxQuotaBytes are the bounds of the quota.
+	MinQuotaBytes = 1 << 10
+	MaxQuotaBytes = 1 << 40
+	// ItemOverheadBytes is what each item counts in addition to its name and value: the node itself, and its slots in
+	// the tree and in the expiry queue. The last is charged even without a time to live, so that a refresh never grows.
+	ItemOverheadBytes = 192
+	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
+	historyDivisor  = 4
+	MinHistoryBytes = 8 << 20
+)
+
+// Usage is the size of the store and its quota, in bytes. Quota is 0 until the cluster has one.
+type Usage struct{ Size, Quota int64 }
+
+// Usage returns the size of the store and its quota in O(1).
+func (s *State) Usage() Usage { return Usage{s.tree.size + s.otherSize, s.settings.QuotaBytes} }
+
+// Check returns an error with CodeQuotaExceeded if growing by this many bytes would exceed the quota. A change that
+// does not grow the store is always allowed.
+func (u Usage) Check(growth int64) *Error {
+	if growth <= 0 || u.Quota == 0 || u.Size+growth <= u.Quota {
+		return nil
+	}
+	return &Error{Code: CodeQuotaExceeded, Cause: fmt.Sprintf("the store would grow to %d bytes, and its quota is %d bytes", u.Size+growth, u.Quota)}
+}
+
+// checkGrowth is Usage.Check at the current store index.
+func (s *State) checkGrowth(growth int64) *Error {
+	failure := s.Usage().Check(growth)
+	if failure != nil {
+		failure.Index = s.index
+	}
+	return failure
+}
+
+// checkOverwrite checks the quota for a command that replaces an existing node.
+func (s *State) checkOverwrite(c *Command, old *Node) *Error {
+	if c.Refresh {
+		return nil
+	}
+	return s.checkGrowth(int64(len(c.storedValue()) - len(old.Value)))
+}
+
+// checkNew checks the parents and the quota for a command that adds a node at path.
+func (s *State) checkNew(c *Command, path string) *Error {
+	parents, failure := s.checkParents(path)
+	if failure != nil {
+		return failure
+	}
+	return s.checkGrowth(parents + itemSize(path, c.storedValue()))
+}
+
+// storedValue returns the value that a write stores. Only a set or a create can make a directory.
+func (c *Command) storedValue() string {
+	if c.Dir && c.Op != OpUpdate && c.Op != OpCompareAndSwap {
+		return ""
+	}
+	return c.Value
+}
+
+func itemSize(name, value string) int64 { return int64(ItemOverheadBytes + len(name) + len(value)) }
+
+// Size returns how many bytes the node counts against the quota, without its descendants. A nil node has size 0.
+func (n *Node) Size() int64 {
+	if n == nil {
+		return 0
+	}
+	return itemSize(n.Path, n.Value)
+}
+
+func nodesSize(list []*Node) (size int64) {
+	for _, n := range list {
+		size += n.Size()
+	}
+	return size
+}
+
+// TableSize returns how many bytes a table counts against the quota. See Swap.Table for its name.
+func (v *View) TableSize(table string) int64 {
+	return nodesSize((&State{tree: v.tree}).tableNodes(table))
+}
+
+func secretsSize(list []Secret) (size int64) {
+	for _, s := range list {
+		size += itemSize(s.Name, s.Sealed)
+	}
+	return size
+}
+
+// Size returns how many bytes users, roles and tokens count against the quota. Passwords, the user root and the guest
+// role are free, so that a full cluster can still change a password, and enable or disable authentication.
+//
+// The proposer of an OpAccess checks the quota, not Apply: a LogPreview must predict the result without knowing the
+// nodes. MaxAccessBytes bounds the excess.
+func (a *Access) Size() (size int64) {
+	if a == nil {
+		return 0
+	}
+	add := func(name string, lists ...[]string) {
+		size += itemSize(name, "")
+		for _, list := range lists {
+			for _, text := range list {
+				size += int64(len(text))
+			}
+		}
+	}
+	for _, u := range a.Users {
+		if u.Name != RootName {
+			add(u.Name, u.Roles)
+		}
+	}
+	for _, r := range a.Roles {
+		if r.Name != GuestRole {
+			add(r.Name, r.Read, r.Write)
+		}
+	}
+	for _, t := range a.Tokens {
+		add(t.ID)
+	}
+	return size
+}
+
+// updateOtherSize must be called after secrets, users, roles or tokens have changed.
+func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }
+
+// SetQuota returns the command that sets the quota, in bytes. It needs QuotaLevel.
+func SetQuota(bytes int64) Command {
+	return Command{Op: OpSetting, Path: SettingQuota, Value: strconv.FormatInt(bytes, 10)}
+}
+
+// InitQuota is like SetQuota, but the command has no effect if the cluster already has a quota.
+func InitQuota(bytes int64) Command {
+	c := SetQuota(bytes)
+	c.PrevValue, c.AccessRevision = "0", InternalRevision
+	return c
+}
+
+func (s *State) setQuota(c *Command) *Error {
+	bytes, err := strconv.ParseInt(c.Value, 10, 64)
+	if err != nil || bytes < MinQuotaBytes || bytes > MaxQuotaBytes {
+		return s.newError(CodeInvalidField, fmt.Sprintf("%s: %d to %d", SettingQuota, MinQuotaBytes, int64(MaxQuotaBytes)))
+	}
+	if c.PrevValue == "" || s.settings.QuotaBytes == 0 {
+		s.settings.QuotaBytes = bytes
+		s.eventHistory.resize(s.settings)
+	}
+	return nil
+}
+
+// historyBytes returns the size limit of the event history, or 0 if there is none.
+func (s Settings) historyBytes() int64 {
+	if s.QuotaBytes == 0 {
+		return 0
+	}
+	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
+}
