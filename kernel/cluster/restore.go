@@ -60,8 +60,8 @@ func writeMember(dir string, state *kernel.State) error {
 	}
 	id := NewMemberID()
 	r := &Recovery{
-		Member: kernel.Member{ID: id, PeerURLs: []string{"http://" + placeholderAddr}},
-		dir:    dir, member: stopped, self: replica.Server{ID: id, Addr: placeholderAddr},
+		Member: kernel.Member{ID: id, PeerURLs: []string{peerURLOf(placeholderAddr)}},
+		dir:    dir, target: dir, member: stopped, self: replica.Server{ID: id, Addr: placeholderAddr},
 		id: memberIdentity{Member: id, Cluster: clusterID([]uint64{id}), LogCreated: true},
 	}
 	return errors.Join(r.Run(), stopped.Close())
