@@ -221,7 +221,7 @@ func TestLastVotersAreKept(t *testing.T) {
 	b.end() // a crash, of which nobody knows yet
 	err := a.Leave(context.Background())
 	require.ErrorIs(t, err, ErrStays)
-	require.ErrorContains(t, err, "0 of 1 voters would answer")
+	require.ErrorContains(t, err, "no majority")
 	<-a.Ended()
 	a.end()
 	a, b = c.start("a", nil), c.start("b", nil)

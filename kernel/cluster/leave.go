@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"holdfast/kernel"
@@ -48,11 +47,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 
 func (a *Agent) leave(ctx context.Context) error {
 	if m := a.Member(); m != nil {
-		err := a.checkRemaining(ctx, m)
-		if err == nil {
-			err = m.leave(ctx)
-		}
-		if err != nil {
+		if err := m.leave(ctx); err != nil {
 			return fmt.Errorf("%w: %w", ErrStays, err)
 		}
 		a.logf("this server has left its cluster; it can be joined again after its next start")
@@ -67,31 +62,6 @@ func (a *Agent) leave(ctx context.Context) error {
 	return nil
 }
 
-// checkRemaining returns an error if the others would have no quorum without this member. It asks them now:
-// the leader notices only after a second that one has failed.
-func (a *Agent) checkRemaining(ctx context.Context, m *Member) error {
-	others := slices.DeleteFunc(m.replica.Voters(), func(v replica.Server) bool {
-		return v.ID == m.id || m.replica.MemberRemoved(v.ID) // the configuration follows the table
-	})
-	answers := make([]bool, len(others))
-	var wg sync.WaitGroup
-	for i, v := range others {
-		wg.Go(func() { answers[i] = a.reaches(ctx, v.Addr) })
-	}
-	wg.Wait()
-	var silent []string
-	for i, v := range others {
-		if !answers[i] {
-			silent = append(silent, v.Addr)
-		}
-	}
-	if answering := len(others) - len(silent); len(others) > 0 && answering <= len(others)/2 {
-		return fmt.Errorf("without it %d of %d voters would answer, which is no majority; start first what does not answer, or remove it with 'holdfast force-leave': %s",
-			answering, len(others), strings.Join(silent, ", "))
-	}
-	return nil
-}
-
 // leave removes this member from the table of members. If it leads, it then hands over. It waits until
 // raft's configuration lacks it, too: until then its vote may be needed.
 func (m *Member) leave(ctx context.Context) error {
@@ -101,15 +71,17 @@ func (m *Member) leave(ctx context.Context) error {
 	m.replica.WaitReady(readyTime) // if it has just started; the error comes from the change
 	m.replica.StopServing()        // a member that is removed does not learn the outcome of writes
 	err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: m.id})
-	if err != nil && !errors.Is(err, replica.ErrUnknown) {
-		m.leaving.Store(false)
-		return reasonOf(err)
-	}
-	if m.awaitRemoval(ctx) {
-		return nil
+	if err == nil || errors.Is(err, replica.ErrUnknown) {
+		if m.awaitRemoval(ctx) {
+			return nil
+		}
+		err = errors.New("its removal may complete when the other members run; check 'holdfast member list' there")
 	}
 	m.leaving.Store(false)
-	return errors.New("its removal is not complete, and will be when the others run; look at 'holdfast member list' there")
+	if h := m.replica.Health(); h.State == replica.Unhealthy {
+		return fmt.Errorf("no majority has confirmed its removal (%s): %w", h.Message(), reasonOf(err))
+	}
+	return reasonOf(err)
 }
 
 // awaitRemoval waits until raft's configuration lacks this member. It returns false if ctx ends, or if for some time there has

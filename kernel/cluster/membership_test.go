@@ -285,7 +285,7 @@ func TestUnsafeChanges(t *testing.T) {
 	for _, m := range []*running{first, second} { // on the leader, and through a follower
 		refused = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
-		require.Contains(t, refused.Cause, "2 of 3 voters answer, and with one more 3 must")
+		require.Contains(t, refused.Cause, "with one more voter only 2 of 4 voters would respond")
 		require.Contains(t, refused.Cause, "3 at n3:2380")
 		refused = change(t, m, kernel.OpMemberRemove, kernel.Member{ID: 2})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)

@@ -56,7 +56,7 @@ const (
 	stepAddress // of a non-voter, or of this member
 	stepAdd     // as a non-voter
 	stepPromote
-	stepWait // with the removal of a voter, until the cluster can spare it
+	stepWait // with the removal or demotion of a voter, until the cluster can spare it
 )
 
 // crowds returns for each member how many voters are in its rack.
@@ -88,7 +88,7 @@ func crowds(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int 
 // majority between the two configurations can do without that member.
 //
 // A voter keeps its vote as long as the cluster needs it: until canSpare allows the change. When its removal
-// was accepted, enough others answered. But one of them may have been lost with its leader since then.
+// or move was accepted, enough others answered. But one of them may have been lost with its leader since then.
 //
 // Of several that have caught up, the one with the fewest voters in its rack votes first.
 func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool) configurationStep {
@@ -110,11 +110,14 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		case i < 0:
 			return configurationStep{stepRemove, s}
 		case len(addrs) > 0 && !slices.Contains(addrs, s.Address):
-			if s.Suffrage == raft.Voter && s.ID != self {
+			switch {
+			case s.Suffrage != raft.Voter || s.ID == self:
+				s.Address = addrs[0]
+				return configurationStep{stepAddress, s}
+			case canSpare(s.ID):
 				return configurationStep{stepDemote, s}
 			}
-			s.Address = addrs[0]
-			return configurationStep{stepAddress, s}
+			waiting = configurationStep{stepWait, s}
 		// A member without client URLs has not started, or has not said so yet. When it votes, the
 		// table must say that it ran: then it cannot come back under its id with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):

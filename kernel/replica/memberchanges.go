@@ -145,7 +145,7 @@ func (r *Replica) changeMembers(p proposal) {
 }
 
 // alignConfiguration makes raft's configuration follow the table of members. possible reports whether members can be changed
-// further: nothing is left to do but to promote members that have not caught up, and to remove voters that the cluster cannot
+// further: nothing is left to do but to promote members that have not caught up, and to remove or move voters that the cluster cannot
 // spare, which may wait for just that change. settled reports that there are no such voters, either.
 func (r *Replica) alignConfiguration() (possible, settled bool) {
 	for {
@@ -167,7 +167,7 @@ func (r *Replica) alignConfiguration() (possible, settled bool) {
 		r.memberChanges.forgetRounds(current.servers)
 		step := nextStep(current.servers, table, serverID(r.cfg.ID), crowds(current.servers, r.Applied().Labels),
 			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
-			func(id raft.ServerID) bool { return canSpare(id, current.servers, r.answers) })
+			func(id raft.ServerID) bool { return r.canSpare(id, current.servers) })
 		if step.kind == stepNone || step.kind == stepWait {
 			return true, step.kind == stepNone
 		}

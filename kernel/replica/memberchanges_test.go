@@ -41,6 +41,7 @@ func TestNextStep(t *testing.T) {
 		"behind":                 {[]raft.Server{voter("1", "a:1"), learner("2", "b:1")}, []kernel.Member{one, two}, false, configurationStep{}, false},
 		"not started":            {[]raft.Server{voter("1", "a:1"), learner("2", "b:1")}, []kernel.Member{one, {ID: 2, PeerURLs: two.PeerURLs}}, true, configurationStep{}, false},
 		"moved":                  {[]raft.Server{voter("1", "a:1"), voter("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepDemote, voter("2", "old:1")}, false},
+		"moved, still needed":    {[]raft.Server{voter("1", "a:1"), voter("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepWait, voter("2", "old:1")}, true},
 		"moved without a vote":   {[]raft.Server{voter("1", "a:1"), learner("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, learner("2", "b:1")}, false},
 		"this one moved":         {[]raft.Server{voter("1", "old:1"), voter("2", "b:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, voter("1", "a:1")}, false},
 		"removed":                {[]raft.Server{voter("1", "a:1"), voter("2", "b:1")}, []kernel.Member{one}, true, configurationStep{stepRemove, voter("2", "b:1")}, false},
@@ -90,9 +91,9 @@ func TestCanSpare(t *testing.T) {
 		{[]raft.ServerID{"1", "2"}, false}, // one of two that would be left
 		{[]raft.ServerID{"1", "2", "4"}, false},
 	} {
-		assert.Equal(t, test.want, canSpare("2", servers, func(id raft.ServerID) bool { return slices.Contains(test.answering, id) }), "%v", test.answering)
+		assert.Equal(t, test.want, whyNeeded("2", servers, func(id raft.ServerID) bool { return slices.Contains(test.answering, id) }) == "", "%v", test.answering)
 	}
-	assert.False(t, canSpare("1", servers[:1], func(raft.ServerID) bool { return true }), "the only voter")
+	assert.Contains(t, whyNeeded("1", servers[:1], func(raft.ServerID) bool { return true }), "the only voter")
 }
 
 // newRemovableCluster starts a cluster whose members may be removed. The channel gets the id of one that stops because of that.
@@ -201,4 +202,31 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 		t.Fatal("the removed member does not stop")
 	}
 	c.put(other, "/after", "1")
+}
+
+// A change that takes a vote away is rejected even if another voter has died only a moment ago, without a failed request.
+func TestChangesNeedFreshResponses(t *testing.T) {
+	for name, op := range map[string]kernel.Op{"update": kernel.OpMemberUpdate, "remove": kernel.OpMemberRemove} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				leader := c.leader()
+				r := c.live[leader]
+				time.Sleep(time.Millisecond) // the clock of a bubble stands still otherwise
+				c.memory.Cut(fmt.Sprint("n", leader), fmt.Sprint("n", (leader+2)%3))
+				for _, i := range []int{(leader + 1) % 3, leader} {
+					change := kernel.Member{ID: c.peers[i].ID}
+					if op == kernel.OpMemberUpdate {
+						change.PeerURLs = []string{"http://elsewhere:2380"}
+					}
+					result, err := r.ProposeAs(t.Context(), &kernel.Command{Op: op, Member: change})
+					require.NoError(t, err)
+					require.NotNil(t, result.Err)
+					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would respond")
+				}
+				require.ElementsMatch(t, c.peers, r.Voters())
+				c.put(r, "/k", "v")
+			})
+		})
+	}
 }

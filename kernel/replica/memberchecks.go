@@ -20,15 +20,15 @@ const _ = uint(raftrpc.MaxProgress - kernel.MaxMembers)
 // alignPause is the pause before the leader looks again whether a change of members is possible.
 const alignPause = 20 * time.Millisecond
 
-// checkMemberChange decides on the leader whether a change of members may be proposed now. It waits
-// until the last change is complete. What may only seem unsafe, because a follower's answer is late,
-// it checks again for an election timeout. The result is a refusal with the reason.
+// checkMemberChange decides on the leader whether a membership change may be proposed now. Every change passes
+// through it, whichever API or background task requested it. It waits up to two election timeouts for the previous change
+// to complete and for the voters to respond. The result is a rejection with the reason, or nil.
 func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
 	c, err := kernel.DecodeCommand(command)
 	if err != nil {
 		return nil, fmt.Errorf("%w (%w)", ErrUnreadable, err)
 	}
-	deadline := time.Now().Add(r.cfg.ElectionTimeout)
+	deadline, responded := time.Now().Add(2*r.cfg.ElectionTimeout), r.pollVoters()
 	for {
 		reason := "an earlier change of members is not complete; try again when its member answers"
 		if possible, _ := r.alignConfiguration(); possible {
@@ -40,7 +40,7 @@ func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
 			if url := urlInUse(&c.Member, table); url != "" {
 				return r.refuseMemberChange(kernel.CodeMemberExists, url)
 			}
-			if reason = unsafeChange(&c, current.servers, r.answers); reason == "" {
+			if reason = unsafeChange(&c, current.servers, responded); reason == "" {
 				return nil, nil
 			}
 		}
@@ -87,48 +87,81 @@ func (r *Replica) answers(id raft.ServerID) bool {
 	return id == serverID(r.cfg.ID) || time.Since(r.transport.Progress(id).Answered) < 2*r.cfg.ElectionTimeout
 }
 
-// unsafeChange returns why a change of members could cost the cluster its quorum, or "" if it could
-// not.
-//
-// A server is added as a non-voter. It costs nothing until it votes. But then the quorum is larger, and
-// a cluster that lacks a voter already could not lose the new one. So, as in etcd, the voters that
-// answer must be a majority of the larger cluster, too. One voter alone cannot be.
-func unsafeChange(c *kernel.Command, servers []raft.Server, answers func(raft.ServerID) bool) string {
-	voters := votersOf(raft.Configuration{Servers: servers})
-	size := len(voters) + 1
-	if c.Op == kernel.OpMemberRemove {
-		voters = slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == serverID(c.Member.ID) })
-		size = len(voters)
+// pollVoters makes this leader send heartbeats now. The result reports whether a server has accepted a request that was
+// sent after the call. Older responses prove nothing: a voter may have died a moment ago.
+func (r *Replica) pollVoters() (responded func(raft.ServerID) bool) {
+	since := time.Now()
+	r.transport.ForceHeartbeats(r.transport.LastRequestNumber())
+	r.currentRaft().VerifyLeader() // only for its heartbeats
+	return func(id raft.ServerID) bool {
+		return id == serverID(r.cfg.ID) || !r.transport.Progress(id).Answered.Before(since)
 	}
-	silent := silentVoters(voters, answers)
-	answering, quorum := len(voters)-len(silent), size/2+1
+}
+
+// awaitCondition waits up to an election timeout for a condition, and reports whether it holds.
+func (r *Replica) awaitCondition(holds func() bool) bool {
+	for deadline := time.Now().Add(r.cfg.ElectionTimeout); !holds(); {
+		if time.Now().After(deadline) || !r.pause(alignPause/4) {
+			return false
+		}
+	}
+	return true
+}
+
+// unsafeChange returns why a membership change could cost the cluster its quorum, or "" if it could not.
+//
+// A server is added as a learner, which costs nothing until it votes. But then the quorum is larger, and a cluster that
+// already lacks a voter could not lose the new one. So, as in etcd, the responding voters must also be a majority of the
+// larger cluster. A single voter is exempt.
+func unsafeChange(c *kernel.Command, servers []raft.Server, responded func(raft.ServerID) bool) string {
+	id, voters := serverID(c.Member.ID), votersOf(raft.Configuration{Servers: servers})
+	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(peerAddrs(&c.Member), s.Address) }
 	switch {
-	case c.Op == kernel.OpMemberRemove && size == 0:
-		return "it is the only voter, and a cluster needs one; stop the member to stop the cluster"
-	case c.Op == kernel.OpMemberRemove && answering < quorum:
-		return fmt.Sprintf("without it %d of %d voters would answer, which is no majority; start or remove first what does not answer: %s",
-			answering, size, strings.Join(silent, ", "))
-	case c.Op == kernel.OpMemberAdd && len(voters) > 1 && answering < quorum:
-		return fmt.Sprintf("%d of %d voters answer, and with one more %d must; start or remove first what does not answer: %s",
-			answering, len(voters), quorum, strings.Join(silent, ", "))
+	case c.Op == kernel.OpMemberRemove:
+		return whyNeeded(id, servers, responded)
+	case len(voters) == 1:
+	case c.Op == kernel.OpMemberAdd:
+		return missingQuorum("with one more voter", voters, len(voters)+1, responded)
+	case c.Op == kernel.OpMemberUpdate && slices.ContainsFunc(voters, moves):
+		if reason := whyNeeded(id, servers, responded); reason != "" {
+			return "a member cannot vote while it moves, and " + reason
+		}
 	}
 	return ""
 }
 
-// silentVoters describes those of some voters that do not answer.
-func silentVoters(voters []raft.Server, answers func(raft.ServerID) bool) (silent []string) {
+// whyNeeded returns why the cluster cannot do without the vote of a server, or "" if it can.
+func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.ServerID) bool) string {
+	others := slices.DeleteFunc(votersOf(raft.Configuration{Servers: servers}), func(s raft.Server) bool { return s.ID == id })
+	if len(others) == 0 {
+		return "it is the only voter, and a cluster needs one; stop the member to stop the cluster"
+	}
+	return missingQuorum("without it", others, len(others), responded)
+}
+
+// missingQuorum is the quorum check of all membership changes. It returns "" if the voters that have responded are a
+// majority of size, and otherwise a reason that begins with the description of the change.
+func missingQuorum(change string, voters []raft.Server, size int, responded func(raft.ServerID) bool) string {
+	var silent []string
 	for _, s := range voters {
-		if !answers(s.ID) {
+		if !responded(s.ID) {
 			silent = append(silent, fmt.Sprintf("%s at %s", s.ID, s.Address))
 		}
 	}
-	return silent
+	if responding := len(voters) - len(silent); responding <= size/2 {
+		return fmt.Sprintf("%s only %d of %d voters would respond, which is no majority; first start or remove the unreachable members: %s",
+			change, responding, size, strings.Join(silent, ", "))
+	}
+	return ""
 }
 
-// canSpare reports whether a majority of the other voters answers, so that the cluster goes on without this one.
-func canSpare(id raft.ServerID, servers []raft.Server, answers func(raft.ServerID) bool) bool {
-	others := slices.DeleteFunc(votersOf(raft.Configuration{Servers: servers}), func(s raft.Server) bool { return s.ID == id })
-	return len(others)-len(silentVoters(others, answers)) > len(others)/2
+// canSpare repeats the quorum check immediately before a voter is demoted or removed.
+func (r *Replica) canSpare(id raft.ServerID, servers []raft.Server) bool {
+	if whyNeeded(id, servers, r.answers) != "" {
+		return false // waiting for a voter that is known to be down would delay promotions
+	}
+	responded := r.pollVoters()
+	return r.awaitCondition(func() bool { return whyNeeded(id, servers, responded) == "" })
 }
 
 // successor returns the voter that should lead after this member: of those that answer the one that

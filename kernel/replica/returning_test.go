@@ -13,10 +13,12 @@ import (
 // times independently of the machine's speed. Timers of one bubble must not reach the next through
 // a pool. Two garbage collections empty the pools.
 func inBubble(t *testing.T, f func(*testing.T)) {
-	defer func() {
+	emptyPools := func() {
 		runtime.GC()
 		runtime.GC()
-	}()
+	}
+	emptyPools()
+	defer emptyPools()
 	synctest.Test(t, f)
 }
 

@@ -69,12 +69,8 @@ var members = []Mutant{
 		Known: "our own, against the check before a change of members",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/memberchecks.go",
-			Old:  "	case c.Op == kernel.OpMemberRemove && answering < quorum:\n",
-			New:  "	case c.Op == kernel.OpMemberRemove && answering < 0:\n",
-		}, { // otherwise the member keeps its vote until the cluster can do without it
-			File: "kernel/replica/configuration.go",
-			Old:  "s.Suffrage == raft.Voter && !canSpare(s.ID):",
-			New:  "false:",
+			Old:  "	return missingQuorum(\"without it\", others, len(others), responded)\n",
+			New:  "	return \"\"\n",
 		}},
 	},
 	{
