@@ -98,6 +98,7 @@ func (a *Agent) start(ctx context.Context) error {
 		return err
 	}
 	a.wg.Go(func() { a.tend(a.background) })
+	a.wg.Go(func() { a.locateMembers(a.background) })
 	if a.gossip == nil {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"holdfast/kernel"
 )
 
 // DefaultToken is the default of --initial-cluster-token.
@@ -13,7 +15,7 @@ const DefaultToken = "holdfast-cluster"
 // effect at the first start, but scripts pass them at every start. So a flag with a different value
 // is not an error: it is logged and ignored.
 //
-// If the flags are those of another member of the cluster, the data directory is the wrong one,
+// If name and peer URL are those of another member of the cluster, the data directory is the wrong one,
 // and the start fails.
 func (m *Member) compareFlags(id memberIdentity) error {
 	var members []string
@@ -29,7 +31,11 @@ func (m *Member) compareFlags(id memberIdentity) error {
 		return nil // no leader has replicated the configuration yet
 	}
 	if m.cfg.PeerURL != own {
-		if slices.Contains(members, m.cfg.PeerURL) {
+		// The address alone proves nothing: it may have been reassigned.
+		table, _ := m.replica.Members()
+		if slices.ContainsFunc(table, func(k kernel.Member) bool {
+			return k.ID != id.Member && hasPeerURL(&k, m.cfg.PeerURL) && (k.Name == m.cfg.Name || k.Name == "")
+		}) {
 			return fmt.Errorf("start: %s: %w: it is that of the member at %s, and the peer URL given is %s; give --data-dir this member's own directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, own, m.cfg.PeerURL)
 		}

@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"holdfast/kernel/replica"
+	"holdfast/transport"
 )
 
 // movePause is the pause before a member that has moved tells the others again.
@@ -42,8 +45,75 @@ func (m *Member) announceMove(ctx context.Context) {
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
 			reason = err.Error()
-			m.warnf("peer URL: the cluster does not know %s yet: %v; trying again; if several members have moved at once, start them with their old addresses, and move one after the other", m.cfg.PeerURL, err)
+			m.warnf("peer URL: the cluster does not know %s yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
 		}
 		pause(ctx, movePause)
 	}
+}
+
+// locateMembers searches for members that have moved, while this member has no leader or after one has announced a move.
+func (a *Agent) locateMembers(ctx context.Context) {
+	var listed []string
+	for hadLeader := true; ctx.Err() == nil; pause(ctx, movePause) {
+		m := a.Member()
+		if m == nil {
+			continue
+		}
+		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.TakeAnnouncedAddresses()
+		if !hasLeader && !hadLeader || len(announced) > 0 {
+			seen, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
+			listed = next
+			m.replica.NoteSightings(seen, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+		}
+		hadLeader = hasLeader
+	}
+}
+
+// sightMembers returns the members that respond, the addresses in their member lists, and whether one of them has a leader.
+// addrs, gossip and flags only suggest where to look.
+func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []replica.Sighting, listed []string, anyLeader bool) {
+	addrs = append(addrs, a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)...)
+	for _, i := range a.cfg.Initial {
+		if addr, err := hostPort(i.PeerURL); err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	if a.gossip != nil {
+		addrs = append(addrs, a.suggested(a.gossip.Nodes())...)
+	}
+	configured := map[uint64]string{}
+	for _, s := range m.replica.Servers() {
+		configured[s.ID], addrs = s.Addr, append(addrs, s.Addr)
+	}
+	// Abandoned addresses are often silent, and delay every round by this timeout.
+	ctx, cancel := context.WithTimeout(ctx, max(askTimeout/2, 2*a.cfg.Replica.ElectionTimeout))
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	self, at, reached := m.mux.Identity(), map[uint64]string{}, map[string]bool{}
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+		wg.Go(func() {
+			s, err := a.statusOf(ctx, addr)
+			mu.Lock()
+			defer mu.Unlock()
+			reached[addr] = err == nil || transport.IsRefused(err)
+			if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
+				return
+			}
+			anyLeader = anyLeader || !s.NoLeader
+			for _, n := range s.Members {
+				listed = append(listed, n.PeerAddr)
+			}
+			// A member at its configured address takes precedence over a copy.
+			old, known := configured[s.Member]
+			if !known || at[s.Member] != old && !replica.ReachedOnlyHere("http://"+s.PeerAddr, "http://"+old) {
+				at[s.Member] = s.PeerAddr
+			}
+		})
+	}
+	wg.Wait()
+	for _, id := range slices.Sorted(maps.Keys(at)) {
+		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]]})
+	}
+	return seen, listed, anyLeader
 }

@@ -76,6 +76,7 @@ type status struct {
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
 	Auth, Ready, Leader bool
 	Applied             uint64
+	NoLeader            bool // the member knows no leader
 
 	dialed string // the address at which the node responded
 }
@@ -288,7 +289,7 @@ func (a *Agent) status() *status {
 		// Read these two first: the other fields are then at least as new.
 		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
 		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
-		s.Auth = m.replica.Access().Enabled
+		s.Auth, s.NoLeader = m.replica.Access().Enabled, m.replica.Status().LeaderID == 0
 		// A joining member has all earlier permissions once it has applied its own client URLs.
 		own := s.in(s.Members)
 		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0

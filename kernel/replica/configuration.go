@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
 )
 
 // committedConfiguration is a configuration of raft with the index of its entry. raft itself tells
@@ -53,7 +54,7 @@ const (
 	stepTransfer          // this member was removed, and hands over the leadership first
 	stepRemove
 	stepDemote  // a voter that has moved, see nextStep
-	stepAddress // of a non-voter, or of this member
+	stepAddress // without a change of its vote
 	stepAdd     // as a non-voter
 	stepPromote
 	stepWait // with the removal or demotion of a voter, until the cluster can spare it
@@ -85,13 +86,16 @@ func crowds(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int 
 // address. Nobody can know whether the old process has ended or is only cut off. If it runs on, and the
 // new one has a copy of its directory, two disks stand for one vote. Entries that one of them has
 // acknowledged could be lost, because the other one votes for a leader without them. Like this every
-// majority between the two configurations can do without that member.
+// majority between the two configurations can do without that member. A voter that already votes from its new address,
+// according to at, keeps its vote.
 //
 // A voter keeps its vote as long as the cluster needs it: until canSpare allows the change. When its removal
 // or move was accepted, enough others answered. But one of them may have been lost with its leader since then.
 //
 // Of several that have caught up, the one with the fewest voters in its rack votes first.
-func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool) configurationStep {
+func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int,
+	at func(raft.Server) raft.ServerAddress, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool,
+) configurationStep {
 	if len(table) == 0 {
 		return configurationStep{}
 	}
@@ -102,6 +106,13 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		if i >= 0 {
 			addrs = peerAddrs(&table[i])
 		}
+		// raft rejects two servers at one address. If two members swap theirs, the first gets a qualified one for a while.
+		wanted := s.Address
+		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
+			if wanted = addrs[0]; slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
+				wanted = raftrpc.Qualify(wanted, s.ID)
+			}
+		}
 		switch {
 		case i < 0 && s.ID == self:
 			removed = configurationStep{stepTransfer, s}
@@ -109,10 +120,10 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 			waiting = configurationStep{stepWait, s}
 		case i < 0:
 			return configurationStep{stepRemove, s}
-		case len(addrs) > 0 && !slices.Contains(addrs, s.Address):
+		case wanted != s.Address:
 			switch {
-			case s.Suffrage != raft.Voter || s.ID == self:
-				s.Address = addrs[0]
+			case s.Suffrage != raft.Voter || s.ID == self || slices.Contains(addrs, at(s)):
+				s.Address = wanted
 				return configurationStep{stepAddress, s}
 			case canSpare(s.ID):
 				return configurationStep{stepDemote, s}

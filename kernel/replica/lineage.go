@@ -90,21 +90,21 @@ func (r *Replica) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) 
 	return err
 }
 
-// checkAddress returns an error if the configuration has the member at another address.
+// checkAddress returns an error if raft reaches the member at another address.
 func (r *Replica) checkAddress(id raft.ServerID, addr raft.ServerAddress) error {
 	rf := r.currentRaft()
 	if rf == nil { // raft is being started
 		return nil
 	}
 	for _, s := range rf.GetConfiguration().Configuration().Servers {
-		if s.ID == id && s.Address != addr {
+		if s.ID == id && r.locate(id, s.Address) != addr {
 			return fmt.Errorf("%w: member %s is at %s, not at %s", errOtherAddress, id, s.Address, addr)
 		}
 	}
 	return nil
 }
 
-var errOtherAddress = errors.New("the candidate runs at another address than the cluster knows; if it is a copy of a member's directory, stop it; if the member has moved, it votes again when a leader knows its new address: without a leader start it with the old one")
+var errOtherAddress = errors.New("the candidate runs at another address than the cluster knows; if it is a copy of a member's directory, stop it; if the member has moved, it votes again when the others have confirmed its new address: see docs/members.md")
 
 // logForeign logs a problem between this member and a member of another cluster. Nothing is logged about
 // members without a lineage, which is the cluster's random id: while a cluster is being created, some

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -142,4 +143,55 @@ func TestForeignLog(t *testing.T) {
 		}
 		require.Equal(t, tt.told, strings.Count(told.String(), "\n"), "%v", tt.peer)
 	}
+}
+
+// A new address counts in elections only without a leader, and only if it cannot be a single copy of a running member.
+func TestWhenANewAddressVotes(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	r := c.live[0]
+	second, third := Sighting{Server: Server{2, "b:1"}}, Sighting{Server: Server{3, "c:1"}}
+	for name, test := range map[string]struct {
+		seen              []Sighting
+		leaderless, votes bool
+	}{
+		"one, whose old address is silent": {[]Sighting{second}, true, false},
+		"one, whose old address is vacant": {[]Sighting{{second.Server, true}}, true, true},
+		"a majority":                       {[]Sighting{second, third}, true, true},
+		"there is a leader":                {[]Sighting{{second.Server, true}, third}, false, false},
+	} {
+		r.NoteSightings(test.seen, test.leaderless)
+		require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
+		require.Equal(t, !test.votes, r.checkAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
+		r.NoteSightings([]Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, false)
+	}
+}
+
+// A vote is not granted again in its term to another member that has taken the candidate's address.
+func TestVoteBelongsToAnID(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.stop(1)
+	c.stop(2)
+	r := c.live[0]
+	granted := func(id uint64) bool {
+		const addr = "reused:2380"
+		r.NoteSightings([]Sighting{{Server{id, addr}, true}}, true)
+		ln, err := c.memory.Host("reused").Listen(addr)
+		require.NoError(t, err)
+		candidate, err := raftrpc.New(raftrpc.Config{
+			LocalID: serverID(id), LocalAddr: addr, Listener: ln, AppliedIndex: func() uint64 { return 0 }, VoteTimeout: limit,
+			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+				return r.dial(ctx, addr, transport.ProtoRaft)
+			},
+		})
+		require.NoError(t, err)
+		defer candidate.Close()
+		var resp raft.RequestVoteResponse
+		require.NoError(t, candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID(id)), Addr: []byte(addr)},
+			Term:      1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+		}, &resp))
+		return resp.Granted
+	}
+	require.True(t, granted(2))
+	require.False(t, granted(3))
 }

@@ -70,7 +70,7 @@ func (r *Replica) checkPeerLog(addr string, peer transport.ClusterIdentity) erro
 		return errRaftStarts
 	}
 	for _, s := range rf.GetConfiguration().Configuration().Servers {
-		if s.Address == raft.ServerAddress(addr) && slices.ContainsFunc(*r.hadLog.members.Load(), func(id uint64) bool { return serverID(id) == s.ID }) {
+		if r.locate(s.ID, s.Address) == raft.ServerAddress(addr) && slices.ContainsFunc(*r.hadLog.members.Load(), func(id uint64) bool { return serverID(id) == s.ID }) {
 			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
 		}
 	}

@@ -165,7 +165,7 @@ func (r *Replica) alignConfiguration() (possible, settled bool) {
 			return false, false
 		}
 		r.memberChanges.forgetRounds(current.servers)
-		step := nextStep(current.servers, table, serverID(r.cfg.ID), crowds(current.servers, r.Applied().Labels),
+		step := nextStep(current.servers, table, serverID(r.cfg.ID), crowds(current.servers, r.Applied().Labels), r.currentAddress,
 			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
 			func(id raft.ServerID) bool { return r.canSpare(id, current.servers) })
 		if step.kind == stepNone || step.kind == stepWait {

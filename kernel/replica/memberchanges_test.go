@@ -12,7 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
 )
+
+func configured(s raft.Server) raft.ServerAddress { return raftrpc.HostPort(s.Address) }
 
 // The next change follows from the difference between configuration and table alone.
 func TestNextStep(t *testing.T) {
@@ -42,6 +45,8 @@ func TestNextStep(t *testing.T) {
 		"not started":            {[]raft.Server{voter("1", "a:1"), learner("2", "b:1")}, []kernel.Member{one, {ID: 2, PeerURLs: two.PeerURLs}}, true, configurationStep{}, false},
 		"moved":                  {[]raft.Server{voter("1", "a:1"), voter("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepDemote, voter("2", "old:1")}, false},
 		"moved, still needed":    {[]raft.Server{voter("1", "a:1"), voter("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepWait, voter("2", "old:1")}, true},
+		"swapped":                {[]raft.Server{voter("1", "b:1"), voter("2", "a:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, voter("1", "a:1/1")}, false},
+		"end of a swap":          {[]raft.Server{voter("2", "b:1/2"), voter("1", "a:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, voter("2", "b:1")}, false},
 		"moved without a vote":   {[]raft.Server{voter("1", "a:1"), learner("2", "old:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, learner("2", "b:1")}, false},
 		"this one moved":         {[]raft.Server{voter("1", "old:1"), voter("2", "b:1")}, []kernel.Member{one, two}, true, configurationStep{stepAddress, voter("1", "a:1")}, false},
 		"removed":                {[]raft.Server{voter("1", "a:1"), voter("2", "b:1")}, []kernel.Member{one}, true, configurationStep{stepRemove, voter("2", "b:1")}, false},
@@ -53,7 +58,7 @@ func TestNextStep(t *testing.T) {
 		"removed without a vote": {[]raft.Server{voter("1", "a:1"), learner("2", "b:1")}, []kernel.Member{one}, true, configurationStep{stepRemove, learner("2", "b:1")}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, test.want, nextStep(test.servers, test.table, "1", nil, func(*raft.Server) bool { return test.caughtUp }, func(raft.ServerID) bool { return !test.needed }))
+			assert.Equal(t, test.want, nextStep(test.servers, test.table, "1", nil, configured, func(*raft.Server) bool { return test.caughtUp }, func(raft.ServerID) bool { return !test.needed }))
 		})
 	}
 }
@@ -70,7 +75,7 @@ func TestRacksOrderPromotions(t *testing.T) {
 	}
 	yes := func(raft.ServerID) bool { return true }
 	next := func() raft.ServerID {
-		return nextStep(servers, table, "1", crowds(servers, labels), func(*raft.Server) bool { return true }, yes).server.ID
+		return nextStep(servers, table, "1", crowds(servers, labels), configured, func(*raft.Server) bool { return true }, yes).server.ID
 	}
 	assert.Equal(t, raft.ServerID("3"), next())
 	servers[2].Suffrage = raft.Voter

@@ -37,10 +37,12 @@ func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
 				return nil, fmt.Errorf("%w (%w)", ErrNoLeader, err)
 			}
 			table, _, _ := r.Cluster()
-			if url := urlInUse(&c.Member, table); url != "" {
+			// If a member was seen at an address, the table's owner of that address has left it.
+			seen := r.addresses.get(serverID(c.Member.ID)).to
+			if url := urlInUse(&c.Member, table); url != "" && peerAddr(url) != seen {
 				return r.refuseMemberChange(kernel.CodeMemberExists, url)
 			}
-			if reason = unsafeChange(&c, current.servers, responded); reason == "" {
+			if reason = unsafeChange(&c, current.servers, r.currentAddress, responded); reason == "" {
 				return nil, nil
 			}
 		}
@@ -113,9 +115,9 @@ func (r *Replica) awaitCondition(holds func() bool) bool {
 // A server is added as a learner, which costs nothing until it votes. But then the quorum is larger, and a cluster that
 // already lacks a voter could not lose the new one. So, as in etcd, the responding voters must also be a majority of the
 // larger cluster. A single voter is exempt.
-func unsafeChange(c *kernel.Command, servers []raft.Server, responded func(raft.ServerID) bool) string {
+func unsafeChange(c *kernel.Command, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
 	id, voters := serverID(c.Member.ID), votersOf(raft.Configuration{Servers: servers})
-	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(peerAddrs(&c.Member), s.Address) }
+	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(peerAddrs(&c.Member), at(s)) }
 	switch {
 	case c.Op == kernel.OpMemberRemove:
 		return whyNeeded(id, servers, responded)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -17,9 +18,8 @@ import (
 // ErrStillThere says that a member answers at the address that another copy of it says it has left.
 var ErrStillThere = errors.New("a member with this id still answers at its old address; if this directory is a copy of its own, stop this process")
 
-// AnnounceMove tells the leader that this member has other peer URLs now. The leader cannot reach it
-// at its old address. So this member asks all others, until one has made the change. The error is that
-// of the last one.
+// AnnounceMove tells the leader that this member has new peer URLs. The leader cannot reach it at its old address, so
+// this member does not know the leader, and sends the request to all others. The error is the leader's, if it responds.
 func (r *Replica) AnnounceMove(ctx context.Context, peerURLs []string) error {
 	move := &kernel.Command{Op: kernel.OpMemberUpdate, Member: kernel.Member{ID: r.cfg.ID, PeerURLs: peerURLs}}
 	if r.batcher.isLeading() {
@@ -29,24 +29,34 @@ func (r *Replica) AnnounceMove(ctx context.Context, peerURLs []string) error {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	addrs := r.otherAddresses()
+	results := make(chan error, len(addrs))
+	for _, addr := range addrs {
+		wg.Go(func() {
+			got, _, err := requestOnNewConn(ctx, r.cfg.Network, addr, r.cfg.Mux.Identity(), frameMove, command)
+			switch {
+			case err != nil:
+				err = fmt.Errorf("%w (%w)", ErrNoLeader, err)
+			case got.kind == frameBusy: // its cause is ErrStillThere or another refusal, not many requests
+				err = fmt.Errorf("%.200s", got.body)
+			default:
+				if err = got.refusal(); err == nil {
+					err = moveOutcome(decodeResult(got.body))
+				}
+			}
+			results <- err
+		})
+	}
 	err = ErrNoLeader
-	for _, p := range r.Servers() {
-		if p.ID == r.cfg.ID {
-			continue
-		}
-		got, _, askErr := requestOnNewConn(ctx, r.cfg.Network, p.Addr, r.cfg.Mux.Identity(), frameMove, command)
-		switch {
-		case askErr != nil:
-		case got.kind == frameBusy: // its cause is ErrStillThere or another refusal, not many requests
-			askErr = fmt.Errorf("%.200s", got.body)
-		default:
-			askErr = got.refusal()
-		}
-		if askErr == nil {
-			return moveOutcome(decodeResult(got.body))
-		}
-		if !errors.Is(askErr, ErrNoLeader) || errors.Is(err, ErrNoLeader) {
-			err = askErr
+	for range addrs {
+		if result := <-results; result == nil {
+			return nil
+		} else if errors.Is(err, ErrNoLeader) {
+			err = result
 		}
 	}
 	return err
@@ -56,13 +66,10 @@ func (r *Replica) AnnounceMove(ctx context.Context, peerURLs []string) error {
 // then. This happens when a copy of its directory was started while the member was cut off. The leader
 // refuses as long as the copy answers.
 func (r *Replica) reclaimAddress() {
-	ctx, cancel := r.electionContext()
-	defer cancel()
-	for _, p := range r.Servers() {
-		if p.ID == r.cfg.ID {
-			continue
-		}
-		info, err := AskClusterInfo(ctx, r.cfg.Network, p.Addr)
+	for _, addr := range r.otherAddresses() {
+		ctx, cancel := r.electionContext()
+		defer cancel()
+		info, err := AskClusterInfo(ctx, r.cfg.Network, addr)
 		if err != nil || info.Freshness != UpToDate || info.Lineage != r.cfg.Mux.Identity().Lineage {
 			continue
 		}
@@ -119,7 +126,12 @@ func (r *Replica) checkMove(from net.Conn, command []byte) ([]byte, error) {
 	if err != nil || c.Op != kernel.OpMemberUpdate {
 		return nil, fmt.Errorf("%w (%w)", ErrUnreadable, errors.Join(err, errFrame))
 	}
-	if r.batcher.isLeading() && r.answers(serverID(c.Member.ID)) {
+	id, addrs := serverID(c.Member.ID), peerAddrs(&c.Member)
+	if len(addrs) > 0 {
+		r.noteAnnounced(c.Member.ID, addrs[0])
+	}
+	at := r.locate(id, r.transport.Progress(id).Addr)
+	if r.batcher.isLeading() && r.answers(id) && !slices.Contains(addrs, at) {
 		return nil, ErrStillThere
 	}
 	return r.encodeAs(Internal(context.Background()), c)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 )
 
@@ -150,7 +151,7 @@ func (s stableStore) Set(key, value []byte) error {
 	if err != nil {
 		return fmt.Errorf("read back the term of a vote: %w", err)
 	}
-	s.observer.Voted(term, string(value), false)
+	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
 	if s.torn {
 		s.observer.Reached(ProbeVoteAfterTorn)
 	}
@@ -170,6 +171,6 @@ func (s stableStore) readBack() error {
 	if err = errors.Join(err, termErr); err != nil {
 		return fmt.Errorf("read back the vote: %w", err)
 	}
-	s.observer.Voted(term, string(candidate), true)
+	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(candidate))), true)
 	return nil
 }

@@ -29,10 +29,7 @@ func (r *Replica) stopIfRemoved(leaderless int) bool {
 	table, _, _ := r.Cluster()
 	servers := r.Servers()
 	isSelf := func(s Server) bool { return s.ID == r.cfg.ID }
-	var addrs []string
-	for _, s := range slices.DeleteFunc(slices.Clone(servers), isSelf) {
-		addrs = append(addrs, s.Addr)
-	}
+	addrs := r.otherAddresses()
 	if len(table) == 0 && r.catchUpTo.Load().index <= 1 { // a new member
 		if len(servers) > 0 {
 			return false // of a new cluster

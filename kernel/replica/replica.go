@@ -58,6 +58,7 @@ type Replica struct {
 	hadLog          hadLog
 	reportedCommit  reportedCommit
 	memberChanges   memberChanges
+	addresses       addressBook
 	configuration   atomic.Pointer[committedConfiguration] // nil after a restore
 	diverged        atomic.Pointer[divergence]             // nil unless members have different states, see compareHashes
 	health          HealthCache
@@ -217,6 +218,7 @@ func (r *Replica) startTransport() (err error) {
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.dial(ctx, addr, transport.ProtoRaft)
 		},
+		Locate:           r.locate,
 		Admit:            r.admit,
 		CheckCampaign:    r.checkCampaign,
 		CheckAppend:      func() error { return r.pendingStore.check(r.cfg.ElectionTimeout) },

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
 )
 
 // Status is what a member knows about itself and its cluster.
@@ -62,7 +63,7 @@ func votersOf(c raft.Configuration) []raft.Server {
 func serversOf(servers []raft.Server) []Server {
 	var list []Server
 	for _, s := range servers {
-		list = append(list, Server{ID: memberID(s.ID), Addr: string(s.Address)})
+		list = append(list, Server{ID: memberID(s.ID), Addr: string(raftrpc.HostPort(s.Address))})
 	}
 	return list
 }

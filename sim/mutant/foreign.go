@@ -20,7 +20,7 @@ var foreign = []Mutant{
 		Known: "our own, against an operator who believes a member lost and starts its backup on another machine",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/lineage.go",
-			Old:  "s.ID == id && s.Address != addr {\n",
+			Old:  "s.ID == id && r.locate(id, s.Address) != addr {\n",
 			New:  "s.ID == id && s.Address == \"\" {\n",
 		}},
 	},

@@ -78,7 +78,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	if err != nil && !errors.Is(err, ErrRemote) {
 		// What ended this connection, usually a restart of the peer, has probably ended the other
 		// connections to it as well.
-		it.t.dropIdle(req.addr)
+		it.t.dropIdle(rc.addr)
 	}
 	return took, it.closeCause(err)
 }
@@ -118,6 +118,7 @@ func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.
 	if it.ctx.Err() != nil {
 		return nil, it.closeCause(it.ctx.Err())
 	}
+	addr = it.t.cfg.Locate(peer, addr)
 	if class == ClassHeartbeat || class == ClassAppend {
 		if rc := it.t.takeIdle(class, addr, now); rc != nil {
 			return rc, nil

@@ -43,6 +43,9 @@ type Config struct {
 	// Dial opens a connection to a peer and sends the preamble. It must return when its context
 	// ends.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Locate returns the address to dial for a peer that has the address addr in raft's configuration. A wrong result
+	// is harmless: every request names its target. The default is [HostPort]. It is called from any goroutine and must not block.
+	Locate func(peer raft.ServerID, addr raft.ServerAddress) raft.ServerAddress
 	// AppliedIndex returns the last log index that the state machine itself has applied. raft's own
 	// applied index is not enough, because it runs ahead. AppliedIndex is called from any goroutine
 	// and must not block.
@@ -117,6 +120,9 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.LastSnapshot == nil {
 		c.LastSnapshot = func() (index, term uint64) { return 0, 0 }
+	}
+	if c.Locate == nil {
+		c.Locate = func(_ raft.ServerID, addr raft.ServerAddress) raft.ServerAddress { return HostPort(addr) }
 	}
 	if c.Admit == nil {
 		c.Admit = func(net.Conn, Class, raft.RPCHeader) error { return nil }

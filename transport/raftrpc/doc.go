@@ -13,6 +13,7 @@
 //   - A request never commits entries beyond those that it checks or appends.
 //   - A deposed leader sends nothing in its old term that it has from a later one (checkTerm).
 //   - Every request names its target server, and any other server rejects it.
+//   - A vote belongs to the candidate's ID, not to its address ([Qualify]).
 //   - Every request is sent once. Only raft repeats a failed request. But an AppendEntries to an
 //     unresponsive peer is delayed until the peer is back, and is then sent without entries
 //     ([delayedRequest]). raft only gets answers that the peer has given, or, for a suppressed

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -226,4 +227,18 @@ func (it *instanceTransport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress
 }
 
 // DecodePeer decodes an address from EncodePeer.
-func (it *instanceTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+func (it *instanceTransport) DecodePeer(b []byte) raft.ServerAddress {
+	return HostPort(raft.ServerAddress(b))
+}
+
+// Qualify appends a server's ID to its address. raft takes two servers with one address for the same server, which is
+// wrong when an address is reused.
+func Qualify(addr raft.ServerAddress, id raft.ServerID) raft.ServerAddress {
+	return addr + "/" + raft.ServerAddress(id)
+}
+
+// HostPort returns an address without the ID that [Qualify] may have appended.
+func HostPort(addr raft.ServerAddress) raft.ServerAddress {
+	hostPort, _, _ := strings.Cut(string(addr), "/")
+	return raft.ServerAddress(hostPort)
+}

@@ -73,6 +73,7 @@ func TestEveryRPC(t *testing.T) {
 		vote := &raft.RequestVoteRequest{RPCHeader: h, Term: 8, Candidate: []byte("s1:2380"), LastLogIndex: 5, LastLogTerm: 7, LeadershipTransfer: true}
 		var voted raft.RequestVoteResponse
 		require.NoError(t, p.h.RequestVote("s2", "s2:2380", vote, &voted))
+		vote.Addr = []byte("s1:2380/s1") // raft stores the vote under this name
 		require.Equal(t, vote, seen)
 		require.Equal(t, raft.RequestVoteResponse{RPCHeader: headerOf("s2"), Term: 8, Granted: true}, voted)
 

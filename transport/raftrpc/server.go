@@ -107,6 +107,10 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 	if it == nil {
 		return t.answerError(rc, f, ErrNoRaft)
 	}
+	if r, ok := rpc.command.(*raft.RequestVoteRequest); ok {
+		// raft stores a vote by address, and would grant it again to another server that has taken the address.
+		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
+	}
 	if r, ok := rpc.command.(*raft.AppendEntriesRequest); ok {
 		if string(r.ID) != string(rc.leader) {
 			rc.leader = raft.ServerID(r.ID)

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,8 @@ func startWith(t *testing.T, node cluster.Node, o Options) *peer {
 	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	p := &peer{t: t, addr: ln.Addr().String(), mux: transport.NewMux(ln, transport.ClusterIdentity{})}
-	node.PeerAddr, node.Status = p.addr, cluster.Alive
+	_, port, _ := net.SplitHostPort(p.addr)
+	node.PeerAddr, node.Status = net.JoinHostPort(cmp.Or(node.PeerAddr, "127.0.0.1"), port), cluster.Alive
 	o.Listen = []string{p.addr}
 	p.Gossip, err = Start(cluster.GossipConfig{
 		Self: node, Streams: p.mux.Listener(transport.ProtoGossip), Changed: func() {},
@@ -218,4 +220,19 @@ func TestPortInUse(t *testing.T) {
 	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, Options{Listen: []string{a.addr}})
 	require.ErrorContains(t, err, "address already in use")
 	require.ErrorContains(t, err, "free the UDP port")
+}
+
+// A node starts although its advertised name does not resolve. Packets reach a node by its name.
+func TestAdvertisedName(t *testing.T) {
+	startWith(t, cluster.Node{Name: "a", Role: cluster.RoleServer, PeerAddr: "not..in.dns"}, Options{})
+
+	named := startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer, PeerAddr: "localhost"}, Options{})
+	other := start(t, cluster.Node{Name: "c", Role: cluster.RoleServer})
+	require.NoError(t, joins(named, other))
+	self := named.list.LocalNode()
+	require.True(t, self.Addr.IsUnspecified())
+	require.Eventually(t, func() bool {
+		_, err := other.list.Ping(self.Name, &net.UDPAddr{IP: self.Addr, Port: int(self.Port)})
+		return err == nil
+	}, limit, time.Millisecond)
 }

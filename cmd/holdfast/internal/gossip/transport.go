@@ -1,11 +1,13 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"sync"
@@ -38,6 +40,7 @@ type packetTransport struct {
 	stop    chan struct{}
 	once    sync.Once
 	wg      sync.WaitGroup
+	names   nameCache
 }
 
 func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error) {
@@ -181,6 +184,8 @@ func (t *packetTransport) sendAsStream(packet []byte, addr string) {
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport: others reach this node at its peer address.
+// A host name is advertised as the unspecified IP address, and the others resolve it. When a node starts, DNS may not
+// have its name yet, or still have its previous address.
 func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	host, text, err := net.SplitHostPort(t.cfg.Self.PeerAddr)
 	if err != nil {
@@ -190,14 +195,36 @@ func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	addr, err := net.ResolveIPAddr("ip", host)
+	ip, err := netip.ParseAddr(host)
 	if err != nil {
-		return nil, 0, fmt.Errorf("%w; correct --initial-advertise-peer-urls", err)
+		ip = netip.IPv4Unspecified()
 	}
-	if four := addr.IP.To4(); four != nil {
-		return four, port, nil
+	return ip.Unmap().AsSlice(), port, nil
+}
+
+// target returns where to reach a node, and whether that is its host name.
+func target(node memberlist.Address) (addr string, byName bool) {
+	if ip, err := netip.ParseAddrPort(node.Addr); err == nil && ip.Addr().IsUnspecified() {
+		return node.Name, true
 	}
-	return addr.IP, port, nil
+	return node.Addr, false
+}
+
+// WriteToAddress implements memberlist.NodeAwareTransport.
+func (t *packetTransport) WriteToAddress(b []byte, node memberlist.Address) (time.Time, error) {
+	addr, byName := target(node)
+	if !byName || t.sending != nil {
+		return t.WriteTo(b, addr)
+	}
+	b = bytes.Clone(b)
+	t.names.resolve(addr, func(ip string) { _, _ = t.WriteTo(b, ip) }) // like any packet, it may be lost
+	return time.Now(), nil
+}
+
+// DialAddressTimeout implements memberlist.NodeAwareTransport.
+func (t *packetTransport) DialAddressTimeout(node memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	addr, _ := target(node)
+	return t.DialTimeout(addr, timeout)
 }
 
 // WriteTo implements memberlist.Transport.

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel/replica"
+)
+
+// Servers restart with their disks at new addresses, elect a leader, and update the configuration.
+func TestRestartAtNewAddresses(t *testing.T) {
+	t.Parallel()
+	names := []string{"a", "b", "d"}
+	for name, test := range map[string]struct {
+		hosts  []string // of the servers after the restart; empty if one stays down
+		static bool     // no gossip and no join list
+	}{
+		"all":                         {[]string{"x", "y", "z"}, false},
+		"all, and one stays down":     {[]string{"x", "y", ""}, false},
+		"one, and one stays down":     {[]string{"x", "b", ""}, false},
+		"rotated":                     {[]string{"b", "d", "a"}, false},
+		"two swap":                    {[]string{"b", "a", "d"}, false},
+		"to that of one that is down": {[]string{"d", "y", ""}, false},
+		"a majority, without hints":   {[]string{"x", "y", "d"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newServers(t)
+			old := []*runningServer{c.first("a"), c.start("b", nil), c.start("d", nil)}
+			old[0].joins("b")
+			old[0].joins("d")
+			for _, r := range old {
+				r.votes(3)
+			}
+			put(t, old[0].Member(), "/x", "1")
+			for _, r := range old {
+				r.end()
+			}
+			var running []*runningServer
+			var want []replica.Server
+			for i, host := range test.hosts {
+				if host == "" {
+					continue
+				}
+				running = append(running, c.start(host, func(cfg *Config) {
+					cfg.Name, cfg.DataDir = names[i], filepath.Join(c.dir, names[i])
+					if cfg.RetryJoin = []string{test.hosts[0] + ":2380", test.hosts[1] + ":2380"}; test.static {
+						cfg.RetryJoin, cfg.StartGossip = nil, nil
+					}
+				}))
+				want = append(want, replica.Server{ID: old[i].Member().ID(), Addr: host + ":2380"})
+			}
+			for _, r := range running {
+				eventually(t, "all vote at their new addresses", func() bool {
+					voters := r.Member().replica.Voters()
+					return r.Member().replica.Ready() && !slices.ContainsFunc(want, func(s replica.Server) bool { return !slices.Contains(voters, s) })
+				})
+				require.Equal(t, "1", r.read("/x"))
+			}
+		})
+	}
+}
