@@ -131,8 +131,7 @@ func (s *Server) authorizeAtServer(ctx *fasthttp.RequestCtx, x *requestState, ne
 	limited, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	servers := a.ServerURLs()
-	probe := &proxy.Request{Header: &h, URI: []byte(path), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: x.client.Host}
-	resp, err := s.proxyClient.Do(limited, servers, probe)
+	resp, err := s.proxyClient.Do(limited, servers, agentRequest(ctx, a, &h, []byte(path)))
 	if err != nil {
 		if !a.ClusterRequiresAuth() && (need == anyUser || isSameHost(ctx)) {
 			return allowed

@@ -9,7 +9,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/antfly"
-	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
@@ -103,7 +102,7 @@ func (s *Server) whyNotReady() string {
 func (s *Server) readFromServers(ctx context.Context, a *cluster.Agent) error {
 	var h fasthttp.RequestHeader
 	h.SetMethod(fasthttp.MethodGet)
-	resp, err := s.proxyClient.Do(ctx, a.ServerURLs(), &proxy.Request{Header: &h, URI: []byte("/health"), Sender: proxy.AgentSender})
+	resp, err := s.proxyClient.Do(ctx, a.ServerURLs(), agentRequest(nil, a, &h, []byte("/health")))
 	if err != nil {
 		return err
 	}

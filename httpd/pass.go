@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -26,6 +25,16 @@ func (s *Server) newPassClient() *proxy.Client {
 	})
 }
 
+// agentRequest returns a request of a client agent, which only servers of the agent's current cluster accept. ctx is the
+// client's request, or nil if there is none.
+func agentRequest(ctx *fasthttp.RequestCtx, a *cluster.Agent, h *fasthttp.RequestHeader, uri []byte) *proxy.Request {
+	r := &proxy.Request{Header: h, URI: uri, Sender: proxy.AgentSender, Cluster: formatIdentity(a.FoundCluster())}
+	if ctx != nil {
+		r.OverTLS, r.Origin = overTLS(ctx), clientOf(ctx).Host
+	}
+	return r
+}
+
 // passOn answers a request of a client agent's client with the response of a server. While no server
 // accepts the request, it tries again, so that clients do not notice that a server stops.
 func (s *Server) passOn(ctx *fasthttp.RequestCtx, x *requestState, a *cluster.Agent) {
@@ -34,7 +43,7 @@ func (s *Server) passOn(ctx *fasthttp.RequestCtx, x *requestState, a *cluster.Ag
 		return
 	}
 	if isUpload(&ctx.Request.Header) {
-		s.passUpload(ctx, a.ServerURLs())
+		s.passUpload(ctx, a)
 		return
 	}
 	s.passURI(ctx, a, ctx.Request.Header.RequestURI())
@@ -48,14 +57,15 @@ func takesLong(ctx *fasthttp.RequestCtx) bool {
 
 // passURI is passOn for a request with a short answer. It asks the servers for uri.
 func (s *Server) passURI(ctx *fasthttp.RequestCtx, a *cluster.Agent, uri []byte) {
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: uri, Body: ctx.Request.Body(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
+	r := agentRequest(ctx, a, &ctx.Request.Header, uri)
+	r.Body = ctx.Request.Body()
 	work := context.Background()
 	if takesLong(ctx) {
 		var stop func()
 		work, stop = whileConnected(ctx)
 		defer stop()
 		// The kernel of a frozen server keeps its connections open. Only the list of servers shows that it has failed.
-		r.KeepWaiting = func(server string) bool { return work.Err() == nil && slices.Contains(a.ServerURLs(), server) }
+		r.KeepWaiting = func(server string) bool { return work.Err() == nil && a.ServerRuns(server) }
 	}
 	limited, cancel := context.WithTimeout(work, passTime)
 	defer cancel()

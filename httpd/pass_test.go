@@ -3,10 +3,13 @@ package httpd
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -284,4 +287,39 @@ func (c *conn) watch(target string) *bufio.Reader {
 	resp := c.head(http.MethodGet)
 	require.Equal(c.t, 200, resp.StatusCode)
 	return bufio.NewReader(resp.Body)
+}
+
+// A server of another cluster at a known address rejects whatever a client agent forwards, before the agent has noticed it.
+func TestClientAgentSkipsForeignServer(t *testing.T) {
+	for name, alone := range map[string]bool{"another ID": true, "another lineage": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newTrio(t)
+			d := c.clientAgent(1, 2, 3)
+			c.stop(1)
+			if alone {
+				require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
+				c.initial = c.initial[:1]
+			} else {
+				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"), transport.NewMemory().Host("shell"), io.Discard)
+				require.NoError(t, err)
+				require.NoError(t, errors.Join(r.Run(), r.Close()))
+			}
+			c.start(1)
+			c.ready(1)
+			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender, "X-Holdfast-Cluster: "+formatIdentity(d.agent.FoundCluster()))
+			require.Equal(t, "refused", resp.Header.Get(proxy.MarkHeader))
+
+			require.Eventually(t, func() bool {
+				resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")
+				return resp.StatusCode < 300
+			}, 30*time.Second, time.Millisecond)
+			resp, _ = c.ask(1, "GET", "/v2/keys/a", "")
+			assert.Equal(t, 404, resp.StatusCode)
+			_, body := c.ask(4, "GET", "/v2/keys/a?wait=true&waitIndex=1", "")
+			assert.Contains(t, body, `"value":"1"`)
+			assert.Len(t, d.agent.Health().Members, 3)
+			d.set(2, 3)
+		})
+	}
 }

@@ -11,18 +11,20 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
+	"holdfast/kernel/cluster"
 )
 
-// passUpload sends an upload to the first server that can be reached, as it comes, and its answer to the
+// passUpload sends an upload to the first server that accepts requests, as it comes, and its answer to the
 // client.
-func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
+func (s *Server) passUpload(ctx *fasthttp.RequestCtx, a *cluster.Agent) {
 	framing := string(ctx.Request.Header.Peek(headerUpload))
 	header := "Content-Length: " + framing
 	if framing == chunkedUpload {
 		header = "Transfer-Encoding: chunked"
 	}
-	r := &proxy.Request{Header: &ctx.Request.Header, URI: ctx.Request.Header.RequestURI(), Sender: proxy.AgentSender, BodyHeader: header, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host}
-	server, err := s.dialServer(r, servers)
+	r := agentRequest(ctx, a, &ctx.Request.Header, ctx.Request.Header.RequestURI())
+	r.BodyHeader = header
+	server, err := s.dialServer(agentRequest(ctx, a, new(fasthttp.RequestHeader), []byte("/version")), a.ServerURLs())
 	if err != nil {
 		unavailable(ctx, err.Error())
 		return
@@ -51,8 +53,9 @@ func (s *Server) passUpload(ctx *fasthttp.RequestCtx, servers []string) {
 	}, func() { _ = server.Close() })
 }
 
-func (s *Server) dialServer(r *proxy.Request, servers []string) (net.Conn, error) {
-	servers, err := r.Targets(servers)
+// dialServer connects to the first server that accepts a probe. An upload that is rejected could not be sent again.
+func (s *Server) dialServer(probe *proxy.Request, servers []string) (net.Conn, error) {
+	servers, err := probe.Targets(servers)
 	if err != nil {
 		return nil, err
 	}
@@ -60,11 +63,14 @@ func (s *Server) dialServer(r *proxy.Request, servers []string) (net.Conn, error
 	defer cancel()
 	err = proxy.ErrNoMember
 	for _, server := range servers {
-		c, failed := s.networks.Dial(limited, server)
-		if failed == nil {
+		var c net.Conn
+		if _, c, err = probe.Open(limited, s.networks, server); err != nil {
+			continue
+		}
+		_ = c.Close()
+		if c, err = s.networks.Dial(limited, server); err == nil {
 			return c, c.SetDeadline(time.Time{})
 		}
-		err = failed
 	}
 	return nil, err
 }

@@ -31,7 +31,7 @@ const aliveInterval = 5 * time.Second
 type passedWatch struct {
 	server  *Server
 	agent   *cluster.Agent
-	request proxy.Request
+	request *proxy.Request
 	stream  bool
 	next    uint64 // index from which the watch goes on
 	client  *hijackedConn
@@ -52,7 +52,7 @@ func (s *Server) passedWatchOf(ctx *fasthttp.RequestCtx, x *requestState, a *clu
 	h.CopyTo(kept)
 	return &passedWatch{
 		server: s, agent: a, stream: x.request.stream, next: x.request.waitIndex,
-		request: proxy.Request{Header: kept, URI: kept.RequestURI(), Sender: proxy.AgentSender, OverTLS: overTLS(ctx), Origin: clientOf(ctx).Host},
+		request: agentRequest(ctx, a, kept, kept.RequestURI()),
 	}
 }
 

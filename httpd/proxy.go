@@ -138,7 +138,7 @@ func (s *Server) sendToOthers(ctx *fasthttp.RequestCtx, x *requestState, uri []b
 }
 
 // checkSender returns an error for a forwarded request that this node must not serve: it is not a member, or the sender
-// is a member of another cluster. The certificate of a forwarded request is that of a node and never stands for a user;
+// belongs to another cluster. The certificate of a forwarded request is that of a node and never stands for a user;
 // a voucher does.
 func (s *Server) checkSender(h *fasthttp.RequestHeader, x *requestState) (err error) {
 	if !proxy.IsProxied(h) {
@@ -147,6 +147,9 @@ func (s *Server) checkSender(h *fasthttp.RequestHeader, x *requestState) (err er
 	x.certified = ""
 	if x.replica == nil {
 		return errors.New(s.noCluster())
+	}
+	if meant := proxy.ClusterOf(h); len(meant) > 0 && string(meant) != formatIdentity(x.replica.Identity()) {
+		return errors.New("this server belongs to a different cluster than the client agent")
 	}
 	if peer, ok := parseIdentity(string(proxy.SenderOf(h))); ok {
 		own := x.replica.Identity()

@@ -15,9 +15,12 @@ import (
 // the header, too.
 const MarkHeader = "X-Holdfast-Forwarded"
 
-// AgentSender is the value of MarkHeader in the requests of client agents. They belong to no cluster, and
-// expect the same responses as other clients.
+// AgentSender is the value of MarkHeader in the requests of client agents. They expect the same responses as
+// other clients.
 const AgentSender = "agent"
+
+// clusterHeader has the cluster for which a client agent's request is meant.
+const clusterHeader = "X-Holdfast-Cluster"
 
 // voucherHeader has the voucher of a request whose sender is known by a certificate.
 const voucherHeader = "X-Holdfast-Voucher"
@@ -38,6 +41,8 @@ type Request struct {
 	// Sender is the value of MarkHeader. It identifies the cluster of the member that proxies the
 	// request, and must not be empty.
 	Sender string
+	// Cluster identifies the cluster of a client agent, and is empty for members. Servers of other clusters reject the request.
+	Cluster string
 	// Origin is the address of the client, or empty.
 	Origin string
 	// Voucher is that of replica.Vouch, or empty.
@@ -53,6 +58,9 @@ var canonicalMarkHeader, canonicalVoucherHeader, canonicalOriginHeader = []byte(
 
 // OriginOf returns the unverified Origin of a proxied request, nil if it has none.
 func OriginOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalOriginHeader) }
+
+// ClusterOf returns the Cluster of a proxied request, nil if it has none.
+func ClusterOf(h *fasthttp.RequestHeader) []byte { return h.Peek(clusterHeader) }
 
 // VoucherOf returns the voucher of a proxied request, nil if it has none.
 func VoucherOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalVoucherHeader) }
@@ -105,6 +113,9 @@ func (r *Request) append(dst []byte) []byte {
 		}
 	}
 	dst = append(append(append(dst, MarkHeader+": "...), r.Sender...), "\r\n"...)
+	if r.Cluster != "" {
+		dst = append(append(append(dst, clusterHeader+": "...), r.Cluster...), "\r\n"...)
+	}
 	if r.Origin != "" {
 		dst = append(append(append(dst, originHeader+": "...), r.Origin...), "\r\n"...)
 	}
@@ -128,7 +139,7 @@ func isHopByHop(name string) bool {
 var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
-	fasthttp.HeaderContentLength, MarkHeader, voucherHeader, originHeader,
+	fasthttp.HeaderContentLength, MarkHeader, clusterHeader, voucherHeader, originHeader,
 	// The node that a browser connects to applies its own policy.
 	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
 	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders, fasthttp.HeaderAccessControlAllowMethods,

@@ -132,7 +132,11 @@ func (a *Agent) callAs(ctx context.Context, addr string, q request, c Credential
 func (a *Agent) call(ctx context.Context, addr string, q request, needsTLS bool, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoNode, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	self := transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}
+	if q.Op == opHealth { // members of other clusters reject the connection
+		self = a.FoundCluster()
+	}
+	c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoNode, self)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/transport"
 )
 
 // clusterView is what members have reported to a node that is not a member. It is replaced, never modified.
@@ -21,6 +22,18 @@ type clusterView struct {
 // ClusterRequiresAuth reports whether authentication is on in the cluster that this client agent or idle server has
 // found, or might be. The result does not change while no member is reachable.
 func (a *Agent) ClusterRequiresAuth() bool { return a.view.Load().auth }
+
+// FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if there is none.
+func (a *Agent) FoundCluster() transport.ClusterIdentity {
+	v := a.view.Load()
+	return transport.ClusterIdentity{Cluster: v.cluster, Lineage: v.lineage, FeatureLevel: kernel.BuildFeatureLevel}
+}
+
+// excludes reports whether a node belongs to no cluster or to a different one. A recovered cluster is a different one: it
+// has the same ID and a new lineage.
+func (v *clusterView) excludes(n *Node) bool {
+	return n.Cluster == 0 || v.cluster != 0 && (n.Cluster != v.cluster || n.Lineage != v.lineage && v.lineage != kernel.Lineage{})
+}
 
 // with returns the view after a member's response, which is ignored if it is stale.
 func (v clusterView) with(s *status) clusterView {
@@ -81,12 +94,13 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 		running := map[uint64]*status{}
 		ask := func(addrs []string) {
 			for _, s := range a.survey(ctx, addrs) {
-				if s.Cluster != 0 && s.Cluster == cmp.Or(v.cluster, s.Cluster) {
+				if !v.excludes(&s.Node) {
 					v, running[s.Member] = v.with(s), s
 				}
 			}
 		}
-		ask(membersToAsk(v.members, gossiped))
+		ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
+		ask(membersToAsk(v.members, ours))
 		if len(running) == 0 {
 			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
 		}
@@ -102,7 +116,7 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 			n.Status = Failed
 			if s := running[n.Member]; s != nil {
 				n.observe(&s.Node)
-			} else if g := n.in(gossiped); g != nil {
+			} else if g := n.in(ours); g != nil {
 				n.observe(g)
 			}
 		}
