@@ -63,3 +63,26 @@ func TestRestartAtNewAddresses(t *testing.T) {
 		})
 	}
 }
+
+// A client agent avoids a server that is cut off from the others, unless no server has a leader.
+func TestAgentAvoidsLeaderlessServer(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a := c.first("a")
+	for _, name := range []string{"b", "d"} {
+		c.start(name, nil).joins("a")
+	}
+	a.votes(3)
+	web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
+	web.joins("a")
+	uses := func(urls ...string) {
+		t.Helper()
+		eventually(t, "the agent's servers", func() bool { return slices.Equal(web.ServerURLs(), urls) })
+	}
+	c.memory.Cut("a", "b")
+	c.memory.Cut("a", "d")
+	uses("http://b:2379", "http://d:2379")
+	require.True(t, web.ServerRuns("http://a:2379"))
+	c.memory.Cut("b", "d")
+	uses("http://a:2379", "http://b:2379", "http://d:2379")
+}

@@ -91,12 +91,25 @@ func (n *Node) observe(from *Node) {
 // Self returns this node.
 func (a *Agent) Self() Node { return a.describe() }
 
-// ServerURLs returns the client URLs of the servers to which a client agent forwards requests. It is empty on other nodes.
-func (a *Agent) ServerURLs() (urls []string) {
+// ServerURLs returns the client URLs of the servers to which a client agent forwards requests: those that have a leader, or
+// else all that run. It is empty on other nodes.
+func (a *Agent) ServerURLs() []string {
+	var all, withLeader []string
+	leaderless := a.view.Load().leaderless
 	for _, n := range a.servers() {
-		urls = append(urls, n.ClientURLs...)
+		if all = append(all, n.ClientURLs...); !leaderless[n.Member] {
+			withLeader = append(withLeader, n.ClientURLs...)
+		}
 	}
-	return urls
+	if len(withLeader) == 0 {
+		return all
+	}
+	return withLeader
+}
+
+// ServerRuns reports whether a client URL belongs to a running server of this client agent, with or without a leader.
+func (a *Agent) ServerRuns(url string) bool {
+	return slices.ContainsFunc(a.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
 }
 
 // servers returns the running servers of a client agent, sorted by address.

@@ -17,6 +17,9 @@ type clusterView struct {
 	applied uint64 // the log index of the member that reported it
 	auth    bool
 	members []Node
+	// The remaining fields are for client agents. leaderless has the members that had no leader in the last survey.
+	leaderless map[uint64]bool
+	surveys    int
 }
 
 // ClusterRequiresAuth reports whether authentication is on in the cluster that this client agent or idle server has
@@ -42,7 +45,8 @@ func (v clusterView) with(s *status) clusterView {
 		return v
 	}
 	auth := s.Auth || !s.Ready && (v.auth || !known)
-	return clusterView{s.Cluster, s.Lineage, s.Applied, auth, slices.Clone(s.Members)}
+	v.cluster, v.lineage, v.applied, v.auth, v.members = s.Cluster, s.Lineage, s.Applied, auth, slices.Clone(s.Members)
+	return v
 }
 
 // survey queries nodes concurrently, and returns the responses by address.
@@ -91,26 +95,34 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 		if joined != nil && joined.Cluster != 0 {
 			v = v.with(joined)
 		}
-		running := map[uint64]*status{}
+		running, leaderless := map[uint64]*status{}, map[uint64]bool{}
 		ask := func(addrs []string) {
 			for _, s := range a.survey(ctx, addrs) {
 				if !v.excludes(&s.Node) {
 					v, running[s.Member] = v.with(s), s
+					if delete(leaderless, s.Member); s.NoLeader {
+						leaderless[s.Member] = true
+					}
 				}
 			}
 		}
 		ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
-		ask(membersToAsk(v.members, ours))
-		if len(running) == 0 {
+		if len(v.leaderless) == 0 {
+			ask(membersToAsk(v.members, ours, v.surveys))
+		}
+		if len(v.leaderless)+len(leaderless) > 0 {
+			ask(membersToAsk(v.members, nil, 0))
+		}
+		if len(running) == len(leaderless) { // a server that is cut off may not know the current members
 			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
 		}
-		if len(running) == 0 && (v.cluster != 0 || !a.JoinsAtStart() || a.contacted.Load()) {
+		if len(running) == len(leaderless) && (v.cluster != 0 || !a.JoinsAtStart() || a.contacted.Load()) {
 			ask(a.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
 			return nil // the servers have not failed
 		}
-		v.members = slices.Clone(v.members)
+		v.members, v.leaderless, v.surveys = slices.Clone(v.members), leaderless, v.surveys+1
 		for i := range v.members {
 			n := &v.members[i]
 			n.Status = Failed
@@ -128,9 +140,9 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 	return responded
 }
 
-// membersToAsk returns the addresses of all members that gossip does not report as alive, and of one that it does. So
-// gossip saves requests, but cannot take a running server away from a client agent.
-func membersToAsk(members, gossiped []Node) (addrs []string) {
+// membersToAsk returns the addresses of all members that gossip does not report as alive, and of one that it does, in
+// turn. So gossip saves requests, but cannot take a running server away from a client agent.
+func membersToAsk(members, gossiped []Node, turn int) (addrs []string) {
 	var alive []string
 	for _, n := range members {
 		if g := n.in(gossiped); g != nil && g.Status == Alive {
@@ -140,7 +152,7 @@ func membersToAsk(members, gossiped []Node) (addrs []string) {
 		}
 	}
 	if len(alive) > 0 {
-		addrs = append(addrs, alive[rand.IntN(len(alive))])
+		addrs = append(addrs, alive[turn%len(alive)])
 	}
 	return addrs
 }
