@@ -38,8 +38,18 @@ func (s *Server) applied() *kernel.View {
 }
 
 // serveStatus answers Antfly's status, which needs neither a leader nor a cluster.
-func (s *Server) serveStatus(ctx *fasthttp.RequestCtx, _ *requestState) {
-	(&antfly.Handler{Health: s.Health, Applied: s.applied}).Serve(context.Background(), ctx)
+// With fresh=true, a member has the leader confirm all members.
+func (s *Server) serveStatus(ctx *fasthttp.RequestCtx, x *requestState) {
+	h := antfly.Handler{Health: s.Health, Applied: s.applied}
+	switch {
+	case !ctx.QueryArgs().GetBool("fresh"):
+	case x.replica != nil:
+		h.Health = x.replica.FreshHealth
+	case s.clientAgent() != nil:
+		s.serveWithoutReplica(ctx, x)
+		return
+	}
+	h.Serve(context.Background(), ctx)
 }
 
 // serveHealthz answers 200 until the member begins to stop.
@@ -56,7 +66,7 @@ func (s *Server) serveHealthz(ctx *fasthttp.RequestCtx, _ *requestState) {
 	ctx.Response.SetBodyString("ok\n")
 }
 
-// serveReadyz answers 200 while this node serves reads and writes.
+// serveReadyz answers 200 while this node serves reads and writes, and on a member only once it votes.
 func (s *Server) serveReadyz(ctx *fasthttp.RequestCtx, _ *requestState) {
 	if reason := s.whyNotReady(); reason != "" {
 		plainError(ctx, fasthttp.StatusServiceUnavailable, "not ready: "+reason)
@@ -77,8 +87,8 @@ func (s *Server) serveOpsHealth(ctx *fasthttp.RequestCtx, _ *requestState) {
 	}
 }
 
-// whyNotReady returns "" if this node serves reads and writes. It tries to read, because the health alone
-// does not say whether reads succeed here.
+// whyNotReady returns "" if this node serves reads and writes and, if it is a member, votes. It tries to read, because the
+// health alone does not say whether reads succeed here.
 func (s *Server) whyNotReady() string {
 	health := s.Health()
 	if !health.Serves() {
@@ -88,7 +98,9 @@ func (s *Server) whyNotReady() string {
 	defer cancel()
 	err := replica.ErrNotReady // it has started, and is about to be served
 	if s.hasReplica.Load() {
-		_, err = s.replica.Linearizable(ctx)
+		if _, err = s.replica.Linearizable(ctx); err == nil {
+			err = s.replica.CheckVoter(&health)
+		}
 	} else if a := s.clientAgent(); a != nil {
 		err = s.readFromServers(ctx, a)
 	}

@@ -323,3 +323,21 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 		})
 	}
 }
+
+// A fresh status confirms the members, on any node, only while all of them respond.
+func TestFreshStatus(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.clientAgent(1, 2, 3)
+	confirms := func(node int) bool {
+		_, body := c.ask(node, "GET", "/api/v1/status?fresh=true", "")
+		return strings.Contains(body, `"confirmed":true`)
+	}
+	for node := 1; node <= 4; node++ {
+		require.Eventually(t, func() bool { return confirms(node) }, 30*time.Second, time.Millisecond)
+	}
+	c.cut() // no request has failed yet
+	for node := 1; node <= 4; node++ {
+		require.False(t, confirms(node), node)
+	}
+}

@@ -163,6 +163,8 @@ func (s *service) describe() (ready bool, status string) {
 		return true, "members have different states: see docs/recovery.md"
 	case !state.Ready:
 		return false, "waiting for a leader, to catch up with it"
+	case !m.Replica().Votes():
+		return false, "waiting to become a voter"
 	case state.LeaderID == 0:
 		return true, "no leader is known: only reads are served"
 	}

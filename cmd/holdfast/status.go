@@ -6,8 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"text/tabwriter"
+	"time"
 
+	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
 
 	"github.com/urfave/cli/v3"
@@ -28,15 +32,27 @@ func statusCommand() *cli.Command {
 			"  error      the members have different states\n" +
 			"  unknown    the node that was asked has no cluster\n\n" +
 			"The exit code is 0 while reads and writes are served: healthy and degraded. It is 1\n" +
-			"for all others, and if no node answers. To wait until all members are back:\n" +
-			"  until holdfast status --json | grep -q '\"health\":\"healthy\"'; do sleep 1; done",
+			"for all others, and if no node responds.\n\n" +
+			"The health can be a second old. Before you restart or replace the next member, use --wait:\n" +
+			"it succeeds only when every member votes, has caught up, and has responded since the command started.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "wait", Usage: "wait until every member votes and responds, for at most --timeout (one minute unless specified)"},
+		},
 	}
 }
+
+const (
+	// defaultWaitTimeout is the timeout of "status --wait" without --timeout.
+	defaultWaitTimeout = time.Minute
+	// waitInterval is the pause between two of its requests.
+	waitInterval = 100 * time.Millisecond
+)
 
 // clusterStatus is the answer to /api/v1/status.
 type clusterStatus struct {
 	Health      string      `json:"health"`
 	Causes      []string    `json:"causes"`
+	Confirmed   bool        `json:"confirmed"`
 	GuestAccess guestAccess `json:"guest_access"`
 	Members     []struct {
 		Name    string `json:"name"`
@@ -57,7 +73,16 @@ func status(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	answer, err := c.Get(ctx, "/api/v1/status", nil)
+	var answer client.Answer
+	timeout := defaultWaitTimeout
+	if cmd.IsSet("timeout") {
+		timeout = cmd.Duration("timeout")
+	}
+	if cmd.Bool("wait") {
+		answer, err = awaitConfirmed(ctx, c, timeout)
+	} else {
+		answer, err = c.Get(ctx, statusPath, nil)
+	}
 	if err != nil {
 		return failRequest("status", c, err)
 	}
@@ -70,10 +95,43 @@ func status(ctx context.Context, cmd *cli.Command) error {
 	} else {
 		err = printStatus(cmd, &s)
 	}
-	if err == nil && s.Health != "healthy" && s.Health != "degraded" {
-		err = fail("status", answer.Endpoint, errNotServing, "see docs/health.md")
+	switch {
+	case err != nil:
+		return err
+	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
+		return fail("status", answer.Endpoint, fmt.Errorf("not all members are confirmed after %v", timeout), "do not stop another member; see docs/health.md")
+	case !s.serves():
+		return fail("status", answer.Endpoint, errNotServing, "see docs/health.md")
 	}
-	return err
+	return nil
+}
+
+const statusPath = "/api/v1/status"
+
+func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
+
+// awaitConfirmed requests a fresh status until it confirms all members. After the timeout it returns the last result.
+func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Answer, lastErr error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for first := true; ; first = false {
+		answer, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
+		if ctx.Err() != nil && err != nil && !first {
+			return last, lastErr
+		}
+		var s clusterStatus
+		var protocol *client.ProtocolError
+		if err == nil && (json.Unmarshal(answer.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
+			client.WantsCertificate(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
+			return answer, err
+		}
+		last, lastErr = answer, err
+		select {
+		case <-time.After(waitInterval):
+		case <-ctx.Done():
+			return last, lastErr
+		}
+	}
 }
 
 func printStatus(cmd *cli.Command, s *clusterStatus) error {

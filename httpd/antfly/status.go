@@ -18,6 +18,8 @@ type status struct {
 	SwarmMode   bool                `json:"swarm_mode"` // there is exactly one voter
 	Causes      []string            `json:"causes"`     // the parts of the message
 	Members     []member            `json:"members"`
+	// Confirmed is [replica.Health.Confirmed].
+	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the last restore of tables, null without one, and while authentication is on.
 	Restore *backup.RestoreProgress `json:"restore"`
 	// GuestAccess is present while authentication is on.
@@ -38,6 +40,7 @@ func (h *Handler) status(_ context.Context, ctx *fasthttp.RequestCtx, _ string) 
 	health := h.Health()
 	answer := status{
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},
+		Confirmed: health.Confirmed,
 	}
 	if v := h.Applied(); v != nil {
 		answer.GuestAccess = credentials.GuestAccessOf(v.Access)

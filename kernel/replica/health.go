@@ -41,6 +41,11 @@ type Health struct {
 	Causes []string `json:"causes"`
 	// Members are all members, in the order of their UIDs.
 	Members []MemberHealth `json:"members,omitempty"`
+	// Confirmed is set only by FreshHealth: every member votes, has responded to the leader since the call, and has what
+	// was committed before it.
+	Confirmed bool `json:"confirmed,omitempty"`
+	// Replicated is the log index that all responding voters have reached. It is 0 if the leader has not reported it.
+	Replicated uint64 `json:"replicated,omitempty"`
 }
 
 // MemberState is the state of a member.
@@ -133,21 +138,42 @@ func (c *HealthCache) Get(find func() Health) Health {
 	return c.last
 }
 
+// getFresh returns a result of a call of find that began after this call. Concurrent callers share one.
+func (c *HealthCache) getFresh(find func() Health) Health {
+	called := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.at.After(called) {
+		c.at = time.Now()
+		c.last = find()
+	}
+	return c.last
+}
+
 // Health returns the health of the cluster. A follower asks the leader, since only that knows which members
 // answer. This takes at most an election timeout.
-func (r *Replica) Health() Health { return r.health.Get(r.findHealth) }
+func (r *Replica) Health() Health {
+	return r.health.Get(func() Health { return r.findHealth(false) })
+}
 
-func (r *Replica) findHealth() Health {
+// FreshHealth is Health without a cache, and with a new response from every member: see Health.Confirmed. It takes a few
+// election timeouts at most.
+func (r *Replica) FreshHealth() Health {
+	return r.freshHealth.getFresh(func() Health { return r.findHealth(true) })
+}
+
+func (r *Replica) findHealth(fresh bool) Health {
 	var h Health
 	status := r.Status()
 	switch status.LeaderID {
 	case 0:
 		h = r.leaderlessHealth()
 	case r.cfg.ID:
-		h = r.healthAsLeader()
+		h = r.healthAsLeader(fresh)
 	default:
-		h = r.healthOfLeader(status.LeaderID)
+		h = r.healthOfLeader(status.LeaderID, fresh)
 	}
+	h.Confirmed = h.Confirmed && status.Ready
 	r.addOwnConditions(&h, &status)
 	switch voters := h.Voters(); {
 	case h.State != "":
@@ -200,8 +226,15 @@ func (h *Health) jobCause(job *kernel.RestoreJob) string {
 }
 
 // healthAsLeader returns what the leader knows about the members.
-func (r *Replica) healthAsLeader() Health {
-	h := Health{Members: r.members()}
+func (r *Replica) healthAsLeader(fresh bool) Health {
+	var unconfirmed []string
+	if fresh {
+		unconfirmed = r.confirmMembers()
+	}
+	h := Health{Members: r.members(), Confirmed: fresh && len(unconfirmed) == 0, Replicated: r.commitIndex()}
+	for _, cause := range unconfirmed {
+		h.add(Degraded, "%s", cause)
+	}
 	since := r.leaderInfo.lastChange()
 	for i := range h.Members {
 		m := &h.Members[i]
@@ -212,6 +245,9 @@ func (r *Replica) healthAsLeader() Health {
 		p := r.transport.Progress(serverID(m.ID))
 		if cause := m.check(time.Since(latest(p.Heard, since)), time.Since(latest(p.CaughtUp, since)), r.cfg.ElectionTimeout); cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
+		}
+		if m.Voter && m.State != MemberFailed {
+			h.Replicated = min(h.Replicated, max(p.Match, 1))
 		}
 	}
 	r.addWarnings(&h)

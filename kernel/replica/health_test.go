@@ -136,3 +136,31 @@ func TestWarningsReachAllMembers(t *testing.T) {
 	warned.Store(0)
 	c.says(other, Healthy, ".*")
 }
+
+// A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its promotion.
+func TestLearnerIsNotReady(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		r, learner := c.live[leader], c.live[(leader+1)%3]
+		publish := func(clientURLs ...string) { // a member without client URLs is not promoted
+			command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: learner.cfg.ID, ClientURLs: clientURLs}})
+			require.NoError(t, err)
+			c.propose(r, command)
+		}
+		publish()
+		require.NoError(t, r.currentRaft().DemoteVoter(serverID(learner.cfg.ID), 0, 0).Error())
+		c.eventually("demoted", func() bool { return !learner.Votes() })
+		h := learner.FreshHealth()
+		require.True(t, learner.Ready() && h.Serves())
+		require.False(t, h.Confirmed)
+		require.ErrorContains(t, learner.CheckVoter(&h), "not a voter yet")
+
+		publish("http://c:1")
+		c.eventually("promoted", learner.Votes)
+		require.ErrorContains(t, learner.CheckVoter(&h), "has not reached all voters")
+		h = learner.FreshHealth()
+		require.True(t, h.Confirmed)
+		require.NoError(t, learner.CheckVoter(&h))
+	})
+}

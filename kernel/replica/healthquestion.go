@@ -12,9 +12,15 @@ import (
 	"holdfast/transport"
 )
 
+// healthRequest is the body of frameAskHealth.
+type healthRequest struct {
+	warningReport
+	Fresh bool `json:"fresh,omitempty"` // see FreshHealth
+}
+
 // askHealth queries the leader at addr. It also returns whether the member answered, perhaps only that it does not know this question.
-func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, report warningReport) (h Health, answered bool, err error) {
-	body, err := json.Marshal(report)
+func askHealth(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, q healthRequest) (h Health, answered bool, err error) {
+	body, err := json.Marshal(q)
 	if err != nil {
 		return h, false, err
 	}
@@ -39,7 +45,9 @@ func (r *Replica) answerHealth(f frame) frame {
 		return frame{frameRefused, f.id, []byte(ErrNoLeader.Error())}
 	}
 	r.recordWarnings(f.body)
-	body, err := json.Marshal(r.healthAsLeader())
+	var q healthRequest
+	fresh := json.Unmarshal(f.body, &q) == nil && q.Fresh // earlier versions send no body
+	body, err := json.Marshal(r.healthAsLeader(fresh))
 	if err != nil {
 		return frame{frameRefused, f.id, []byte(err.Error())}
 	}
@@ -47,16 +55,21 @@ func (r *Replica) answerHealth(f frame) frame {
 }
 
 // healthOfLeader returns what the leader knows about the members.
-func (r *Replica) healthOfLeader(leader uint64) Health {
+func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 	h := Health{Members: r.members()}
 	i := slices.IndexFunc(h.Members, func(m MemberHealth) bool { return m.ID == leader })
 	if i < 0 {
 		h.add(Degraded, "this member, %s, does not know its leader's address yet", r.cfg.Name)
 		return h
 	}
-	ctx, cancel := r.electionContext()
+	timeout := r.cfg.ElectionTimeout
+	if fresh {
+		timeout *= 2 // the leader waits, too
+	}
+	ctx, cancel := r.contextUntilStop(timeout)
 	defer cancel()
-	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity(), warningReport{Member: r.cfg.ID, Warnings: r.ownWarnings()})
+	q := healthRequest{warningReport{Member: r.cfg.ID, Warnings: r.ownWarnings()}, fresh}
+	answer, answered, err := askHealth(ctx, r.cfg.Network, h.Members[i].Addr, r.cfg.Mux.Identity(), q)
 	switch {
 	case err == nil:
 		return answer

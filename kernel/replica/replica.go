@@ -63,6 +63,8 @@ type Replica struct {
 	diverged        atomic.Pointer[divergence]             // nil unless members have different states, see compareHashes
 	health          HealthCache
 	warnings        warningReports
+	freshHealth     HealthCache
+	voteReplicated  atomic.Bool // see CheckVoter
 	vouchers        vouchers
 	// conflict is set while the log refuses what a leader sends, see logConflict.
 	conflict atomic.Pointer[contradiction]

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -82,7 +83,12 @@ func (r *Replica) exchangeCommitted() {
 
 // electionContext returns a context that ends after an election timeout, or when this member stops.
 func (r *Replica) electionContext() (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.ElectionTimeout)
+	return r.contextUntilStop(r.cfg.ElectionTimeout)
+}
+
+// contextUntilStop returns a context that ends after a timeout, or when this member stops.
+func (r *Replica) contextUntilStop(timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	go func() {
 		select {
 		case <-r.stop:

@@ -88,7 +88,7 @@ func (r *Replica) reportWarnings() {
 		}
 		has := len(r.ownWarnings()) > 0
 		if leader := r.Status().LeaderID; (has || had) && leader != 0 && leader != r.cfg.ID {
-			r.healthOfLeader(leader)
+			r.healthOfLeader(leader, false)
 		}
 		had = has
 	}

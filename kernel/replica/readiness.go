@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
+
+// Votes reports whether this member has applied a configuration in which it is a voter.
+func (r *Replica) Votes() bool {
+	current, err := r.committedConfiguration()
+	return err == nil && current.votes(r.cfg.ID)
+}
+
+func (c *committedConfiguration) votes(id uint64) bool {
+	i := c.find(id)
+	return i >= 0 && c.servers[i].Suffrage == raft.Voter
+}
+
+// CheckVoter returns nil if the cluster can rely on this member's vote: its promotion is committed, and has reached all
+// responding voters. A voter that lacks it would reject this member as a candidate. h is the result of Health.
+func (r *Replica) CheckVoter(h *Health) error {
+	current, err := r.committedConfiguration()
+	switch {
+	case err != nil:
+		return err
+	case !current.votes(r.cfg.ID):
+		r.voteReplicated.Store(false)
+		return errors.New("this member is not a voter yet")
+	case h.Replicated == 0: // the leader runs an earlier version
+	case h.Replicated >= current.index:
+		r.voteReplicated.Store(true) // later changes concern other members
+	case !r.voteReplicated.Load():
+		return errors.New("the configuration in which this member votes has not reached all voters yet")
+	}
+	return nil
+}
+
+// confirmMembers waits on the leader until all members vote, have responded to a new request, and have what is committed
+// now. After an election timeout it returns what is missing.
+func (r *Replica) confirmMembers() (missing []string) {
+	rf := r.currentRaft()
+	term, commit, responded := rf.CurrentTerm(), rf.CommitIndex(), r.pollVoters()
+	r.awaitCondition(func() bool {
+		current, err := r.committedConfiguration()
+		if err != nil || rf.State() != raft.Leader || r.state.lastCommandTerm.Load() != term {
+			missing = []string{"the leader is changing"}
+			return false
+		}
+		missing = nil
+		for _, m := range r.members() {
+			switch p := r.transport.Progress(serverID(m.ID)); {
+			case r.MemberRemoved(m.ID):
+				missing = append(missing, m.label()+" is being removed")
+			case !m.Voter || !current.votes(m.ID):
+				missing = append(missing, m.label()+" is not a voter yet")
+			case m.ID == r.cfg.ID:
+			case !responded(serverID(m.ID)) || p.Term != term:
+				missing = append(missing, m.label()+" did not respond to a new heartbeat")
+			case p.Match < max(commit, current.index):
+				missing = append(missing, m.label()+" has not caught up")
+			}
+		}
+		return len(missing) == 0
+	})
+	return missing
+}
