@@ -48,9 +48,9 @@ type Stats struct {
 	Proxied replica.Gauge
 	// Passwords is the number of requests that wait until their password is checked.
 	Passwords replica.Gauge
-	// LastBackup is when this member has completed its last backup of tables. It is the zero time if there
-	// was none since its start.
-	LastBackup time.Time
+	// LastBackup is when the cluster completed its last backup of tables, and LastSnapshot when it took its last
+	// scheduled snapshot. Each is the zero time if there was none.
+	LastBackup, LastSnapshot time.Time
 }
 
 // Stats returns the current counters.
@@ -60,7 +60,10 @@ func (s *Server) Stats() Stats {
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
 		ReadsSuccess: s.getsSuccess.Load(), ReadsFail: s.getsFail.Load(),
 		Snapshots: s.snapshots.load(), ClientMemory: s.clientMemory.load(), Proxied: replica.Gauge{Limit: uint64(s.maxProxied())},
-		LastBackup: s.backups.LastSuccess(), Passwords: s.credentials.Waiting(),
+		Passwords: s.credentials.Waiting(),
+	}
+	if s.hasReplica.Load() {
+		out.LastBackup, out.LastSnapshot = s.replica.LastSuccess(replica.TableBackup), s.replica.LastSuccess(replica.ScheduledSnapshot)
 	}
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()

@@ -146,7 +146,7 @@ func agentFlags(config *string) []cli.Flag {
 		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; only used when the cluster is created; default: 2GiB, or an eighth of the memory if that is less"),
 		flag("enable-pprof", "serve Go's profiles at /debug/pprof/ on listen-ops-urls, without authentication"),
 		&cli.BoolFlag{Name: forceNewCluster, Hidden: true, Sources: sources(forceNewCluster), Local: true},
-	}, tlsFlags(text, flag), peerTLSFlags(text, flag), logFlags(text))
+	}, tlsFlags(text, flag), peerTLSFlags(text, flag), scheduleFlags(text, number), logFlags(text))
 }
 
 // environmentName returns the environment variable of a flag.

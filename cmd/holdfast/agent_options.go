@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 
+	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/kernel"
@@ -98,6 +99,7 @@ type agentOptions struct {
 	// SecretReferences are the values of flags that refer to secrets.
 	SecretReferences []string
 	BackupDirs       []string          // absolute
+	Schedule         schedule.Config   // of snapshots
 	settings         map[string]string // the value of each flag
 }
 
@@ -134,6 +136,7 @@ func parseAgentOptions(cmd *cli.Command) (agentOptions, error) {
 	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
 	p.consulOptions(&o)
 	p.secretOptions(&o)
+	o.Schedule = p.scheduleOptions(&o)
 	p.tlsOptions(&o)
 	p.peerTLSOptions(&o)
 	p.checkTimes(o.HeartbeatInterval, o.ElectionTimeout)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/urfave/cli/v3"
 
+	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/httpd"
 	"holdfast/kernel/cluster"
 	"holdfast/transport/certs"
@@ -47,6 +48,7 @@ func TestAgentDefaults(t *testing.T) {
 		InitialClusterState: "new", InitialClusterToken: "holdfast-cluster",
 		HeartbeatInterval: 100 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, MaxClockOffset: 10 * time.Second,
 		LogLevel: hclog.Info, LogFormat: "text", TLS: certs.Options{MinVersion: tls.VersionTLS12},
+		ExpiryWarning: 28 * 24 * time.Hour, Schedule: schedule.Config{Interval: time.Hour, Retain: 24},
 	}, optionsOf(t))
 }
 
@@ -67,6 +69,7 @@ func TestAgentFlags(t *testing.T) {
 			CertFile: "c", KeyFile: "k", CAFile: "a", CRLFile: "r", VerifyClients: true, MinVersion: tls.VersionTLS12,
 			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 		},
+		ExpiryWarning: time.Hour, Schedule: schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3},
 		CertificateUsers: true, MaxClockOffset: time.Minute, SocketDir: "/run/h",
 		Browsers: httpd.BrowserPolicy{Origins: []string{"https://a.example", "http://b:1"}, Hosts: []string{"store.example", "node1.example.org"}},
 	}, optionsOf(t, "--datacenter", "West", "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
@@ -76,6 +79,7 @@ func TestAgentFlags(t *testing.T) {
 		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
 		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
 		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port",
+		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m", "--snapshot-retain", "3",
 		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
 }
 
@@ -119,7 +123,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
 			continue // runAgent uses them itself
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)

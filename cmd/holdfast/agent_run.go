@@ -22,6 +22,7 @@ import (
 	"holdfast/cmd/holdfast/internal/host"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
+	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/httpd/agent"
@@ -101,6 +102,14 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
 	started := func(m *cluster.Member) {
 		service.member.Store(m)
+		if c := o.Schedule; c.Location != "" {
+			c.Log, c.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
+				return openLocation(ctx, c.Location, writer, secrets.Resolve)
+			}
+			snapshots := schedule.New(c, m.Replica())
+			service.snapshots.Store(snapshots)
+			go snapshots.Run(ctx)
+		}
 		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
 		go memory.ReleaseWhenIdle(background)
 		go secrets.CheckAtStart(log.Warnf)
@@ -122,7 +131,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		stop() // a second signal ends the process at once
 	})()
 	member := memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns))
-	member.Replica.Warnings = files.warnings
+	member.Replica.Warnings = service.warnings
 	member.DefaultQuotaBytes = usable.DefaultQuota()
 	err = agent.Run(ctx, agent.Config{
 		Member: member, Server: server,

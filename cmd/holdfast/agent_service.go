@@ -13,6 +13,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 	"holdfast/kernel/replica"
@@ -36,8 +37,9 @@ type service struct {
 	// changes are for the member, when there is one.
 	changes []func(*cluster.Member)
 
-	waiting atomic.Pointer[cluster.Agent]  // of an idle server or a client agent
-	member  atomic.Pointer[cluster.Member] // nil before it has started
+	waiting   atomic.Pointer[cluster.Agent]     // of an idle server or a client agent
+	member    atomic.Pointer[cluster.Member]    // nil before it has started
+	snapshots atomic.Pointer[schedule.Schedule] // nil without a schedule
 
 	openPeerPort bool // the peer port requires no credential, and there has been no warning yet
 
@@ -90,11 +92,20 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 	}
 }
 
+// warnings returns the problems of this node that make the cluster degraded.
+func (s *service) warnings() []string {
+	list := s.files.warnings()
+	if snapshots := s.snapshots.Load(); snapshots != nil {
+		list = append(list, snapshots.Warnings()...)
+	}
+	return list
+}
+
 // look tells the service manager what has changed.
 func (s *service) look(tick *time.Ticker) {
 	s.log.EndQuiet()
-	for _, warning := range s.files.warnings() { // this also loads changed files
-		s.log.Warnf("TLS: %s", warning)
+	for _, warning := range s.warnings() { // this also loads changed TLS files
+		s.log.Warnf("%s", warning)
 	}
 	if m := s.member.Load(); m != nil {
 		for _, change := range s.changes {

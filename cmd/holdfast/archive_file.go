@@ -1,12 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/holdfast/internal/bucket"
 )
 
 // standard is the argument that stands for the standard input or output, in place of a file.
@@ -24,12 +29,72 @@ type archiveOutput interface {
 }
 
 // createArchive creates the file for an archive. about gets the messages of the command.
-func createArchive(cmd *cli.Command, name string) (out archiveOutput, about io.Writer, err error) {
+func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, about io.Writer, err error) {
 	if name == standard {
 		return &streamedOutput{w: cmd.Root().Writer}, cmd.Root().ErrWriter, nil
 	}
-	out, err = createAtomicFile(name)
+	p, err := parseFile(name)
+	switch {
+	case err != nil:
+	case p.bucket != "":
+		out, err = createUpload(ctx, p)
+	default:
+		out, err = createAtomicFile(p.path)
+	}
 	return out, cmd.Root().Writer, err
+}
+
+// parseFile parses the name of an archive.
+func parseFile(name string) (place, error) {
+	p, err := parsePlace(name)
+	if p.bucket != "" && (p.path == "" || strings.HasSuffix(p.path, "/")) {
+		err = errors.New("the URL has no file name; write it like s3://bucket/path/store.snap")
+	}
+	return p, err
+}
+
+// uploadedOutput collects an archive in a temporary file, and uploads it when it is complete and verified. So a slow bucket
+// does not hold up the member.
+type uploadedOutput struct {
+	streamedOutput
+	file *os.File
+	put  func() error
+}
+
+func createUpload(ctx context.Context, to place) (*uploadedOutput, error) {
+	file, err := copyToTemporary(strings.NewReader(""))
+	if err != nil {
+		return nil, err
+	}
+	return &uploadedOutput{streamedOutput{w: file}, file, func() error {
+		return bucket.Secret(bucket.Environment).Put(ctx, to.bucket, to.path, io.NewSectionReader(file, 0, math.MaxInt64))
+	}}, nil
+}
+
+func (u *uploadedOutput) commit() error { return u.put() }
+func (u *uploadedOutput) discard()      { _ = u.file.Close() }
+
+// download copies an object to a temporary file.
+func download(ctx context.Context, from place) (*os.File, error) {
+	storage, err := bucket.Secret(bucket.Environment).Open(ctx, from.bucket, "")
+	if err != nil {
+		return nil, err
+	}
+	defer storage.Close()
+	object, err := storage.Open(ctx, from.path)
+	if err != nil {
+		return nil, err
+	}
+	defer object.Close()
+	return copyToTemporary(object)
+}
+
+// fileAdvice returns advice for a local archive, or what to check for one in a bucket.
+func fileAdvice(name, advice string) string {
+	if p, _ := parsePlace(name); p.bucket != "" {
+		return "check the URL and the AWS settings of this shell: see docs/s3.md"
+	}
+	return advice
 }
 
 // streamedOutput is the standard output. What was written to it cannot be taken back.
@@ -49,12 +114,19 @@ func (s *streamedOutput) commit() error { return nil }
 func (s *streamedOutput) discard()      {}
 func (s *streamedOutput) failed() bool  { return s.broken }
 
-// openArchive opens an archive that can be read more than once. What comes from a pipe is copied to a temporary file
+// openArchive opens an archive that can be read more than once. What comes from a pipe or a bucket is copied to a temporary file
 // first, which only this process can open.
-func openArchive(cmd *cli.Command, name string) (*os.File, error) {
+func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	p, err := parseFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if p.bucket != "" {
+		return download(ctx, p)
+	}
 	from := cmd.Root().Reader
 	if name != standard {
-		file, err := os.Open(name)
+		file, err := os.Open(p.path)
 		if err != nil {
 			return nil, err
 		}

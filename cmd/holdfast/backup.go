@@ -23,10 +23,14 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/kernel/archive/backup"
+	"holdfast/kernel/replica/logs"
 )
 
 // progressInterval is how often the progress on a terminal changes.
 const progressInterval = 500 * time.Millisecond
+
+// listTimeout is the default timeout of "backup list", which reads every manifest.
+const listTimeout = 5 * time.Minute
 
 func backupCommand() *cli.Command {
 	return &cli.Command{
@@ -36,14 +40,16 @@ func backupCommand() *cli.Command {
 			Name: "create", Usage: "save all tables, or some", Action: backupCreate,
 			Description: "The member at the first of --endpoints writes the files, so file:// is on its\n" +
 				"machine, in one of its --backup-dirs. All tables are saved as they are at one\n" +
-				"moment. Nothing is ever overwritten. The exit code is 1 unless all tables are saved.",
+				"moment. Nothing is ever overwritten. The exit code is 1 unless all tables are saved.\n\n" +
+				"Users, roles, tokens, secrets and whether authentication is on are not saved.\n" +
+				"For a complete backup, use \"holdfast snapshot save\".",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the new backup", Required: true, Local: true},
 				locationFlag(),
 				tablesFlag("save"),
 			},
 		}, {
-			Name: "list", Usage: "list the backups at a location and below it", Action: backupList,
+			Name: "list", Usage: "list the backups at a location and below it, the newest last", Action: backupList,
 			Flags: []cli.Flag{locationFlag()},
 		}, {
 			Name: "status", Usage: "show the running backup of a member, or its last one", Action: backupStatus,
@@ -66,6 +72,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	printWarnings(cmd, result.Warnings)
 	if outputFormat(cmd) == formatJSON {
 		err = printRaw(cmd.Root().Writer, text)
 	} else if result.Status == backup.Completed {
@@ -81,6 +88,15 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	return fail("backup create", request.BackupID, errors.New("saved without "+strings.Join(missing, ", ")), "correct --tables, and choose another --backup-id")
+}
+
+// printWarnings prints a member's warnings to the standard error. With --json they are part of the result.
+func printWarnings(cmd *cli.Command, warnings []string) {
+	for _, w := range warnings {
+		if outputFormat(cmd) != formatJSON {
+			fmt.Fprintf(cmd.Root().ErrWriter, "holdfast %s: warning: %s\n", program.CommandName(cmd), logs.Escape(w))
+		}
+	}
 }
 
 // manageLong sends a request that takes long, and shows its progress on a terminal. A signal ends it.
@@ -152,7 +168,7 @@ func backupProgress(ctx context.Context, c *client.Client) string {
 }
 
 // manageShort sends a request that is answered at once.
-func manageShort(ctx context.Context, cmd *cli.Command, path string, query url.Values, result any) ([]byte, error) {
+func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any) ([]byte, error) {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return nil, err
 	}
@@ -161,7 +177,7 @@ func manageShort(ctx context.Context, cmd *cli.Command, path string, query url.V
 		return nil, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, cmd.Duration("timeout"))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	body, err := c.AntflyLong(ctx, http.MethodGet, path, query, nil)
 	if err == nil {
@@ -186,11 +202,16 @@ func failManage(cmd *cli.Command, c *client.Client, err error) error {
 }
 
 func backupList(ctx context.Context, cmd *cli.Command) error {
-	var list struct{ Backups []backup.Listed }
-	body, err := manageShort(ctx, cmd, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
+	var list backup.Listing
+	timeout := listTimeout
+	if cmd.IsSet("timeout") {
+		timeout = cmd.Duration("timeout")
+	}
+	body, err := manageShort(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
 	if err != nil {
 		return err
 	}
+	printWarnings(cmd, list.Warnings)
 	if outputFormat(cmd) == formatJSON {
 		return printRaw(cmd.Root().Writer, body)
 	}
@@ -206,7 +227,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 
 func backupStatus(ctx context.Context, cmd *cli.Command) error {
 	var p backup.Progress
-	body, err := manageShort(ctx, cmd, "/backup", nil, &p)
+	body, err := manageShort(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &p)
 	if err != nil {
 		return err
 	}

@@ -58,6 +58,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	printWarnings(cmd, started.Warnings)
 	if cmd.Bool("no-wait") {
 		if outputFormat(cmd) == formatJSON {
 			return printRaw(cmd.Root().Writer, body)

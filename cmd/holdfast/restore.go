@@ -28,7 +28,7 @@ func snapshotRestoreCommand() *cli.Command {
 			"run. All keys and values of now are gone afterwards; the members of the cluster stay.\n" +
 			"Watches end: their clients have to read again. A store that is not empty is replaced only\n" +
 			"after a question, or with --yes. If FILE is -, the snapshot is read from the standard input, and\n" +
-			"--yes is needed.\n\n" +
+			"--yes is needed. FILE may also be s3://bucket/key.\n\n" +
 			"With --data-dir, no cluster is contacted. The command creates a new cluster of one member in an\n" +
 			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
 		Flags: []cli.Flag{
@@ -46,16 +46,16 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	if cmd.IsSet("data-dir") {
-		return restoreOffline(cmd, args[0])
+		return restoreOffline(ctx, cmd, args[0])
 	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	file, err := openArchive(cmd, args[0])
+	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err), `name a file that "holdfast snapshot save" made`)
+		return fail("snapshot restore", args[0], plainPath(err), fileAdvice(args[0], `name a file that "holdfast snapshot save" made`))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -92,7 +92,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 }
 
 // restoreOffline creates a cluster of one from the snapshot in the named file.
-func restoreOffline(cmd *cli.Command, name string) error {
+func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err := refuseFlags(cmd, "endpoints", "timeout", "yes"); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func restoreOffline(cmd *cli.Command, name string) error {
 	}
 	var state *kernel.State
 	var meta archive.Meta
-	file, err := openArchive(cmd, name)
+	file, err := openArchive(ctx, cmd, name)
 	if err == nil {
 		defer file.Close()
 		meta, err = archive.Read(file, func(_ archive.Meta, from io.Reader) (err error) {
@@ -111,7 +111,7 @@ func restoreOffline(cmd *cli.Command, name string) error {
 		})
 	}
 	if err != nil {
-		return fail("snapshot restore", name, plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
+		return fail("snapshot restore", name, plainPath(err), "nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 	}
 	if err := cluster.Restore(dir, state); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)

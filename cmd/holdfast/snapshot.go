@@ -31,6 +31,7 @@ func snapshotCommand() *cli.Command {
 				ArgsUsage: "FILE",
 				Description: "FILE is replaced only when the new snapshot is complete, checked and synced to disk.\n" +
 					"It contains all keys and values. Only your user can read it.\n" +
+					"FILE may be s3://bucket/key, with the AWS settings of this shell.\n" +
 					"If FILE is -, the snapshot goes to the standard output, and messages go to the standard\n" +
 					"error. Use it only if the exit code is 0.",
 				Flags: []cli.Flag{
@@ -39,10 +40,11 @@ func snapshotCommand() *cli.Command {
 				Action: snapshotSave,
 			},
 			snapshotRestoreCommand(),
+			snapshotListCommand(),
 			{
 				Name: "inspect", Usage: "check the snapshot in FILE and print its contents",
 				ArgsUsage:   "FILE",
-				Description: "If FILE is -, the snapshot is read from the standard input.",
+				Description: "FILE may be s3://bucket/key. If FILE is -, the snapshot is read from the standard input.",
 				Action:      snapshotInspect,
 			},
 		},
@@ -62,9 +64,9 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	// Create the file first, so that no member writes an archive in vain.
-	file, about, err := createArchive(cmd, args[0])
+	file, about, err := createArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot save", args[0], err, "name a file in a directory that you may write to")
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "name a file in a directory that you may write to"))
 	}
 	defer file.discard()
 	from, err := c.Snapshot(ctx, cmd.Bool("stale"))
@@ -77,7 +79,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return fail("snapshot save", from.Endpoint, err, adviseSave(err, file.failed()))
 	}
 	if err := file.commit(); err != nil {
-		return fail("snapshot save", args[0], err, "see to the disk and the room on it, then save again")
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "see to the disk and the room on it, then save again"))
 	}
 	if outputFormat(cmd) == formatJSON {
 		return printJSON(about, meta)
@@ -118,7 +120,7 @@ func adviseSave(err error, disk bool) string {
 	return "nothing was saved; try again"
 }
 
-func snapshotInspect(_ context.Context, cmd *cli.Command) error {
+func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
 		return err
@@ -126,9 +128,9 @@ func snapshotInspect(_ context.Context, cmd *cli.Command) error {
 	if err := refuseFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}
-	file, err := openArchive(cmd, args[0])
+	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot inspect", args[0], plainPath(err), `name a file that "holdfast snapshot save" made`)
+		return fail("snapshot inspect", args[0], plainPath(err), fileAdvice(args[0], `name a file that "holdfast snapshot save" made`))
 	}
 	defer file.Close()
 	meta, info, err := archive.Verify(file)

@@ -45,6 +45,11 @@ func (h *Handler) createBackup(work context.Context, ctx *fasthttp.RequestCtx, _
 		failBackup(ctx, err)
 		return
 	}
+	if result.Status == backup.Completed {
+		if err := r.RecordSuccess(work, replica.TableBackup, time.Now()); err != nil {
+			h.Backups.Logf("backup %q is complete, but the last-success metric may not show it: %v", request.BackupID, err)
+		}
+	}
 	send(ctx, fasthttp.StatusOK, result)
 }
 
@@ -63,9 +68,7 @@ func (h *Handler) listBackups(work context.Context, ctx *fasthttp.RequestCtx, _ 
 		failBackup(ctx, err)
 		return
 	}
-	send(ctx, fasthttp.StatusOK, struct {
-		Backups []backup.Listed `json:"backups"`
-	}{found})
+	send(ctx, fasthttp.StatusOK, found)
 }
 
 // startRestore answers when the backup is checked. The restore goes on after that.

@@ -3,6 +3,7 @@ package metrics
 import (
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -113,16 +114,10 @@ var httpFamilies = slices.Concat([]family{
 var watchFamilies = slices.Concat(
 	boundedRefusing("holdfast_watchers", "", "Watches that wait on this member.", func(s *scrape) replica.Gauge { return s.member.Watchers }),
 	[]family{
-		{
-			name: "holdfast_backup_last_success_timestamp_seconds", help: "When this member has completed its last backup of tables.",
-			kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) {
-				at := 0.0
-				if !s.http.LastBackup.IsZero() {
-					at = float64(s.http.LastBackup.UnixMilli()) / 1000
-				}
-				emit(at)
-			},
-		},
+		timestamp("holdfast_backup_last_success_timestamp_seconds", "When the cluster completed its last backup of tables.",
+			func(s *scrape) time.Time { return s.http.LastBackup }),
+		timestamp("holdfast_snapshot_last_success_timestamp_seconds", "When the cluster took its last scheduled snapshot.",
+			func(s *scrape) time.Time { return s.http.LastSnapshot }),
 		counter("holdfast_watchers_lagged_total", "Times a watch continued from the history because its client read too slowly.",
 			func(s *scrape) uint64 { return s.member.WatchersLagged }),
 		gauge("holdfast_watch_backlog_limit_events", "How many events may wait for one watcher.",
@@ -133,6 +128,11 @@ var watchFamilies = slices.Concat(
 	bounded("holdfast_watch_queue", "events", "Events that wait for delivery to watchers; applying waits at the limit.",
 		func(s *scrape) replica.Gauge { return s.member.EventQueue }),
 )
+
+// timestamp returns a gauge of seconds since 1970, which is 0 for the zero time.
+func timestamp(name, help string, read func(s *scrape) time.Time) family {
+	return family{name: name, help: help, kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) { emit(float64(max(read(s).UnixMilli(), 0)) / 1000) }}
+}
 
 func emitRequests(emit emit, port string, counts *httpd.RequestCounts) {
 	for m, method := range httpd.Methods {

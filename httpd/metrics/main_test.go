@@ -43,6 +43,8 @@ const (
 	opsAddr    = "n1:4200"
 )
 
+var sources = Sources{Certificates: func() []certs.Expiry { return []certs.Expiry{{File: "n1.crt", NotAfter: time.Unix(1, 0)}} }}
+
 // fixture is a single member with its two ports, on an in-memory network.
 type fixture struct {
 	t       *testing.T
@@ -63,9 +65,7 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	require.NoError(t, err)
 	f.member = m.Replica()
 	f.server = httpd.New(httpd.Config{Replica: f.member, Limits: limits})
-	shown, err := Handler(f.server, Build{Version: "0.0.0-test", Revision: "abc"}, Sources{
-		Certificates: func() []certs.Expiry { return []certs.Expiry{{File: "n1.crt", NotAfter: time.Unix(1, 0)}} },
-	})
+	shown, err := Handler(f.server, Build{Version: "0.0.0-test", Revision: "abc"}, sources)
 	require.NoError(t, err)
 	f.server.HandleMetrics(shown)
 	t.Cleanup(func() { require.NoError(t, m.Close()) })

@@ -188,7 +188,7 @@ func TestMethods(t *testing.T) {
 // A server without a replica shows the metrics of its process, also on the client port if it should.
 func TestWithoutReplica(t *testing.T) {
 	server := httpd.New(httpd.Config{ClientMetrics: true})
-	shown, err := Handler(server, Build{}, Sources{})
+	shown, err := Handler(server, Build{}, sources)
 	require.NoError(t, err)
 	server.HandleMetrics(shown)
 	f := &fixture{t: t, network: transport.NewMemory(), server: server}
@@ -227,7 +227,7 @@ func FuzzLabels(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		parsed := parse(t, pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}}))
+		parsed := parse(t, pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}, sources: sources}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))
 		require.Len(t, parsed, len(families()))
 	})

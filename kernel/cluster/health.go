@@ -19,7 +19,7 @@ func (a *Agent) Health() replica.Health {
 	return a.health.Get(func() replica.Health {
 		h := a.healthOfServers()
 		if warnings := a.cfg.Replica.Warnings; warnings != nil {
-			h.Warn("client agent "+a.cfg.Name, warnings())
+			h.Warn("client agent "+a.cfg.Name, warnings()...)
 		}
 		return h
 	})

@@ -2,6 +2,9 @@ package replica
 
 import (
 	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -54,23 +57,32 @@ func (r *Replica) recordWarnings(body []byte) {
 	r.warnings.byMember = current
 }
 
-// addWarnings adds this member's warnings and, on the leader, those that the followers have reported.
+// addWarnings adds this member's warnings and, on the leader, those that the followers have reported. A warning that
+// several members share is added once.
 func (r *Replica) addWarnings(h *Health) {
 	own := r.ownWarnings()
 	r.warnings.mu.Lock()
 	defer r.warnings.mu.Unlock()
+	members := map[string][]string{} // by warning
 	for i := range h.Members {
-		switch m := &h.Members[i]; {
-		case m.ID == r.cfg.ID:
-			h.Warn(m.label(), own)
-		case time.Since(r.warnings.byMember[m.ID].received) < warningTTL:
-			h.Warn(m.label(), r.warnings.byMember[m.ID].Warnings)
+		m := &h.Members[i]
+		report := r.warnings.byMember[m.ID]
+		if m.ID == r.cfg.ID {
+			report.Warnings = own
+		} else if time.Since(report.received) >= warningTTL {
+			continue
 		}
+		for _, w := range report.Warnings {
+			members[w] = append(members[w], m.label())
+		}
+	}
+	for _, w := range slices.Sorted(maps.Keys(members)) {
+		h.Warn(strings.Join(members[w], ", "), w)
 	}
 }
 
 // Warn adds the warnings of a node, which make a healthy cluster degraded.
-func (h *Health) Warn(node string, warnings []string) {
+func (h *Health) Warn(node string, warnings ...string) {
 	for _, w := range warnings {
 		h.add(Degraded, "%s: %s", node, w)
 	}

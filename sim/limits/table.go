@@ -71,7 +71,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel/archive/keystore", format, "headerBytes", "featureLevel"),
 	fixed("kernel/archive/backup", format, "version", "chunkBytes", "shardBytes", "maxFileNameBytes", "MaxManifestBytes"),
 	fixed("kernel/archive/backup", answered, "MaxIDBytes", "MaxTables", "maxAttempts"),
-	fixed("kernel/archive/backup", absent, "SearchLevels"),
+	fixed("kernel/archive/backup", absent, "tableOverhead", "maxListBytes"),
 	fixed("wal", format, "MaxEntryDataBytes", "frameHeaderBytes", "maxPrefixBytes", "maxFrameBytes", "MaxSegmentBytes", "segmentNameLen", "MaxSnapshotMetaBytes",
 		"snapHeadBytes", "stableHeadBytes", "MaxStableKeys", "MaxStableKeyBytes", "MaxStableValueBytes"),
 	fixed("transport", kind, "protoEnd", "acceptBackoffMax", "maxSimCallBytes"),

@@ -16,8 +16,6 @@ const (
 	// maxAttempts is how many attempts at one backup may be broken off in a location, before the next one is
 	// refused.
 	maxAttempts = 9
-	// maxLeftovers is how many files are searched at once for those of an attempt.
-	maxLeftovers = 100_000
 )
 
 // attempt is the first file that a backup writes, and the last one that it removes. So the files of a member
@@ -97,14 +95,12 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 		return err
 	}
 	for _, suffix := range []string{shardSuffix, metadataSuffix} {
-		names, err := s.Find(ctx, "-"+a.part()+suffix, maxLeftovers)
+		files, err := s.Find(ctx, "-"+a.part()+suffix, false)
 		if err != nil {
 			return err
 		}
-		for _, name := range names {
-			if strings.Contains(name, "/") {
-				continue // another location
-			}
+		for _, f := range files {
+			name := f.Name
 			writer, err := writerOf(ctx, s, name)
 			if err == nil && writer == a.Writer {
 				err = s.Remove(ctx, name)

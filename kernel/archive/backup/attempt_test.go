@@ -85,7 +85,7 @@ func TestRepeatedAfterAKill(t *testing.T) {
 			require.ErrorIs(t, f.createMortal("same", v, files, nil), errDead)
 			list, err := f.List(t.Context(), f.location)
 			require.NoError(t, err)
-			assert.Empty(t, list)
+			assert.Empty(t, list.Backups)
 
 			require.NoError(t, f.createAs(member, v))
 			nodes, err := f.read("n")

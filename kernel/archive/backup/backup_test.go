@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -139,7 +140,6 @@ func TestRoundTrip(t *testing.T) {
 				assert.Contains(t, f.files(), name)
 			}
 			assert.EqualValues(t, len(nodes), f.Progress().Nodes)
-			assert.False(t, f.LastSuccess().IsZero())
 		})
 	}
 }
@@ -159,8 +159,8 @@ func TestFilesOfOneBackupDiffer(t *testing.T) {
 		assert.ElementsMatch(t, allNodes(v), nodes)
 		found, err := f.List(t.Context(), f.location)
 		require.NoError(t, err)
-		assert.Len(t, found, 1)
-		assert.Empty(t, f.logged.String(), "no other file looks like a manifest")
+		assert.Len(t, found.Backups, 1)
+		assert.Empty(t, found.Warnings, "no other file looks like a manifest")
 	}
 }
 
@@ -180,8 +180,7 @@ func TestNamedTables(t *testing.T) {
 	f := newFixture(t)
 	result, err := f.create("n", someView(t), "users", "none", "_root", "none")
 	require.NoError(t, err)
-	assert.Equal(t, &Result{"n", someView(t).Index, []TableResult{{"_root", Completed, ""}, {"users", Completed, ""}, {"none", Failed, "there is no such table"}}, Partial}, result)
-	assert.True(t, f.LastSuccess().IsZero(), "it was not complete")
+	assert.Equal(t, &Result{"n", someView(t).Index, []TableResult{{"_root", Completed, ""}, {"users", Completed, ""}, {"none", Failed, "there is no such table"}}, Partial, []string{omitted}}, result)
 	assert.Len(t, f.files(), 5)
 
 	_, err = f.create("m", someView(t), "none")
@@ -454,6 +453,25 @@ func TestNameIsWrong(t *testing.T) {
 	}
 }
 
+// List returns every backup, ordered by time and not by name.
+func TestListIsComplete(t *testing.T) {
+	f := newFixture(t)
+	const count = 1100
+	for i := range count {
+		m := Manifest{BackupID: fmt.Sprint(i), Timestamp: time.Unix(int64(i), 0).UTC(), Format: version}
+		var err error
+		m.SHA256, err = m.sum()
+		require.NoError(t, err)
+		content, err := json.Marshal(m)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName(m.BackupID)), content, 0o600))
+	}
+	list, err := f.List(t.Context(), f.location)
+	require.NoError(t, err)
+	require.Len(t, list.Backups, count)
+	assert.Equal(t, "1099", list.Backups[count-1].BackupID)
+}
+
 // List finds backups in the directories below, each with its own location. It skips what is none.
 func TestList(t *testing.T) {
 	f := newFixture(t)
@@ -469,7 +487,7 @@ func TestList(t *testing.T) {
 	list, err := f.List(t.Context(), top)
 	require.NoError(t, err)
 	var found []string
-	for _, l := range list {
+	for _, l := range list.Backups {
 		found = append(found, l.BackupID+" "+strings.TrimPrefix(l.Location, top))
 		if l.BackupID == "n/1" {
 			assert.Equal(t, []string{"users"}, l.Tables)
@@ -479,8 +497,8 @@ func TestList(t *testing.T) {
 			assert.Len(t, nodes, 5)
 		}
 	}
-	assert.ElementsMatch(t, []string{"n/1 ", "n/1 /2026/day%20one%25", "n/1 /1/2/3/4/5"}, found)
-	assert.Contains(t, f.logged.String(), "4 manifests are damaged")
+	assert.ElementsMatch(t, []string{"n/1 ", "n/1 /2026/day%20one%25", "n/1 /1/2/3/4/5", "n/1 /1/2/3/4/5/6"}, found)
+	assert.Len(t, list.Warnings, 4)
 	_, err = f.List(t.Context(), top+"/none")
 	assert.ErrorContains(t, err, "no such file or directory")
 }

@@ -29,10 +29,9 @@ type Backups struct {
 	// Logf logs messages for the operator.
 	Logf func(format string, args ...any)
 
-	mu          sync.Mutex
-	progress    Progress
-	before      Progress // of the previous backup
-	lastSuccess time.Time
+	mu       sync.Mutex
+	progress Progress
+	before   Progress // of the previous backup
 }
 
 // Progress describes the backup that a member is making, or its last one.
@@ -58,14 +57,6 @@ func (b *Backups) Progress() Progress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.progress
-}
-
-// LastSuccess returns when the last complete backup ended, or the zero time if there was none since the
-// start of this member.
-func (b *Backups) LastSuccess() time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lastSuccess
 }
 
 // begin takes the place of the only backup.
@@ -99,9 +90,6 @@ func (b *Backups) end(status string, err error) {
 	b.progress.Status, b.progress.Ended = status, &now
 	if err != nil {
 		b.progress.Error = err.Error()
-	}
-	if status == Completed {
-		b.lastSuccess = now
 	}
 }
 

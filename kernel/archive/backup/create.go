@@ -34,7 +34,13 @@ type Result struct {
 	Tables []TableResult     `json:"tables"`
 	// Status is Completed, or Partial if one of the named tables does not exist.
 	Status string `json:"status"`
+	// Warnings state what the backup omits.
+	Warnings []string `json:"warnings"`
 }
+
+// omitted is the warning of every backup and restore of tables.
+const omitted = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is on; ` +
+	`"holdfast snapshot save" includes them`
 
 // TableResult says what became of a table.
 type TableResult struct {
@@ -87,7 +93,7 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		attempt: attempt{BackupID: r.BackupID, Writer: writer, Member: member, Started: now},
 		manifest: Manifest{
 			BackupID: r.BackupID, Timestamp: now.Truncate(time.Second), AntflyVersion: antflyVersion, HoldfastVersion: b.Version,
-			Format: version, Index: v.Index, ClusterTime: v.Clock.Now,
+			Format: version, Index: v.Index, ClusterTime: v.Clock.Now, AuthEnabled: v.Access.Enabled,
 		},
 	}
 	if v.FeatureLevel >= kernel.RecoveryLevel {
@@ -106,7 +112,10 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 }
 
 func newResult(m *Manifest, tables []table, missing []string) *Result {
-	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed}
+	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omitted}}
+	if m.AuthEnabled {
+		result.Warnings = append(result.Warnings, "authentication is on here, but a new cluster that is restored from this backup is open to all clients")
+	}
 	for _, t := range tables {
 		result.Tables = append(result.Tables, TableResult{Name: t.name, Status: Completed})
 	}

@@ -67,6 +67,19 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		name, strings.Join(allowed, ", "))
 }
 
+// OpenDirectory opens an existing directory, given by its absolute path. A caller that creates files identifies itself with
+// a writer that no running process shares. A file that an earlier process of this writer left incomplete is removed.
+func OpenDirectory(name, writer string) (Storage, error) {
+	root, err := os.OpenRoot(name)
+	if err != nil {
+		return nil, err
+	}
+	if writer != "" {
+		_ = root.Remove(temporaryName(writer)) // if it remains, Create fails
+	}
+	return &directory{root, ".", writer}, nil
+}
+
 // plain removes the operation and the path from an error of package os.
 func plain(err error) error {
 	var path *fs.PathError
@@ -188,8 +201,8 @@ func (d *directory) Remove(_ context.Context, name string) error {
 	return d.sync()
 }
 
-// Find implements Storage. It skips directories that this process may not read.
-func (d *directory) Find(ctx context.Context, suffix string, limit int) (found []string, err error) {
+// Find implements Storage.
+func (d *directory) Find(ctx context.Context, suffix string, recursive bool) (found []File, err error) {
 	files, err := fs.Sub(d.root.FS(), d.path)
 	if err != nil {
 		return nil, err
@@ -198,18 +211,23 @@ func (d *directory) Find(ctx context.Context, suffix string, limit int) (found [
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil && name == ".":
+		case name == ".":
 			return err
-		case err != nil:
+		case entry.IsDir() && (!recursive || entry.Name() == "lost+found"):
 			return fs.SkipDir
-		case entry.IsDir() && strings.Count(name, "/") >= SearchLevels:
-			return fs.SkipDir
-		case entry.IsDir() || !strings.HasSuffix(name, suffix):
+		case err == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
 			return nil
+		case len(found) == MaxFound:
+			return ErrTooMany
 		}
-		if found = append(found, name); len(found) == limit {
-			return fs.SkipAll
+		f := File{Name: name, Err: err}
+		if err == nil {
+			var info fs.FileInfo
+			if info, f.Err = fs.Stat(files, name); f.Err == nil {
+				f.Size, f.Modified = info.Size(), info.ModTime()
+			}
 		}
+		found = append(found, f)
 		return nil
 	})
 	return found, err

@@ -1,13 +1,35 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io/fs"
+	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"holdfast/kernel"
 )
 
-// MaxListed is the highest number of backups that List returns.
-const MaxListed = 1000
+const (
+	// listReaders is how many manifests List reads concurrently. Each costs a round trip to a bucket.
+	listReaders = 32
+	// maxListBytes limits the table names in a listing, each counted with tableOverhead.
+	maxListBytes  = 64 << 20
+	tableOverhead = 16
+)
+
+// Listing is the result of List.
+type Listing struct {
+	// Backups are ordered by time, the newest last.
+	Backups []Listed `json:"backups"`
+	// Warnings name the manifests and directories that were skipped, and why.
+	Warnings []string `json:"warnings,omitempty"`
+}
 
 // Listed is a backup that List has found.
 type Listed struct {
@@ -19,36 +41,70 @@ type Listed struct {
 	AntflyVersion string `json:"antfly_version"`
 }
 
-// List returns the backups at a location and below it. It skips manifests that are damaged, and logs how
-// many there were.
-func (b *Backups) List(ctx context.Context, location string) (found []Listed, err error) {
+// List returns all backups at a location and below it. It skips, with a warning, what is damaged or not readable by this
+// member. Any other failure is an error, and so is a listing that is too large: it is never truncated.
+func (b *Backups) List(ctx context.Context, location string) (_ *Listing, err error) {
 	s, err := b.Locations.open(ctx, location, "")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	names, err := s.Find(ctx, manifestSuffix, MaxListed)
+	files, err := s.Find(ctx, manifestSuffix, true)
 	if err != nil {
 		return nil, err
 	}
-	found, damaged := []Listed{}, 0
-	for _, name := range names {
-		m, err := readManifest(ctx, s, name)
-		if err != nil && ctx.Err() != nil {
-			return nil, err
+	listed, err := readListed(ctx, s, location, files)
+	if err != nil {
+		return nil, err
+	}
+	l := &Listing{Backups: []Listed{}}
+	for i, f := range files {
+		if f.Err != nil {
+			l.Warnings = append(l.Warnings, "skipped "+below(location, f.Name)+": "+plain(f.Err).Error())
+		} else {
+			l.Backups = append(l.Backups, listed[i])
 		}
-		if err != nil {
-			damaged++
+	}
+	slices.SortFunc(l.Backups, func(a, b Listed) int {
+		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID), cmp.Compare(a.Location, b.Location))
+	})
+	return l, nil
+}
+
+// readListed reads manifests concurrently. It sets Err for each file that is skipped.
+func readListed(ctx context.Context, s Storage, location string, files []File) ([]Listed, error) {
+	listed := make([]Listed, len(files))
+	memory := semaphore.NewWeighted(MaxManifestBytes)
+	var total atomic.Int64
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(listReaders)
+	for i := range files {
+		f := &files[i]
+		if f.Err != nil {
 			continue
 		}
-		tables := []string{}
-		for _, t := range m.Tables {
-			tables = append(tables, t.Name)
-		}
-		found = append(found, Listed{m.BackupID, m.Timestamp, tables, parent(location, name), m.AntflyVersion})
+		group.Go(func() error {
+			size := min(max(f.Size, 0), MaxManifestBytes)
+			if err := memory.Acquire(ctx, size); err != nil {
+				return err
+			}
+			defer memory.Release(size)
+			m, err := readManifest(ctx, s, f.Name)
+			if errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+				f.Err = err
+				return nil
+			} else if err != nil {
+				return err
+			}
+			listed[i] = Listed{m.BackupID, m.Timestamp, make([]string, 0, len(m.Tables)), parent(location, f.Name), m.AntflyVersion}
+			for _, t := range m.Tables {
+				listed[i].Tables = append(listed[i].Tables, t.Name)
+				if total.Add(int64(len(t.Name)+tableOverhead)) > maxListBytes {
+					return ErrTooMany
+				}
+			}
+			return nil
+		})
 	}
-	if damaged > 0 {
-		b.Logf("list backups: %s: %d manifests are damaged or of a newer holdfast, and were skipped", location, damaged)
-	}
-	return found, nil
+	return listed, group.Wait()
 }

@@ -50,13 +50,16 @@ type Manifest struct {
 	// would compute another checksum.
 	Lineage string  `json:"lineage,omitempty"`
 	Tables  []Table `json:"tables"`
+	// AuthEnabled records that authentication was on. It only causes a warning, and is not covered by the checksum, so that
+	// builds without this field can read the manifest.
+	AuthEnabled bool `json:"auth_enabled,omitempty"`
 	// SHA256 is the checksum of the manifest without this field: see sum.
 	SHA256 string `json:"sha256"`
 }
 
 // sum returns the checksum of the manifest: that of its JSON with an empty SHA256.
 func (m Manifest) sum() (string, error) {
-	m.SHA256 = ""
+	m.SHA256, m.AuthEnabled = "", false
 	content, err := json.Marshal(&m)
 	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:]), err

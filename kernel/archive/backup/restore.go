@@ -34,6 +34,8 @@ type RestoreResult struct {
 	Revision uint64        `json:"revision"`
 	Tables   []TableResult `json:"tables"`
 	Status   string        `json:"status"`
+	// Warnings state what the restore omits.
+	Warnings []string `json:"warnings"`
 }
 
 // triggered is the status of a restore that has begun.
@@ -59,7 +61,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 	if err != nil {
 		return nil, err
 	}
-	result := &RestoreResult{JobID: job.ID, Status: triggered}
+	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: p.Warnings}
 	for _, t := range p.Tables {
 		status := triggered
 		if t.State == Skipped {
@@ -153,6 +155,10 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	p := &RestoreProgress{
 		BackupID: request.BackupID, Location: request.Location, Mode: request.Mode,
 		Status: Running, Started: time.Now().UTC(), Tables: []TableProgress{},
+	}
+	p.Warnings = []string{omitted}
+	if s.manifest.AuthEnabled && !view.Access.Enabled {
+		p.Warnings = append(p.Warnings, `authentication was on when this backup was created, but it is off here, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
 	}
 	if err := p.checkTargets(view, tables); err != nil {
 		return nil, err

@@ -69,6 +69,8 @@ type RestoreProgress struct {
 	Started time.Time       `json:"started"`
 	Ended   *time.Time      `json:"ended,omitempty"`
 	Tables  []TableProgress `json:"tables"`
+	// Warnings state what the restore omits.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // TableProgress describes a table of a restore.

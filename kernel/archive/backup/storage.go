@@ -7,10 +7,11 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"time"
 )
 
 // Storage is a place for backups, such as a directory. Names are relative to it. Files below it have
-// names with slashes. One goroutine uses it at a time.
+// names with slashes. Open may be called concurrently; otherwise one goroutine uses it at a time.
 type Storage interface {
 	// Create makes a file of what write writes. It exists only when Create has returned nil, and is then
 	// complete and durable. The error wraps fs.ErrExist if there is a file of this name, which is left as
@@ -20,15 +21,27 @@ type Storage interface {
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	// Remove removes a file that Create made. If there is none, the error is nil or wraps fs.ErrNotExist.
 	Remove(ctx context.Context, name string) error
-	// Find returns the files whose names end with a suffix, at most limit of them. It searches
-	// directories to a depth of SearchLevels.
-	Find(ctx context.Context, suffix string, limit int) ([]string, error)
+	// Find returns the files whose names end with a suffix, with recursive also those in all directories below. It
+	// returns ErrTooMany if there are more than MaxFound.
+	Find(ctx context.Context, suffix string, recursive bool) ([]File, error)
 	// Close ends the use of the storage.
 	Close() error
 }
 
-// SearchLevels is how many directories deep Storage.Find searches.
-const SearchLevels = 5
+// File is a result of Storage.Find.
+type File struct {
+	Name     string
+	Size     int64 // in bytes
+	Modified time.Time
+	// Err is set for a file or directory that could not be examined.
+	Err error
+}
+
+// MaxFound limits the result of Storage.Find.
+const MaxFound = 100_000
+
+// ErrTooMany is returned in place of a listing that is too large.
+var ErrTooMany = refuse("the location contains too many files to list; specify a directory below it, or delete old backups")
 
 // Locations opens the storage of a location, which is a URL.
 type Locations struct {

@@ -2,16 +2,14 @@ package bucket
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -21,7 +19,7 @@ import (
 )
 
 const (
-	// partBytes is the size of the parts of an upload. Two parts are in memory.
+	// partBytes is the size of the parts of an upload. One part is in memory.
 	partBytes = 8 << 20
 	// maxTries limits the attempts of each request.
 	maxTries = 5
@@ -31,40 +29,61 @@ const (
 	settleTimeout = 3 * stallTime
 	// writerKey names the metadata by which a file's writer recognizes it.
 	writerKey = "Holdfast-Writer"
-
-	amazon = "https://s3.amazonaws.com"
 )
 
 // storage is a backup.Storage in a bucket, below a prefix.
 type storage struct {
 	confidential
-	client    *minio.Client
+	client    minio.Core
 	transport *http.Transport
 	bucket    string
 	prefix    string // empty or with a slash at its end
-	// first has the beginning of the file that is written. It is kept for the next one.
-	first bytes.Buffer
+	// buffer holds the part that is being uploaded.
+	buffer bytes.Buffer
+	// unconditional is set once the service has rejected a conditional request as unsupported.
+	unconditional bool
 }
 
-// Open opens a path in a bucket. It sends no request. The secrets are looked up anew each time.
-func (secret Secret) Open(_ context.Context, bucket, path string) (backup.Storage, error) {
-	return secret.open(bucket, path, stallTime)
-}
-
-func (secret Secret) open(bucket, path string, stall time.Duration) (backup.Storage, error) {
-	access, values, err := secret.credentials()
+// Open opens a path in a bucket. It sends no request to the bucket. Secrets and settings are read again each time.
+func (secret Secret) Open(ctx context.Context, bucket, path string) (backup.Storage, error) {
+	s, err := secret.open(ctx, bucket, path, stallTime)
 	if err != nil {
 		return nil, err
 	}
-	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), amazon)
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("AWS_ENDPOINT_URL: not a URL; set it like https://s3.example.com") // it could have a password
+	return s, nil
+}
+
+// Put stores what r contains under a key. It atomically replaces an existing object.
+func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) error {
+	s, err := secret.open(ctx, bucket, "", stallTime)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	writer := rand.Text()
+	if err := s.upload(ctx, key, writer, true, r); err != nil {
+		if settled := s.settle(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
+			return settled
+		}
+		return s.plain(err) // the previous object is still there
+	}
+	return nil
+}
+
+func (secret Secret) open(ctx context.Context, bucket, path string, stall time.Duration) (*storage, error) {
+	settings, err := readSettings()
+	if err != nil {
+		return nil, err
+	}
+	access, values, err := secret.credentials(ctx, settings.roleARN)
+	if err != nil {
+		return nil, err
 	}
 	s := &storage{confidential: values, transport: newTransport(stall), bucket: bucket}
-	s.client, err = minio.New(u.Host, &minio.Options{
-		Creds: access, Secure: u.Scheme == "https", Transport: repeatable{s.transport}, MaxRetries: maxTries,
-		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.authorities}
+	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
+		Creds: access, Secure: settings.endpoint.Scheme == "https", Transport: repeatable{s.transport}, MaxRetries: maxTries,
+		Region: settings.region, BucketLookup: settings.lookup,
 	})
 	if err != nil {
 		return nil, err
@@ -76,7 +95,16 @@ func (secret Secret) open(bucket, path string, stall time.Duration) (backup.Stor
 }
 
 // Create implements backup.Storage. S3 shows an object only when it is complete.
+//
+// Some services reject or ignore conditional requests, so Create first checks that the name is free. On such a service,
+// two concurrent writers of one name can both succeed.
 func (s *storage) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	// Without permission to list the bucket, a free name is reported as forbidden.
+	if _, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{}); err == nil {
+		return fs.ErrExist
+	} else if err := s.plain(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
 	r, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
@@ -85,7 +113,7 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 		_ = w.CloseWithError(err) // never fails
 	}()
 	writer := rand.Text()
-	err := s.upload(ctx, name, writer, r)
+	err := s.upload(ctx, name, writer, false, r)
 	_ = r.Close() // so that write ends
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
 		return failed
@@ -94,21 +122,6 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 		return nil
 	}
 	return s.settle(ctx, name, writer, err)
-}
-
-// upload sends a file, in several parts if it is longer than one.
-func (s *storage) upload(ctx context.Context, name, writer string, r io.Reader) error {
-	options := minio.PutObjectOptions{PartSize: partBytes, NumThreads: 1, UserMetadata: map[string]string{writerKey: writer}}
-	options.SetMatchETagExcept("*")
-	s.first.Reset()
-	n, err := io.CopyN(&s.first, r, partBytes)
-	switch {
-	case errors.Is(err, io.EOF):
-		_, err = s.client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(s.first.Bytes()), n, options)
-	case err == nil:
-		_, err = s.client.PutObject(ctx, s.bucket, s.prefix+name, io.MultiReader(&s.first, r), -1, options)
-	}
-	return err
 }
 
 // settle finds out what an upload that ended with err has left. The answer to a successful request may be
@@ -122,7 +135,7 @@ func (s *storage) settle(ctx context.Context, name, writer string, err error) er
 		return nil
 	case failed == nil:
 		return fmt.Errorf("%w: %w", fs.ErrExist, s.hide(err))
-	case errors.Is(s.plain(failed), fs.ErrNotExist):
+	case errors.Is(s.plain(failed), fs.ErrNotExist) || errors.Is(s.plain(err), fs.ErrPermission):
 		return s.plain(err)
 	}
 	return fmt.Errorf("%w; nobody knows whether it was written: %w", s.plain(err), s.plain(failed))
@@ -130,7 +143,7 @@ func (s *storage) settle(ctx context.Context, name, writer string, err error) er
 
 // Open implements backup.Storage.
 func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	o := &object{confidential: s.confidential, ctx: ctx, client: minio.Core{Client: s.client}, bucket: s.bucket, key: s.prefix + name}
+	o := &object{confidential: s.confidential, ctx: ctx, client: s.client, bucket: s.bucket, key: s.prefix + name}
 	if err := o.connect(); err != nil {
 		return nil, err
 	}
@@ -143,22 +156,19 @@ func (s *storage) Remove(ctx context.Context, name string) error {
 }
 
 // Find implements backup.Storage.
-func (s *storage) Find(ctx context.Context, suffix string, limit int) (found []string, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the listing
-	for o := range s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix, Recursive: true}) {
-		if o.Err != nil {
+func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (found []backup.File, err error) {
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix, Recursive: recursive}) {
+		switch {
+		case o.Err != nil:
 			return nil, s.plain(o.Err)
-		}
-		name := strings.TrimPrefix(o.Key, s.prefix)
-		if !strings.HasSuffix(name, suffix) || strings.Count(name, "/") > backup.SearchLevels {
+		case !strings.HasSuffix(o.Key, suffix):
 			continue
+		case len(found) == backup.MaxFound:
+			return nil, backup.ErrTooMany
 		}
-		if found = append(found, name); len(found) == limit {
-			break
-		}
+		found = append(found, backup.File{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified})
 	}
-	return found, nil
+	return found, context.Cause(ctx) // the iterator ends without an error when ctx does
 }
 
 // Close implements backup.Storage.

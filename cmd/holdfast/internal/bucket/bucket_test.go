@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -24,13 +23,11 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/archive/keystore"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fromEnvironment finds secrets in the environment only.
-var fromEnvironment = Secret(func(name string) (string, error) { return os.Getenv(keystore.EnvironmentName(name)), nil })
+var fromEnvironment = Secret(Environment)
 
 // service is an S3 service behind a proxy with faults.
 type service struct {
@@ -97,7 +94,7 @@ const testBucket = "backups"
 const shortStall = 4 * time.Second
 
 func openTest(t *testing.T, path string, stall time.Duration) backup.Storage {
-	st, err := fromEnvironment.open(testBucket, path, stall)
+	st, err := fromEnvironment.open(t.Context(), testBucket, path, stall)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, st.Close()) })
 	return st
@@ -140,7 +137,7 @@ func TestStoredCredentials(t *testing.T) {
 	for _, id = range []string{"first", "second"} {
 		st, err := secret.Open(t.Context(), testBucket, "")
 		require.NoError(t, err)
-		_, err = st.Find(t.Context(), "", 1)
+		_, err = st.Find(t.Context(), "", true)
 		require.NoError(t, err)
 		require.Contains(t, sent, "Credential="+id+"/")
 		require.NoError(t, st.Close())
@@ -194,6 +191,13 @@ func TestFaults(t *testing.T) {
 			_, _ = io.WriteString(w, "<Er")
 			_ = http.NewResponseController(w).Flush()
 			panic(http.ErrAbortHandler)
+		},
+		"rejects conditions": func(w http.ResponseWriter, r *http.Request, _ int) bool {
+			conditional := r.Header.Get("If-None-Match") != ""
+			if conditional {
+				w.WriteHeader(http.StatusNotImplemented)
+			}
+			return conditional
 		},
 		"loses answers": func(w http.ResponseWriter, r *http.Request, number int) bool {
 			if number == 1 && r.Method == http.MethodPut {
@@ -271,7 +275,7 @@ func TestBackup(t *testing.T) {
 	require.NoError(t, err)
 	b := &backup.Backups{
 		Locations: backup.Locations{S3: func(_ context.Context, bucket, path string) (backup.Storage, error) {
-			return fromEnvironment.open(bucket, path, stallTime)
+			return fromEnvironment.open(t.Context(), bucket, path, stallTime)
 		}},
 		Logf: t.Logf,
 	}
@@ -302,8 +306,9 @@ func TestBackup(t *testing.T) {
 	require.ErrorContains(t, create("n"), "shard-1-_root-n.tar.zst was written, and cannot be removed")
 	s.setFault(nil)
 	require.NoError(t, create("m"))
-	list, err := b.List(t.Context(), "s3://backups/")
+	listing, err := b.List(t.Context(), "s3://backups/")
 	require.NoError(t, err)
+	list := listing.Backups
 	require.Len(t, list, 1)
 	assert.Equal(t, "s3://backups/x/y m [_root users]", fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
 }
@@ -322,7 +327,7 @@ func TestErrorsHideCredentials(t *testing.T) {
 		return true
 	})
 	_, openErr := st.Open(t.Context(), "n")
-	_, findErr := st.Find(t.Context(), "n", 1)
+	_, findErr := st.Find(t.Context(), "n", true)
 	for what, err := range map[string]error{
 		"open": openErr, "find": findErr, "remove": st.Remove(t.Context(), "n"), "create": st.Create(t.Context(), "n", writing([]byte("x"))),
 	} {

@@ -35,8 +35,11 @@ func (c confidential) hide(err error) error {
 
 // plain turns the service's errors into those that backup.Storage promises.
 func (c confidential) plain(err error) error {
-	if response := minio.ToErrorResponse(err); response.StatusCode == http.StatusNotFound && response.Code == minio.NoSuchKey {
+	switch response := minio.ToErrorResponse(err); {
+	case response.StatusCode == http.StatusNotFound && response.Code == minio.NoSuchKey:
 		return fmt.Errorf("%w: %w", fs.ErrNotExist, c.hide(err))
+	case response.StatusCode == http.StatusForbidden:
+		return fmt.Errorf("%w: %w", fs.ErrPermission, c.hide(err))
 	}
 	return c.hide(err)
 }

@@ -1,8 +1,14 @@
 package bucket
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -11,6 +17,12 @@ import (
 
 // Secret returns the value of a secret, as [keystore.Keystore.Resolve] does.
 type Secret func(name string) (string, error)
+
+// Environment is a Secret for programs without a keystore: it reads only the environment.
+func Environment(name string) (string, error) { return os.Getenv(keystore.EnvironmentName(name)), nil }
+
+// roleTimeout limits the lookup of the machine's role. Outside of AWS, the metadata service often does not respond.
+const roleTimeout = 5 * time.Second
 
 // The names of the secrets that give access to buckets. If they are not stored, they are in the environment
 // variables that AWS' tools use.
@@ -22,7 +34,7 @@ const (
 
 // credentials returns what gives access to a bucket: the secrets, or else a file with credentials, or the
 // role of the machine. A secret that is stored and cannot be read here is an error. confidential has the values.
-func (secret Secret) credentials() (_ *credentials.Credentials, values confidential, err error) {
+func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *credentials.Credentials, values confidential, err error) {
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
@@ -41,7 +53,43 @@ func (secret Secret) credentials() (_ *credentials.Credentials, values confident
 	case found[secretAccessKey] != "":
 		return nil, nil, halfMissing(accessKeyID, secretAccessKey)
 	}
-	return credentials.NewChainCredentials([]credentials.Provider{&credentials.FileAWSCredentials{}, &credentials.IAM{}}), values, nil
+	if roleARN != "" {
+		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"", profileName())
+	}
+	access, err := ambientCredentials(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("credentials: %w", err)
+	}
+	v, err := access.GetWithContext(nil) // cached
+	return access, append(values, v.AccessKeyID, v.SecretAccessKey, v.SessionToken), err
+}
+
+// ambientCredentials returns the credentials of the profile, or else of the machine's role. Like the AWS tools, it never falls
+// back to anonymous requests, or from a profile that was selected explicitly.
+func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
+	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+	defer cancel()
+	lookup := &credentials.CredContext{Client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}, Context: ctx}
+	profile := credentials.NewFileAWSCredentials("", profileName())
+	v, profileErr := profile.GetWithContext(lookup)
+	switch {
+	case profileErr == nil && v.AccessKeyID != "":
+		return profile, nil
+	case profileErr != nil && profileName() != "default":
+		return nil, fmt.Errorf("profile %s: %w", profileName(), profileErr)
+	}
+	roleErr := errors.New("AWS_EC2_METADATA_DISABLED is set")
+	container := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") + os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") + os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+	if container != "" || !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+		role := credentials.NewIAM("")
+		if _, roleErr = role.GetWithContext(lookup); roleErr == nil {
+			return role, nil
+		}
+	}
+	if profileErr != nil && !errors.Is(profileErr, fs.ErrNotExist) {
+		roleErr = fmt.Errorf("%w; default profile: %w", roleErr, profileErr)
+	}
+	return nil, fmt.Errorf("none found (role of this machine: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
 }
 
 func halfMissing(name, other string) error {

@@ -16,6 +16,7 @@ func newTransport(stall time.Duration) *http.Transport {
 	dialer := &net.Dialer{Timeout: stall}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: stall, ResponseHeaderTimeout: stall, IdleConnTimeout: stall,
+		MaxIdleConnsPerHost: 32, // for the concurrent reads of a listing
 		// The library decides about compression.
 		DisableCompression: true,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -1,0 +1,88 @@
+package bucket
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+	"gopkg.in/ini.v1"
+)
+
+const amazon = "https://s3.amazonaws.com"
+
+// settings are what the AWS tools read from the environment and their configuration file, except credentials.
+type settings struct {
+	endpoint    *url.URL
+	region      string
+	lookup      minio.BucketLookupType
+	authorities *x509.CertPool // nil: those of the operating system
+	roleARN     string         // of the profile
+}
+
+// readSettings reads the settings. Variables take precedence over the profile.
+func readSettings() (s settings, err error) {
+	home, _ := os.UserHomeDir() // without a home there is no default file
+	name := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
+	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true}, name)
+	if errors.Is(err, os.ErrPermission) && os.Getenv("AWS_CONFIG_FILE") == "" { // as under systemd's ProtectHome
+		file, err = ini.Empty(), nil
+	}
+	if err != nil {
+		return s, fmt.Errorf("%s: not a readable AWS configuration file; correct it", name) // the cause may quote a secret
+	}
+	profile := file.Section("profile " + profileName())
+	if profileName() == "default" && len(profile.Keys()) == 0 {
+		profile = file.Section("default")
+	}
+	value := func(key string) string { return profile.Key(key).String() }
+	s.region, s.roleARN = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region")), value("role_arn")
+	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
+		nested(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
+	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), value("ignore_configured_endpoint_urls")), "true") {
+		endpoint = amazon
+	}
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" || u.User != nil || u.RawQuery != "" {
+		// The URL could contain a password.
+		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url: not a URL with only a host and port; set it like https://s3.example.com")
+	}
+	if s.endpoint = u; endpoint != amazon {
+		s.region = cmp.Or(s.region, "us-east-1") // other services often cannot be queried for a bucket's region
+	}
+	switch style := nested(profile, "addressing_style"); style {
+	case "", "auto":
+	case "path":
+		s.lookup = minio.BucketLookupPath
+	case "virtual":
+		s.lookup = minio.BucketLookupDNS
+	default:
+		return s, fmt.Errorf("%s: unknown addressing_style %q; use auto, path or virtual", name, style)
+	}
+	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), value("ca_bundle")); bundle != "" {
+		content, err := os.ReadFile(bundle)
+		if s.authorities = x509.NewCertPool(); err != nil || !s.authorities.AppendCertsFromPEM(content) {
+			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", bundle, cmp.Or(err, errors.New("it contains no certificate")))
+		}
+	}
+	return s, nil
+}
+
+func profileName() string {
+	return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
+}
+
+// nested returns a setting from the indented lines below "s3 =" in a section.
+func nested(section *ini.Section, name string) string {
+	for _, line := range section.Key("s3").NestedValues() {
+		if key, value, _ := strings.Cut(line, "="); strings.TrimSpace(key) == name {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,100 @@
+package bucket
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// upload sends a file, in several parts if it is longer than one. Unless it may replace an object, the request that
+// creates the object is conditional.
+//
+// Bodies are sent as they are, with their checksums in headers. Several services reject or corrupt the aws-chunked
+// encoding and the checksum trailers that the library's own upload uses.
+func (s *storage) upload(ctx context.Context, name, writer string, replace bool, r io.Reader) error {
+	key := s.prefix + name
+	options := minio.PutObjectOptions{UserMetadata: map[string]string{writerKey: writer}, DisableContentSha256: true}
+	p, err := s.readPart(r)
+	if err != nil {
+		return err
+	}
+	if p.Size() < partBytes {
+		return s.conditionally(options, replace, func(o minio.PutObjectOptions) error {
+			_, err := s.client.PutObject(ctx, s.bucket, key, io.NewSectionReader(p, 0, p.Size()), p.Size(), p.md5, p.sha256, o)
+			return err
+		})
+	}
+	id, err := s.client.NewMultipartUpload(ctx, s.bucket, key, options)
+	if err != nil {
+		return err
+	}
+	var parts []minio.CompletePart
+	for err == nil && p.Size() > 0 {
+		var sent minio.ObjectPart
+		sent, err = s.client.PutObjectPart(ctx, s.bucket, key, id, len(parts)+1, p, p.Size(),
+			minio.PutObjectPartOptions{Md5Base64: p.md5, Sha256Hex: p.sha256, DisableContentSha256: true})
+		if err == nil {
+			parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: sent.ETag})
+			p, err = s.readPart(r)
+		}
+	}
+	if err == nil {
+		err = s.conditionally(minio.PutObjectOptions{}, replace, func(o minio.PutObjectOptions) error {
+			_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, key, id, parts, o)
+			return err
+		})
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTime)
+		defer cancel()
+		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, id) // err is the cause; leftover parts are invisible
+	}
+	return err
+}
+
+// conditionally sends a request with If-None-Match, and again without it if the service does not implement that.
+func (s *storage) conditionally(plain minio.PutObjectOptions, replace bool, send func(minio.PutObjectOptions) error) error {
+	if !replace && !s.unconditional {
+		conditional := plain
+		conditional.SetMatchETagExcept("*")
+		err := send(conditional)
+		// Besides 501, services respond with 400 and various codes to a header that they do not support.
+		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusNotImplemented && !isUnsupported(err) {
+			return err
+		}
+		s.unconditional = true
+	}
+	return send(plain)
+}
+
+func isUnsupported(err error) bool {
+	switch minio.ToErrorResponse(err).Code {
+	case minio.NotImplemented, minio.InvalidArgument, "InvalidRequest", "UnsupportedHeader":
+		return true
+	}
+	return false
+}
+
+// part is the body of one request, with its checksums as S3 encodes them.
+type part struct {
+	*bytes.Reader
+	md5, sha256 string
+}
+
+// readPart reads up to partBytes. The result is valid until the next call.
+func (s *storage) readPart(r io.Reader) (part, error) {
+	s.buffer.Reset()
+	if _, err := io.CopyN(&s.buffer, r, partBytes); err != nil && !errors.Is(err, io.EOF) {
+		return part{}, err
+	}
+	weak, strong := md5.Sum(s.buffer.Bytes()), sha256.Sum256(s.buffer.Bytes())
+	return part{bytes.NewReader(s.buffer.Bytes()), base64.StdEncoding.EncodeToString(weak[:]), hex.EncodeToString(strong[:])}, nil
+}

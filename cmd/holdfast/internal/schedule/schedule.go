@@ -1,0 +1,201 @@
+package schedule
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel/archive"
+	"holdfast/kernel/archive/backup"
+	"holdfast/kernel/replica"
+	"holdfast/kernel/replica/logs"
+)
+
+const (
+	// MinInterval is the resolution of the time in file names.
+	MinInterval = time.Second
+	// maxRetryPause is the pause after a failure, unless the interval is shorter.
+	maxRetryPause = time.Minute
+	// A snapshot is overdue when it is late by one interval, within these limits.
+	minGrace, maxGrace = 5 * time.Second, time.Hour
+	// attemptTimeout ends an attempt that makes slow progress, so that later ones can run.
+	attemptTimeout = time.Hour
+
+	// Suffix ends the name of each snapshot file.
+	Suffix     = ".snap"
+	timeLayout = "20060102T150405Z"
+)
+
+// namePattern matches the names of scheduled snapshots: the time in UTC, and the start of the cluster's lineage. Unlike the
+// cluster id, the lineage changes when a cluster is re-created, so an empty successor never deletes the snapshots it needs.
+var namePattern = regexp.MustCompile(`^holdfast-\d{8}T\d{6}Z-([0-9a-f]{8})\.snap$`)
+
+// Config configures a schedule. All fields are required.
+type Config struct {
+	// Location names the storage in messages. Open opens it for a writer, which identifies this member.
+	Location string
+	Open     func(ctx context.Context, writer string) (backup.Storage, error)
+	// Interval is the time between two snapshots, at least MinInterval.
+	Interval time.Duration
+	// Retain is the number of snapshots to keep. 0 keeps all.
+	Retain int
+	Log    *logs.Logger
+}
+
+// Schedule is the schedule of one member. Its methods may be called from any goroutine.
+type Schedule struct {
+	cfg       Config
+	replica   *replica.Replica
+	started   time.Time
+	notBefore time.Time // of the next attempt; only Run uses it
+	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
+	saveErr, pruneErr atomic.Pointer[error]
+}
+
+// New returns a schedule. Run starts it.
+func New(cfg Config, r *replica.Replica) *Schedule {
+	return &Schedule{cfg: cfg, replica: r, started: time.Now()}
+}
+
+func (s *Schedule) grace() time.Duration { return min(max(s.cfg.Interval, minGrace), maxGrace) }
+
+// lastSuccess ignores a time in the future, which a wrong clock has recorded and which would suspend the schedule.
+func (s *Schedule) lastSuccess() time.Time {
+	if last := s.replica.LastSuccess(replica.ScheduledSnapshot); time.Until(last) < s.grace() {
+		return last
+	}
+	return time.Time{}
+}
+
+// Warnings reports snapshots that are overdue, and old ones that cannot be deleted.
+func (s *Schedule) Warnings() (list []string) {
+	failure := s.saveErr.Load()
+	switch last := s.lastSuccess(); {
+	case !s.replica.Status().Ready: // the state may be old
+	case last.IsZero() && (failure != nil || time.Since(s.started) > s.grace()):
+		list = append(list, "scheduled snapshots are overdue: none has succeeded")
+	case !last.IsZero() && time.Since(last)-s.grace() > s.cfg.Interval:
+		list = append(list, "scheduled snapshots are overdue: the last one is from "+last.Format(time.RFC3339))
+	}
+	if list != nil && failure != nil {
+		list = append(list, fmt.Sprintf("saving a snapshot to %s failed: %.500v", s.cfg.Location, *failure))
+	}
+	if err := s.pruneErr.Load(); err != nil {
+		list = append(list, fmt.Sprintf("deleting old snapshots in %s failed: %.500v", s.cfg.Location, *err))
+	}
+	return list
+}
+
+// Run saves snapshots whenever this member is the leader and one is due, until ctx ends.
+func (s *Schedule) Run(ctx context.Context) {
+	tick := time.NewTicker(MinInterval / 4)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if status := s.replica.Status(); status.LeaderID != status.ID || !status.Ready {
+			s.saveErr.Store(nil)
+			s.pruneErr.Store(nil)
+			continue
+		}
+		if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.cfg.Interval {
+			continue
+		}
+		if err := s.attempt(ctx); err == nil {
+			s.saveErr.Store(nil)
+		} else if ctx.Err() == nil {
+			s.saveErr.Store(&err)
+			s.cfg.Log.Fault("scheduled snapshot to "+s.cfg.Location+" failed, and will be retried", err)
+			s.pause(min(s.cfg.Interval, maxRetryPause))
+		}
+	}
+}
+
+// pause postpones the next attempt by at least d from now.
+func (s *Schedule) pause(d time.Duration) {
+	if until := time.Now().Add(d); until.After(s.notBefore) {
+		s.notBefore = until
+	}
+}
+
+// attempt saves a snapshot if one is still due after a linearizable read, which gives a new leader its predecessor's record.
+func (s *Schedule) attempt(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(replica.Internal(ctx), attemptTimeout)
+	defer cancel()
+	r := s.replica
+	view, err := r.Linearizable(ctx)
+	if err != nil || time.Since(s.lastSuccess()) < s.cfg.Interval {
+		return err
+	}
+	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", r.Status().ID))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, storage.Close()) }()
+	state, err := r.Backup(view.AppliedIndex)
+	if err != nil {
+		return err
+	}
+	meta, lineage := archive.NewMeta(state.Snapshot, state.Term, r.Status().ClusterID, time.Now()), r.Identity().Lineage
+	name := fmt.Sprintf("holdfast-%s-%x%s", meta.Time.Format(timeLayout), lineage[:4], Suffix)
+	if err := storage.Create(ctx, name, func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }); err != nil {
+		return err
+	}
+	if err := verify(ctx, storage, name); err != nil {
+		return errors.Join(fmt.Errorf("read %s back: %w", name, err), storage.Remove(ctx, name))
+	}
+	// Even if the success cannot be recorded, frequent retries must not displace the older snapshots.
+	s.pause(s.cfg.Interval - time.Since(meta.Time))
+	s.cfg.Log.Infof("saved and verified scheduled snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
+	if err := s.prune(ctx, storage, name); err != nil {
+		s.pruneErr.Store(&err)
+	} else {
+		s.pruneErr.Store(nil)
+	}
+	return r.RecordSuccess(ctx, replica.ScheduledSnapshot, meta.Time)
+}
+
+// verify reads a snapshot back, so that an unusable one never displaces a good one.
+func verify(ctx context.Context, storage backup.Storage, name string) error {
+	f, err := storage.Open(ctx, name)
+	if err != nil {
+		return err
+	}
+	_, _, err = archive.Verify(f)
+	return errors.Join(err, f.Close())
+}
+
+// prune deletes the oldest of this cluster's scheduled snapshots that precede newest. It touches no other file.
+func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest string) error {
+	if s.cfg.Retain == 0 {
+		return nil
+	}
+	files, err := storage.Find(ctx, newest[strings.LastIndexByte(newest, '-'):], false)
+	if err != nil {
+		return err
+	}
+	var older []string
+	for _, f := range files {
+		if namePattern.MatchString(f.Name) && f.Name < newest {
+			older = append(older, f.Name)
+		}
+	}
+	slices.Sort(older)
+	var failed error
+	for _, name := range older[:max(0, len(older)+1-s.cfg.Retain)] {
+		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = fmt.Errorf("%s: %w", name, err) // one protected file must not stop the retention of the others
+		}
+	}
+	return failed
+}
