@@ -83,7 +83,7 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 			Usage: "what goes wrong: `KINDS` of " + strings.Join(sim.FaultKinds(), " ") + ", or " + none,
 		},
 		&cli.StringFlag{
-			Name: "formation", DefaultText: none,
+			Name: "formation", DefaultText: "none, or any for every eighth seed of a range",
 			Usage: "how the nodes find their cluster: `MODE` of " + strings.Join(sim.FormationModes(), " ") + ", " + anyFormation + ", or " + none,
 		},
 		&cli.StringFlag{
@@ -184,9 +184,12 @@ func readJobs(c *cli.Command) (int, error) {
 }
 
 // with returns the scenario with another seed, and with the number of members that the seed
-// decides, unless it was given.
+// decides, unless it was given. If no flag constrains the run, every eighth seed draws a formation.
 func (s scenario) with(seed uint64) scenario {
 	s.seed = seed
+	if seed%8 == 4 && s.formation == "" && s.nodes == 0 && s.workloads == nil && s.faults == nil && s.pace == 0 && s.before == "" {
+		s.formation = anyFormation
+	}
 	switch {
 	case s.nodes != 0:
 	case seed%8 == 7:

@@ -25,7 +25,7 @@ var presets = []preset{
 		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 	}},
 	{"corpus", "600 seeds for the command corpus to choose from", map[string]string{
-		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger",
+		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger", "formation": none,
 	}},
 }
 

@@ -71,8 +71,8 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 		play: ws.play, stdout: stdout, bar: newProgress(stderr),
 	}
 	if c.Bool("corpus") {
-		if s := r.scenario; s.workloads != nil || s.faults != nil || s.ops != 0 || s.pace != 0 || s.nodes != 0 || s.schedule != "" || s.before != "" {
-			return 0, usagef("corpus: its seeds reach what they do by their own choice; leave out --corpus, or --workload, --faults, --ops, --pace, --nodes, --schedule and --before")
+		if s := r.scenario; s.workloads != nil || s.faults != nil || s.ops != 0 || s.pace != 0 || s.nodes != 0 || s.schedule != "" || s.before != "" || s.formation != "" && s.formation != none {
+			return 0, usagef("corpus: its seeds reach what they do by their own choice; leave out --corpus, or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation and --before")
 		}
 		if sw.corpus, err = readCorpus(corpusText); err != nil {
 			return 0, err

@@ -1,0 +1,47 @@
+package mutant
+
+import "holdfast/sim/patch"
+
+// formation has bugs that show only in runs whose nodes find their cluster by gossip.
+var formation = []Mutant{
+	{
+		ID:    "M116",
+		Fault: "servers with --bootstrap-expect create a cluster although addresses in their join list do not respond",
+		Known: "Holdfast itself",
+		Edits: []patch.Edit{{
+			File: "kernel/cluster/expect.go",
+			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case silent >= expect:",
+			New:  "	case silent < 0:",
+		}},
+	},
+	{
+		ID:    "M117",
+		Fault: "a server accepts requests from a client agent of another cluster",
+		Known: "Holdfast itself",
+		Edits: []patch.Edit{{
+			File: "httpd/proxy.go",
+			Old:  "meant := proxy.ClusterOf(h); len(meant) > 0 &&",
+			New:  "meant := proxy.ClusterOf(h); len(meant) < 0 &&",
+		}},
+	},
+	{
+		ID:    "M118",
+		Fault: "members that restart at new addresses do not use these addresses to elect a leader",
+		Known: "Holdfast itself",
+		Edits: []patch.Edit{{
+			File: "kernel/replica/addresses.go",
+			Old:  "moved[id] = newAddress{a.from, a.to, true}",
+			New:  "moved[id] = newAddress{a.from, a.to, false}",
+		}},
+	},
+	{
+		ID:    "M119",
+		Fault: "a server that rejoins deletes its old data before it has a new copy",
+		Known: "Holdfast itself",
+		Edits: []patch.Edit{{
+			File: "kernel/cluster/kept.go",
+			Old:  "	if !hasLog {\n		entries",
+			New:  "	if !hasLog || old.Removed {\n		entries",
+		}},
+	},
+}
