@@ -1,4 +1,4 @@
-# Holdfast. "make help" lists the targets; docs/development.md has the other commands.
+# Holdfast. "make help" lists the targets; docs/testing.md has the other commands.
 
 GO       ?= go
 FUZZTIME ?= 10s

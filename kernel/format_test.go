@@ -1,12 +1,10 @@
 package kernel
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -181,31 +179,29 @@ func formatSnapshot(t *testing.T) string {
 	}, records...))
 }
 
-// TestFormat compares the worked examples of docs/format-kernel.md with what the code writes.
+// TestFormat compares the annotated examples in testdata/format.txt with what the code writes.
 func TestFormat(t *testing.T) {
-	const page = "../docs/format-kernel.md"
-	text, err := os.ReadFile(page)
-	require.NoError(t, err)
-	examples := map[string]func(*testing.T) string{
-		"opening": formatOpening, "batch": formatBatch, "command": formatCommand,
-		"member": formatMember, "event": formatEvent, "secret": formatSecret, "access": formatAccess, "snapshot": formatSnapshot,
-	}
-	seen := 0
-	section := regexp.MustCompile(`(?s)<!-- golden: (\w+) -->\n.*?<!-- end -->`)
-	got := section.ReplaceAllFunc(text, func(b []byte) []byte {
-		name := string(section.FindSubmatch(b)[1])
-		require.Contains(t, examples, name)
-		seen++
-		return fmt.Appendf(nil, "<!-- golden: %s -->\n```text\n%s```\n<!-- end -->", name, examples[name](t))
-	})
-	assert.Equal(t, len(examples), seen)
+	const golden = "testdata/format.txt"
+	got := strings.Join([]string{
+		"# opening\n" + formatOpening(t), "# batch\n" + formatBatch(t), "# command\n" + formatCommand(t),
+		"# member\n" + formatMember(t), "# event\n" + formatEvent(t), "# secret\n" + formatSecret(t),
+		"# access\n" + formatAccess(t), "# snapshot\n" + formatSnapshot(t),
+	}, "\n")
 	if *rewrite {
-		require.NoError(t, os.WriteFile(page, got, 0o644))
+		require.NoError(t, os.WriteFile(golden, []byte(got), 0o644))
 		return
 	}
-	assert.True(t, bytes.Equal(text, got), "%s differs from what the code writes; run the test with -rewrite if that is meant:\n%s", page, got)
-	for _, limit := range []string{"4,096", "2,113,792", "16 KiB", "512 names", "1,024", "65,664", "256 secrets", "256 KiB"} {
-		assert.Contains(t, string(text), limit)
+	want, err := os.ReadFile(golden)
+	require.NoError(t, err)
+	assert.Equal(t, string(want), got, "if the change is intended, run the test with -rewrite")
+}
+
+// docs/formats.md states the limits that the decoders enforce.
+func TestFormatLimitsAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/formats.md")
+	require.NoError(t, err)
+	for _, limit := range []string{"4,096", "2,113,792", "16 KiB", "512 components", "1,024", "65,664", "256 secrets", "256 KiB"} {
+		assert.Contains(t, string(page), limit)
 	}
 	assert.Equal(t, []int{4096, 2113792, 16 << 10, 512, 1024, 1024, 65664, 256}, []int{MaxCommandsPerEntry, MaxCommandBytes, MaxPathBytes, MaxDepth, MaxURLBytes, MaxRemovedMembers, MaxSecretBytes, MaxSecrets})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden parts of testdata/scripts and docs/format-kernel.md anew; commit only changes that you can explain")
+var rewrite = flag.Bool("rewrite", false, "regenerate the expected output in testdata/scripts and testdata/format.txt; commit only changes that you can explain")
 
 // TestScripts runs testdata/scripts/*.txt. A line is a command, a comment (#), empty, or, if
 // indented, the expected output of the command above it. Blanks separate the words of a

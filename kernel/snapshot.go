@@ -16,7 +16,7 @@ import (
 // by id, the removed members from the oldest removal on, the labels, users and roles, the secrets by name, the nodes by
 // path, the events of the history by index, a job, a restore with its staged secrets and nodes, and an end record with
 // the counts. The bytes depend only on the state.
-// docs/format-kernel.md shows every byte.
+// docs/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
 	snapshotVersion    = 1

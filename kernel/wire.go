@@ -8,7 +8,7 @@ import (
 
 // The encoding of commands, entries and members. An entry is what raft replicates; it contains a
 // batch of commands, or opens a clock session. Integers are unsigned varints unless a comment says
-// otherwise. Strings are a length and the bytes. docs/format-kernel.md shows every byte.
+// otherwise. Strings are a length and the bytes. docs/formats.md describes the format.
 
 const entryVersion = 1
 

@@ -70,7 +70,7 @@ func TestReplayByPriority(t *testing.T) {
 
 // A log without priorities has none, and goroutines may be late unless the log says otherwise.
 func TestOldLogsAreUniform(t *testing.T) {
-	logs, err := filepath.Glob("../docs/reports/*.log")
+	logs, err := filepath.Glob("report/testdata/decisions/*.log")
 	require.NoError(t, err)
 	require.NotEmpty(t, logs)
 	for _, name := range logs {

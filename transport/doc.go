@@ -22,7 +22,7 @@
 //	0       4     magic, "HFST"
 //	4       1     protocol: 1 raft, 2 member (requests between members), 3 reserved, 4 gossip, 5 node;
 //	              in an answer 0 served, 1 refused because the peer belongs to
-//	              another cluster; docs/format-peer.md has the others
+//	              another cluster; docs/formats.md has the others
 //	5       1     version of the preamble, 2
 //	6       2     feature level of the member's build, little-endian
 //	8       8     cluster id, little-endian

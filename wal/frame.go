@@ -16,7 +16,7 @@ import (
 //   - A record is what tidwall/wal writes: the length of a frame (uvarint), then the frame.
 //   - A segment is a file of records.
 //
-// docs/format-wal.md describes each byte.
+// docs/formats.md describes each byte.
 const (
 	frameMagic       = "HFR\x01" // the last byte is the version
 	frameHeaderBytes = 88

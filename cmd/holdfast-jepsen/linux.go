@@ -108,7 +108,7 @@ func diskFaultsCommand() *cli.Command {
 files, or with a disk that is full, fails or hangs at one operation. Compares its
 messages and exit code with the expected ones, and writes them to a table.`,
 		Flags: []cli.Flag{
-			program.Text("out", "docs/disk-faults.md", "`FILE` that takes the table if every row holds"),
+			program.Text("out", "bin/disk-faults.md", "`FILE` that takes the table if every row holds"),
 			program.Int("beside", 4, 1, maxCount, "`NUMBER` of rows tried at the same time"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
@@ -138,7 +138,7 @@ clients that vanish, requests that are slow, huge or malformed, other protocols.
 Compares its answers, and the goroutines, descriptors and memory that are left five
 seconds later, with what the row allows, and writes them to a table.`,
 		Flags: []cli.Flag{
-			program.Text("out", "docs/hostile.md", "`FILE` that takes the table if every row holds, and all were tried"),
+			program.Text("out", "bin/hostile.md", "`FILE` that takes the table if every row holds, and all were tried"),
 			program.Text("row", "", "try only rows with `TEXT` in their name, and write no file"),
 			program.Int("beside", 6, 1, maxCount, "`NUMBER` of rows tried at the same time"),
 		},
@@ -146,7 +146,7 @@ seconds later, with what the row allows, and writes them to a table.`,
 			text := r.String("row")
 			rows := slices.DeleteFunc(hostile.Rows(), func(row hostile.Row) bool { return !strings.Contains(row.Name, text) })
 			if len(rows) == 0 {
-				return program.Usage(r.Command, "--row %q: no row has that in its name; see docs/hostile.md", text)
+				return program.Usage(r.Command, "--row %q: no row has that in its name; run without --row to list the rows", text)
 			}
 			results, err := hostile.Run(ctx, hostile.Config{Program: r.Program, Dir: r.Dir, Rows: rows, Beside: r.Int("beside"), Progress: r.Progress})
 			if err == nil {
@@ -170,7 +170,7 @@ func failures[T any](rows []T, wrong func(T) (name, cause string)) (all error) {
 	return all
 }
 
-// writeTable writes a page of docs. An old one stays if the new one cannot be made.
+// writeTable writes a report to a file. An old one stays if the new one cannot be made.
 func writeTable(name string, write func(io.Writer) error) error {
 	var page bytes.Buffer
 	if err := write(&page); err != nil {
@@ -232,12 +232,12 @@ func soakCommand() *cli.Command {
 it for the given time, while members are stopped, killed and paused. Fails if
 goroutines, descriptors, memory or disk of a member grow, if one exits by itself,
 if a request gets no answer while no member is disturbed, if an acknowledged change
-is missing at the end, or if members have different histories. docs/soak.md says more.`,
+is missing at the end, or if members have different histories. docs/testing.md says more.`,
 		Flags: []cli.Flag{
 			program.Duration("for", time.Hour, soak.LeastFor, 1000*time.Hour, "`TIME` for which the load lasts"),
 			program.Int("load", 70, 1, 99, "`PERCENT` of the maximum rate to use"),
 			seedFlag(),
-			program.Text("out", "", "`FILE` for the picture, as docs/soak.svg"),
+			program.Text("out", "", "`FILE` for the picture, as bin/soak.svg"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			if !r.Program.Ops {

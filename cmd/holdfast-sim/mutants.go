@@ -28,7 +28,7 @@ func mutantFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to hunt, such as M01,M05 (default: all)"},
 		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "the first seed, a `NUMBER`; choose one that was not used before"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "mutants at a time"},
-		&cli.StringFlag{Name: "out", Value: "docs/mutants.md", Usage: "write the table to `FILE`; with --only it goes to the standard output unless --out is given"},
+		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the table to `FILE`; with --only it goes to the standard output unless --out is given"},
 		&cli.StringFlag{Name: "keep", Usage: "`DIRECTORY` for the mutants' modules and the decision logs of what caught them (default: none is kept)"},
 	}
 }

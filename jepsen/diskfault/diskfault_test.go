@@ -68,23 +68,3 @@ func TestWordsAreExplained(t *testing.T) {
 		}
 	}
 }
-
-// The page has the same rows as the code, in the same order.
-func TestTableIsUpToDate(t *testing.T) {
-	page, err := os.ReadFile("../../docs/disk-faults.md")
-	require.NoError(t, err)
-	var written, wanted []string
-	for _, line := range strings.Split(string(page), "\n") {
-		if cells := strings.Split(line, " | "); len(cells) > 4 && !strings.HasPrefix(line, "| fault") && !strings.HasPrefix(line, "| ---") {
-			written = append(written, strings.TrimPrefix(cells[0], "| ")+": "+cells[1])
-		}
-	}
-	for _, r := range Rows() {
-		does := string(r.Expect)
-		if r.Loses != "" {
-			does += ", " + r.Loses
-		}
-		wanted = append(wanted, r.Fault+": "+does)
-	}
-	assert.Equal(t, wanted, written, "run: bin/holdfast-jepsen disk-faults")
-}

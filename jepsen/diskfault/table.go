@@ -30,7 +30,7 @@ after the name of the operation.
 
 `
 
-// WriteTable writes the results as Markdown, for docs/disk-faults.md.
+// WriteTable writes the results as Markdown.
 func WriteTable(w io.Writer, results []Result) error {
 	if _, err := io.WriteString(w, heading); err != nil {
 		return fmt.Errorf("write the heading: %w", err)

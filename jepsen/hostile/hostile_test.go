@@ -5,9 +5,7 @@ package hostile
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -142,20 +140,4 @@ func TestLeaksAreFound(t *testing.T) {
 			assert.Contains(t, result.Wrong, c.want)
 		})
 	}
-}
-
-// The page has the same rows as the code, in the same order.
-func TestTableIsUpToDate(t *testing.T) {
-	page, err := os.ReadFile("../../docs/hostile.md")
-	require.NoError(t, err)
-	var written, wanted []string
-	for _, line := range strings.Split(string(page), "\n") {
-		if cells := strings.Split(line, " | "); len(cells) > 4 && !strings.HasPrefix(line, "| attack") && !strings.HasPrefix(line, "| ---") {
-			written = append(written, strings.TrimPrefix(cells[0], "| ")+": "+cells[1])
-		}
-	}
-	for _, r := range Rows() {
-		wanted = append(wanted, fmt.Sprintf("%s: %s", r.Name, r.did()))
-	}
-	assert.Equal(t, wanted, written, "run: bin/holdfast-jepsen hostile")
 }

@@ -29,12 +29,12 @@ The log may grow by %d KiB, and nothing may panic.
 
 An answer is a status and its text; for a refusal of the API it is errorCode, message
 and cause. *held* is a connection that the daemon leaves open, because its time limits
-([http-api.md](http-api.md)) are longer than the attack. The limits, and where to see
-them, are in [metrics.md](metrics.md).
+(docs/http-api.md) are longer than the attack. The limits, and where to see
+them, are in docs/metrics.md.
 
 `
 
-// WriteTable writes the results as Markdown, for docs/hostile.md.
+// WriteTable writes the results as Markdown.
 func WriteTable(w io.Writer, results []Result) error {
 	if _, err := fmt.Fprintf(w, heading, Settle, MoreGoroutines, MoreDescriptors, mebibytes(MoreResident), ServedWithin, maxLogBytes>>10); err != nil {
 		return fmt.Errorf("write the heading: %w", err)

@@ -12,5 +12,5 @@
 // than this package writes. All three need little memory, whatever the size of the store, and
 // whatever an archive claims about its size.
 //
-// docs/format-archive.md describes the format.
+// docs/formats.md describes the format.
 package archive

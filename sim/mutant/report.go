@@ -17,7 +17,7 @@ type Row struct {
 	Scores []Score
 }
 
-// Report is the content of docs/mutants.md.
+// Report is the table that "holdfast-sim mutants" writes.
 type Report struct {
 	// Rows is in the order of the page.
 	Rows []Row

@@ -11,5 +11,5 @@
 // Files are never overwritten, and those of a backup that fails are removed. The memory that a backup
 // needs does not depend on the size of the store.
 //
-// docs/format-backup.md describes the files.
+// docs/formats.md describes the files.
 package backup
