@@ -2,12 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"os"
 	"slices"
 	"strings"
+	"time"
 
-	altsrc "github.com/urfave/cli-altsrc/v3"
-	"github.com/urfave/cli-altsrc/v3/yaml"
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/internal/program"
@@ -29,18 +28,14 @@ const (
 	defaultSnapshotCount   = 100_000
 )
 
-// forceNewCluster is etcd's flag for what "holdfast recover" does. Operators who know etcd type it in an
-// emergency.
-const forceNewCluster = "force-new-cluster"
+const agentName = "agent"
 
 // agentCommand is the daemon. Each flag can also be set as HOLDFAST_<FLAG> in the environment,
 // and in the YAML file that --config names. The command line has precedence over the
 // environment, and the environment over the file.
 func agentCommand() *cli.Command {
-	// The other flags read this file. So --config is the first flag, and stores its value here.
-	var configFile string
 	return &cli.Command{
-		Name: "agent", Category: categoryServer,
+		Name: agentName, Category: categoryServer,
 		Usage: "run a member of a cluster",
 		Description: "Without flags, this starts a complete single-member store that only this machine\n" +
 			"can reach, with its data in ./holdfast.data. With --initial-cluster it starts a\n" +
@@ -48,15 +43,16 @@ func agentCommand() *cli.Command {
 			"from others (see \"holdfast join\"), and the first one needs --bootstrap. With --client\n" +
 			"it stores nothing, and passes all requests on to the servers.\n\n" +
 			"Every flag can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir)\n" +
-			"or in a YAML file (data-dir: ...) that --config names.",
-		Flags: agentFlags(&configFile),
+			"or in a YAML file (data-dir: ...) that --config names. etcd's flags, ETCD_* variables\n" +
+			"and configuration files work, too: see docs/etcd-flags.md.",
+		Flags: agentFlags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			options, ignored, err := readAgentOptions(cmd)
+			for _, line := range ignored {
+				warn(cmd, "%s", line)
+			}
 			if err != nil {
 				return err
-			}
-			for _, line := range ignored {
-				fmt.Fprintf(cmd.Root().ErrWriter, "holdfast agent: %s; see \"holdfast agent --help\"\n", line)
 			}
 			if cmd.Bool(checkConfig) {
 				return checkStart(cmd, options)
@@ -67,45 +63,44 @@ func agentCommand() *cli.Command {
 }
 
 // readAgentOptions reads and checks command line, environment and configuration file. ignored has a message
-// for each variable in the environment that has no effect.
+// for the settings that have no effect, and for those taken from etcd's variables.
 func readAgentOptions(cmd *cli.Command) (o agentOptions, ignored []string, err error) {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return o, nil, err
 	}
-	if err := refuseFlags(cmd, "endpoints", "timeout", "output", "json", "ca-file"); err != nil {
-		return o, nil, err
-	}
-	if cmd.Bool(forceNewCluster) {
-		return o, nil, &program.UsageError{Text: fmt.Sprintf("agent: --%s: a start never drops members; if a majority is lost for good, run: holdfast recover --data-dir %s", forceNewCluster, cmd.String("data-dir"))}
-	}
 	if ignored, err = checkEnvironment(cmd, cmd.Flags); err != nil {
 		return o, nil, err
 	}
-	if err := checkConfigFile(cmd, cmd.String("config")); err != nil {
-		return o, nil, err
+	notes, err := applySettings(cmd)
+	if ignored = append(ignored, notes...); err != nil {
+		return o, ignored, err
 	}
 	o, err = parseAgentOptions(cmd)
 	o.settings = settingsOf(cmd)
 	return o, ignored, err
 }
 
-func agentFlags(config *string) []cli.Flag {
-	source := altsrc.NewStringPtrSourcer(config)
-	sources := func(name string) cli.ValueSourceChain {
-		return cli.NewValueSourceChain(cli.EnvVar(environmentName(name)), yaml.YAML(name, source))
-	}
+func agentFlags() []cli.Flag {
+	sources := func(name string) cli.ValueSourceChain { return cli.EnvVars(agentVariable(name)) }
 	text := func(name, value, usage string) cli.Flag {
 		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: sources(name), Local: true}
 	}
 	number := func(name string, value uint64, usage string) cli.Flag {
-		return &cli.Uint64Flag{Name: name, Value: value, Usage: usage, Sources: sources(name), Local: true}
+		return &numberFlag{Name: name, Value: value, Usage: usage, Config: parseNumber, Sources: sources(name), Local: true}
+	}
+	millis := func(name string, value uint64, usage string) cli.Flag {
+		return &numberFlag{Name: name, Value: value, Usage: usage, Config: countOf(time.Millisecond), Sources: sources(name), Local: true}
+	}
+	// etcd's lists are text instead, because there a repeated flag replaces the earlier one.
+	list := func(name, usage string) cli.Flag {
+		return &listFlag{Name: name, Usage: usage, Config: parseList, Sources: sources(name), Local: true}
 	}
 	flag := func(name, usage string) cli.Flag {
-		return &cli.BoolFlag{Name: name, Usage: usage, Sources: sources(name), Local: true}
+		return &parsedFlag[bool]{Name: name, Usage: usage, Config: parseBool, Sources: sources(name), Local: true}
 	}
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{
-			Name: "config", Usage: "YAML `FILE` that sets any of these flags", Destination: config,
+			Name: "config", Usage: "YAML `FILE` that sets any of these flags",
 			Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 		},
 		&cli.BoolFlag{Name: checkConfig, Usage: "check what a start would read, say what is wrong, and start nothing", Local: true},
@@ -128,28 +123,48 @@ func agentFlags(config *string) []cli.Flag {
 		flag("bootstrap", "make a new server a cluster of one; only for the first server"),
 		number("bootstrap-expect", 0, "create the cluster when this `NUMBER` of servers with this flag know each other"),
 		text("datacenter", cluster.DefaultDatacenter, "`NAME` of the cluster; nodes with different names never join each other"),
-		text("join", "", "comma-separated peer `ADDRESSES` of other nodes to join at the start; fails if none answers"),
-		text("retry-join", "", "the same, but try until one answers; a host name may stand for several `ADDRESSES`"),
+		list("join", "comma-separated peer `ADDRESSES` of other nodes to join at the start; fails if none answers"),
+		list("retry-join", "the same, but try until one answers; a host name may stand for several `ADDRESSES`"),
 		text("join-credential-file", "", "`FILE` with USER:PASSWORD or a token with the role root, which admits this server to a cluster with authentication"),
 		text("dead-server-after", "", "remove a member that has not answered for this `TIME`, such as 72h; default: never"),
-		text("backup-dirs", "", "comma-separated `DIRECTORIES` where backups may be kept; default: only S3"),
+		list("backup-dirs", "comma-separated `DIRECTORIES` where backups may be kept; default: only S3"),
 		encryptFlag(text),
 		text("secrets-key-file", "", "`FILE` with the key of the stored secrets, from \"holdfast keygen\"; default: made when it is needed, in data-dir"),
 		text("socket-dir", "", "`DIRECTORY` of the sockets of this machine; a node only joins over HTTP if that of the cluster is the same"),
 		text("license-public-key", "", "PEM `FILE` with an Ed25519 key; licences that are sent over HTTP must be signed with it"),
 		text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "`TIME` by which the clock of a node may differ from that of the cluster which it joins over HTTP"),
-		number("heartbeat-interval", defaultHeartbeatMillis, "longest interval between heartbeats of the leader in `MILLISECONDS`"),
-		number("election-timeout", defaultElectionMillis, "`MILLISECONDS` without a leader before a member starts an election"),
+		millis("heartbeat-interval", defaultHeartbeatMillis, "longest interval between heartbeats of the leader in `MILLISECONDS`"),
+		millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` without a leader before a member starts an election"),
 		number("snapshot-count", defaultSnapshotCount, "log `ENTRIES` between snapshots; if not set, large snapshots are written less often"),
 		number("history-events", kernel.DefaultHistoryEvents,
 			"`EVENTS` kept for watches with an earlier index; only used when the cluster is created"),
 		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; only used when the cluster is created; default: 2GiB, or an eighth of the memory if that is less"),
 		flag("enable-pprof", "serve Go's profiles at /debug/pprof/ on listen-ops-urls, without authentication"),
-		&cli.BoolFlag{Name: forceNewCluster, Hidden: true, Sources: sources(forceNewCluster), Local: true},
 	}, tlsFlags(text, flag), peerTLSFlags(text, flag), scheduleFlags(text, number), logFlags(text))
 }
 
 // environmentName returns the environment variable of a flag.
 func environmentName(flag string) string {
 	return ourPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// agentVariable returns the environment variable of one of the agent's flags. Where a client flag has the same name,
+// the variable differs, so that a client's certificate never becomes the server's.
+func agentVariable(flag string) string {
+	if slices.Contains(program.FlagNames(clientFlags()), flag) {
+		flag = "server-" + flag
+	}
+	return environmentName(flag)
+}
+
+// agentVariables returns the variables of one of the agent's flags for other commands that have that flag.
+func agentVariables(flag string) cli.ValueSourceChain {
+	if variable := etcdVariable(flag); slices.Contains(sharedWithEtcd, flag) && os.Getenv(variable) != "" {
+		return cli.EnvVars(agentVariable(flag), variable)
+	}
+	return cli.EnvVars(agentVariable(flag))
+}
+
+func etcdVariable(flag string) string {
+	return etcdPrefix + strings.TrimPrefix(environmentName(flag), ourPrefix)
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"holdfast/cmd/internal/program"
 
@@ -16,32 +19,183 @@ import (
 // maxConfigBytes is the largest accepted configuration file.
 const maxConfigBytes = 1 << 20
 
-// checkConfigFile returns an error if the file is unreadable or has an unknown setting. The
-// flag library would ignore both.
-func checkConfigFile(cmd *cli.Command, path string) error {
+// source is where a setting comes from.
+type source int
+
+const (
+	fromCommandLine source = iota
+	fromEnvironment
+	fromFile
+	fromEtcdVariable
+)
+
+// setting is a value for the agent that the flag library does not read.
+type setting struct {
+	name, value string // name is that of a flag
+	from        source
+	where       string // the variable, or the file and line
+}
+
+// label names the setting in a list.
+func (s setting) label() string {
+	switch s.from {
+	case fromCommandLine:
+		return "--" + s.name
+	case fromFile:
+		return s.name
+	}
+	return s.where
+}
+
+// settingsReader applies settings to the agent's flags, and collects what there is to report.
+type settingsReader struct {
+	cmd                    *cli.Command
+	etcdFile               bool     // the file was specified in etcd's way
+	problems, notes        []string // sentences
+	ignored, etcdVariables []string // labels
+}
+
+// applySettings sets flags from etcd's flags, the configuration file and etcd's variables, in this order of precedence.
+// The error lists all settings that cannot be used.
+func applySettings(cmd *cli.Command) (notes []string, err error) {
+	r := &settingsReader{cmd: cmd}
+	ours, etcds := r.environment()
+	r.apply(lineOf(cmd).foreign)
+	r.apply(ours)
+	if i := slices.IndexFunc(etcds, func(s setting) bool { return s.name == "config-file" }); i >= 0 {
+		r.apply(etcds[i : i+1])
+		etcds = slices.Delete(etcds, i, i+1)
+	}
+	r.apply(r.file(cmd.String("config")))
+	r.apply(etcds)
+	if len(r.etcdVariables) > 0 {
+		r.notes = append(r.notes, "using etcd's variables "+strings.Join(r.etcdVariables, ", "))
+	}
+	if len(r.ignored) > 0 {
+		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd-flags.md")
+	}
+	if len(r.problems) > 0 {
+		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+cmd.String("data-dir"))
+		err = &program.UsageError{Text: agentName + ": " + text}
+	}
+	return r.notes, err
+}
+
+func (r *settingsReader) problem(format string, args ...any) {
+	r.problems = append(r.problems, fmt.Sprintf(format, args...))
+}
+
+func (r *settingsReader) apply(settings []setting) {
+	own := program.FlagNames(r.cmd.Flags)
+	for _, s := range settings {
+		where, flag := cmp.Or(s.where, s.label()), cmp.Or(etcdAliases[s.name], s.name)
+		if s.from == fromFile {
+			where += ": " + s.name
+		}
+		on, notBool := parseBool(s.value, false)
+		if s.name == "debug" && on {
+			flag, s.value = "log-level", "debug"
+		}
+		rule, rejected := etcdRejected[s.name]
+		switch {
+		case slices.Contains(own, flag) && (s.from != fromFile || flag != "config" && flag != checkConfig):
+			r.set(s, flag, where)
+		case rejected && s.value != "" && s.value != rule.neutral && (on || notBool != nil):
+			r.problem("%s: %s", where, rule.reason)
+		case rejected:
+		case slices.Contains(etcdIgnored, s.name) || strings.HasPrefix(s.name, "experimental-"):
+			r.ignored = append(r.ignored, s.label())
+		case s.from == fromCommandLine:
+			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`, s.name, program.DidYouMean("--", s.name, append(own, etcdOnlyFlags()...)))
+		default:
+			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`, s.where, s.name, program.DidYouMean("", s.name, own))
+		}
+	}
+}
+
+// set sets a flag, unless a source with higher precedence has done so.
+func (r *settingsReader) set(s setting, flag, where string) {
+	if onCommandLine(r.cmd, flag) || r.cmd.IsSet(flag) && s.from != fromCommandLine {
+		// Overriding the file is routine. In the other cases there are two names for one setting.
+		if (s.from != fromFile || flag != s.name) && s.value != formatValue(r.cmd.Value(flag)) {
+			r.notes = append(r.notes, fmt.Sprintf("%s is ignored, because --%s is set", s.label(), flag))
+		}
+		return
+	}
+	if err := r.cmd.Set(flag, s.value); err != nil {
+		r.problem("%s: invalid value %q: %v", where, s.value, err)
+	}
+	r.etcdFile = r.etcdFile || s.name == "config-file"
+	if s.from == fromEtcdVariable {
+		r.etcdVariables = append(r.etcdVariables, s.where)
+	}
+}
+
+// environment returns the variables that stand for etcd's flags, with our prefix and with etcd's. As in etcd, an empty
+// variable is not set.
+func (r *settingsReader) environment() (ours, etcds []setting) {
+	etcdOnly := etcdOnlyFlags()
+	known, client := slices.Concat(sharedWithEtcd, etcdOnly), program.FlagNames(clientFlags())
+	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
+		variable, value, _ := strings.Cut(entry, "=")
+		prefix, rest, _ := strings.Cut(variable, "_")
+		name := flagName(rest)
+		switch prefix += "_"; {
+		case value == "" || kubernetesVariables.MatchString(entry):
+		case prefix == ourPrefix && slices.Contains(client, name):
+			if slices.Contains(sharedWithEtcd, name) && !r.cmd.IsSet(name) {
+				r.notes = append(r.notes, fmt.Sprintf("%s is only for client commands; the agent reads %s", variable, agentVariable(name)))
+			}
+		case prefix == ourPrefix && slices.Contains(etcdOnly, name):
+			ours = append(ours, setting{name, value, fromEnvironment, variable})
+		case prefix != etcdPrefix:
+		case slices.Contains(known, name):
+			etcds = append(etcds, setting{name, value, fromEtcdVariable, variable})
+		case program.Nearest(name, sharedWithEtcd) != "":
+			r.problem("unknown setting %s in the environment; use %s, or unset it", variable, etcdVariable(program.Nearest(name, sharedWithEtcd)))
+		default: // it may belong to another program
+			r.ignored = append(r.ignored, variable)
+		}
+	}
+	return ours, etcds
+}
+
+// file returns the settings in a configuration file. path may be empty.
+func (r *settingsReader) file(path string) []setting {
 	if path == "" {
 		return nil
 	}
-	settings, err := readConfigFile(path)
+	top, err := readConfigFile(path)
 	if err != nil {
-		return usageFailure("--config "+path, err, "correct the file or leave the flag out")
+		r.problem("--config %s: %v; correct the file or leave the flag out", path, err)
+		return nil
 	}
-	for i := 0; i+1 < len(settings.Content); i += 2 {
-		name, value := settings.Content[i], settings.Content[i+1]
-		where := fmt.Sprintf("--config %s, line %d", path, name.Line)
-		if known := program.FlagNames(cmd.Flags); name.Value == "config" || name.Value == checkConfig || !slices.Contains(known, name.Value) {
-			return usageFailure(where, fmt.Errorf("unknown setting %q%s", name.Value, program.DidYouMean("", name.Value, known)),
-				`see "holdfast agent --help"`)
+	return r.section(path, top, "", true)
+}
+
+// section returns the settings in a YAML mapping. prefix precedes their names.
+func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		name, value := prefix+pair[0].Value, cmp.Or(pair[1].Alias, pair[1])
+		name = cmp.Or(etcdSectionKeys[name], name)
+		where := fmt.Sprintf("--config %s, line %d", path, pair[0].Line)
+		if inner, ok := etcdSections[name]; ok && isTop && (value.Kind == yaml.MappingNode || value.Tag == "!!null") {
+			settings = append(settings, r.section(path, value, inner, false)...)
+			continue
 		}
-		if value.Tag == "!!null" {
-			return usageFailure(where, fmt.Errorf("%s has no value", name.Value), "give one or leave the line out")
-		}
-		if value.Kind == yaml.MappingNode {
-			return usageFailure(where, fmt.Errorf("%s takes a value or a list of values", name.Value),
-				"write it like the value of the flag")
+		values := []string{value.Value}
+		switch {
+		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
+			r.problem("%s: %s takes a value or a list of values; write it like the value of the flag", where, name)
+		case len(values) == 0:
+		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1): // etcd's sample lists all keys that way
+		case value.Tag == "!!null":
+			r.problem("%s: %s has no value; give one or leave the line out", where, name)
+		default:
+			settings = append(settings, setting{name, strings.Join(values, ","), fromFile, where})
 		}
 	}
-	return nil
+	return settings
 }
 
 // readConfigFile returns the file's top-level mapping. It is empty for an empty file.
@@ -59,8 +213,20 @@ func readConfigFile(path string) (*yaml.Node, error) {
 		return nil, fmt.Errorf("longer than %d bytes", maxConfigBytes)
 	}
 	var document yaml.Node
-	if err := yaml.Unmarshal(content, &document); err != nil {
-		return nil, err
+	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
+		var next yaml.Node
+		if err := decoder.Decode(&next); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		if next.Content[0].Tag == "!!null" {
+			continue
+		}
+		if document.Kind != 0 {
+			return nil, fmt.Errorf("line %d begins a second YAML document", next.Line)
+		}
+		document = next
 	}
 	if document.Kind == 0 {
 		return &document, nil
@@ -74,9 +240,4 @@ func readConfigFile(path string) (*yaml.Node, error) {
 		return nil, err
 	}
 	return top, nil
-}
-
-// usageFailure returns a usage error about the configuration file.
-func usageFailure(where string, cause error, advice string) error {
-	return &program.UsageError{Text: fail("agent", where, cause, advice).Error()}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 
+	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
@@ -155,7 +156,7 @@ type optionParser struct {
 // fail records an error about a flag's value.
 func (p *optionParser) fail(flag, cause, advice string) {
 	if p.err == nil {
-		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s %q: %s; %s", program.CommandName(p.cmd), flag, fmt.Sprint(p.cmd.Value(flag)), cause, advice)}
+		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s %q: %s; %s", program.CommandName(p.cmd), flag, formatValue(p.cmd.Value(flag)), cause, advice)}
 	}
 }
 
@@ -174,6 +175,15 @@ func (p *optionParser) optional(flag string) string {
 		return ""
 	}
 	return p.required(flag)
+}
+
+// list returns the entries of an optional list. Like optional, it rejects an empty value.
+func (p *optionParser) list(flag string) []string {
+	list := splitList(formatValue(p.cmd.Value(flag)))
+	if len(list) == 0 && p.cmd.IsSet(flag) {
+		p.fail(flag, "is empty", "set a value or leave the flag out")
+	}
+	return list
 }
 
 func (p *optionParser) name() string {
@@ -241,7 +251,7 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	if text == "" {
 		return 0
 	}
-	d, err := time.ParseDuration(text)
+	d, err := parseDuration(text, 0)
 	switch {
 	case err != nil:
 		p.fail(flag, "not a time", "write it like 72h or 30m")
@@ -276,7 +286,7 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 
 func (p *optionParser) maxClockOffset() time.Duration {
 	const flag = "max-clock-offset"
-	d, err := time.ParseDuration(p.required(flag))
+	d, err := parseDuration(p.required(flag), time.Second)
 	if err != nil || d <= 0 {
 		p.fail(flag, "not a time above 0", "write it like 10s")
 	}
@@ -313,20 +323,19 @@ func (p *optionParser) historyEvents() int {
 // urls parses a list of URLs.
 func (p *optionParser) urls(flag string) []string {
 	var list []string
-	for _, text := range strings.Split(p.required(flag), ",") {
+	for _, text := range p.list(flag) {
 		parse := parseAddress
 		if strings.Contains(flag, "peer") {
 			parse = p.parsePeerAddress
 		}
-		u, err := parse(strings.TrimSpace(text))
+		u, err := parse(text)
 		if err != nil {
 			p.fail(flag, err.Error(), "write it as http://HOST:PORT")
 			return nil
 		}
-		if slices.Contains(list, u) {
-			p.fail(flag, u+" is listed twice", "list each address once")
+		if !slices.Contains(list, u) {
+			list = append(list, u)
 		}
-		list = append(list, u)
 	}
 	if len(list) > maxURLs {
 		p.fail(flag, fmt.Sprintf("more than %d addresses", maxURLs), "list fewer")
@@ -378,7 +387,7 @@ func (p *optionParser) only(flag string, list []string) string {
 // name and, if it is new, its peer URL.
 func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.InitialMember {
 	const flag = "initial-cluster"
-	text := p.optional(flag)
+	text := strings.Join(p.list(flag), ",")
 	if text == "" {
 		return nil
 	}
@@ -406,7 +415,7 @@ func (p *optionParser) discovery() *url.URL {
 	if text == "" {
 		return nil
 	}
-	u, err := url.Parse(strings.TrimRight(text, "/"))
+	u, err := client.ParseURL(strings.TrimRight(text, "/"))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Path == "" || u.RawQuery != "" {
 		p.fail(flag, "not the URL of a token", "write it as http://HOST:PORT/v2/keys/discovery/TOKEN")
 		return nil
@@ -419,8 +428,8 @@ func (p *optionParser) discovery() *url.URL {
 
 // parseInitialCluster parses members in the form of --initial-cluster. advice is for an error.
 func parseInitialCluster(text string) (members []cluster.InitialMember, advice string, err error) {
-	for _, entry := range strings.Split(text, ",") {
-		m, err := parseInitialMember(strings.TrimSpace(entry))
+	for _, entry := range splitList(text) {
+		m, err := parseInitialMember(entry)
 		if err != nil {
 			return nil, "write NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
@@ -475,7 +484,7 @@ func (p *optionParser) checkSharedPorts(o agentOptions) {
 // parseAddress checks a URL of the form http://host:port or https://host:port, and returns it without a
 // trailing slash.
 func parseAddress(text string) (string, error) {
-	u, err := url.Parse(text)
+	u, err := client.ParseURL(text)
 	if err != nil {
 		return "", fmt.Errorf("%q is not a URL", text)
 	}
@@ -488,7 +497,7 @@ func parseAddress(text string) (string, error) {
 	if err := checkPort(u); err != nil {
 		return "", fmt.Errorf("%q: %w", text, err)
 	}
-	return u.Scheme + "://" + u.Host, nil
+	return client.BaseURL(u), nil
 }
 
 func checkPort(u *url.URL) error {
@@ -504,10 +513,12 @@ func checkPort(u *url.URL) error {
 	return nil
 }
 
+// urlHost returns the host of a URL, without the port and the IPv6 zone.
 func urlHost(text string) string {
 	u, err := url.Parse(text)
 	if err != nil {
 		return "" // cannot happen: it was parsed before
 	}
-	return u.Hostname()
+	host, _, _ := strings.Cut(u.Hostname(), "%")
+	return host
 }

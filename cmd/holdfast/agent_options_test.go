@@ -31,10 +31,11 @@ func optionsOf(t *testing.T, args ...string) agentOptions {
 	app := newApp(nil, io.Discard, io.Discard)
 	agent := app.Command("agent")
 	agent.Action = func(_ context.Context, cmd *cli.Command) (err error) {
-		options, err = parseAgentOptions(cmd)
+		options, _, err = readAgentOptions(cmd)
+		options.settings = nil
 		return err
 	}
-	require.NoError(t, app.Run(context.Background(), append([]string{"holdfast", "agent"}, args...)))
+	require.NoError(t, app.Run(context.Background(), scanArguments(app, append([]string{"holdfast", "agent"}, args...))))
 	return options
 }
 

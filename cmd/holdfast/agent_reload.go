@@ -17,7 +17,7 @@ import (
 func settingsOf(cmd *cli.Command) map[string]string {
 	settings := map[string]string{}
 	for _, f := range cmd.Flags {
-		settings[f.Names()[0]] = fmt.Sprint(f.Get())
+		settings[f.Names()[0]] = formatValue(f.Get())
 	}
 	return settings
 }
@@ -29,7 +29,7 @@ func rereadOptions() (o agentOptions, err error) {
 		o, _, err = readAgentOptions(cmd)
 		return err
 	}
-	return o, app.Run(context.Background(), os.Args)
+	return o, app.Run(context.Background(), scanArguments(app, os.Args))
 }
 
 // reload reads the configuration again. What can change while the node runs changes. An error changes

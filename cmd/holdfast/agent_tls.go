@@ -72,7 +72,7 @@ func (p *optionParser) tlsOptions(o *agentOptions) {
 
 // duration parses a flag with a time of at least minimum.
 func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
-	d, err := time.ParseDuration(p.cmd.String(flag))
+	d, err := parseDuration(p.cmd.String(flag), 0)
 	if err != nil || d < minimum {
 		p.fail(flag, fmt.Sprintf("not a duration of at least %v", minimum), "write it like 72h or 30m")
 	}
@@ -92,26 +92,23 @@ func (p *optionParser) tlsVersion() uint16 {
 
 func (p *optionParser) cipherSuites() (ids []uint16) {
 	const flag = "cipher-suites"
-	text := p.optional(flag)
-	if text == "" {
-		return nil
-	}
-	if p.tlsVersion() == tls.VersionTLS13 {
+	names := p.list(flag)
+	if len(names) > 0 && p.tlsVersion() == tls.VersionTLS13 {
 		p.fail(flag, "TLS 1.3 has no choice", "leave it out, or lower --tls-min-version")
 	}
-	var known []string
-	for _, s := range tls.CipherSuites() {
-		if slices.Contains(s.SupportedVersions, tls.VersionTLS12) {
-			known = append(known, s.Name)
-		}
-		if slices.Contains(strings.Split(text, ","), s.Name) {
-			ids = append(ids, s.ID)
-		}
-	}
-	for _, name := range strings.Split(text, ",") {
-		if !slices.Contains(known, name) {
+	suites := tls.CipherSuites()
+	for _, name := range names {
+		// Go's names for the ChaCha20 suites used to lack the hash.
+		i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name || s.Name == name+"_SHA256" })
+		if i < 0 {
+			var known []string
+			for _, s := range suites {
+				known = append(known, s.Name)
+			}
 			p.fail(flag, name+" is unknown or insecure", "choose of "+strings.Join(known, ","))
+			return nil
 		}
+		ids = append(ids, suites[i].ID) // those of TLS 1.3 are always enabled
 	}
 	return ids
 }

@@ -31,7 +31,7 @@ type archiveOutput interface {
 // createArchive creates the file for an archive. about gets the messages of the command.
 func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, about io.Writer, err error) {
 	if name == standard {
-		return &streamedOutput{w: cmd.Root().Writer}, cmd.Root().ErrWriter, nil
+		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
 	p, err := parseFile(name)
 	switch {

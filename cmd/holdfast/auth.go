@@ -45,8 +45,10 @@ func authAction(method string) cli.ActionFunc {
 			if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
 				return failRequest(what, c, err)
 			}
-			if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil || method == http.MethodDelete {
-				return err
+			if outputFormat(cmd) != formatJSON {
+				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil || method == http.MethodDelete {
+					return err
+				}
 			}
 		}
 		answer, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
@@ -56,7 +58,7 @@ func authAction(method string) cli.ActionFunc {
 		switch {
 		case err != nil:
 			return failRequest("auth status", c, err)
-		case method == http.MethodGet:
+		case method == http.MethodGet || outputFormat(cmd) == formatJSON:
 			return printAccess(cmd, answer.Body, authLine(state.Enabled)+state.GuestAccess.notice())
 		}
 		return write(out, []byte(state.GuestAccess.notice()))

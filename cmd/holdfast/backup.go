@@ -38,7 +38,7 @@ func backupCommand() *cli.Command {
 		Usage: "save tables (top-level directories) in a directory or bucket",
 		Commands: []*cli.Command{{
 			Name: "create", Usage: "save all tables, or some", Action: backupCreate,
-			Description: "The member at the first of --endpoints writes the files, so file:// is on its\n" +
+			Description: "The first of --endpoints that responds writes the files, so file:// is on its\n" +
 				"machine, in one of its --backup-dirs. All tables are saved as they are at one\n" +
 				"moment. Nothing is ever overwritten. The exit code is 1 unless all tables are saved.\n\n" +
 				"Users, roles, tokens, secrets and whether authentication is on are not saved.\n" +
@@ -62,7 +62,7 @@ func locationFlag() *cli.StringFlag {
 }
 
 func tablesFlag(verb string) cli.Flag {
-	return &cli.StringSliceFlag{Name: "tables", Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " has the keys directly below /", Local: true}
+	return &listFlag{Name: "tables", Config: parseList, Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " has the keys directly below /", Local: true}
 }
 
 func backupCreate(ctx context.Context, cmd *cli.Command) error {
@@ -111,6 +111,8 @@ func manageLong(ctx context.Context, cmd *cli.Command, method, path string, cont
 	defer c.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
 	ended := showProgress(ctx, cmd, progress)
 	body, err := c.AntflyLong(ctx, method, path, nil, content)
 	ended()
@@ -186,19 +188,21 @@ func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, p
 	if err != nil {
 		return nil, failManage(cmd, c, err)
 	}
+	noteEndpoint(cmd, c)
 	return body, nil
 }
 
 // failManage returns the error of a command. The management API says itself what to do.
 func failManage(cmd *cli.Command, c *client.Client, err error) error {
 	var refusal *client.SentenceError
+	var unknown *client.UnknownOutcomeError
 	switch {
 	case errors.As(err, &refusal):
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
-	case errors.Is(err, client.ErrNotUTF8):
-		return failText(program.CommandName(cmd))
+	case errors.As(err, &unknown):
+		return fail(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")
 	}
-	return fail(program.CommandName(cmd), c.Endpoints()[0], err, "is the store running? name its client address with --endpoints")
+	return failRequest(program.CommandName(cmd), c, err)
 }
 
 func backupList(ctx context.Context, cmd *cli.Command) error {

@@ -53,6 +53,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		Request: backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")},
 		Mode:    cmd.String("mode"),
 	}
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
 	var started backup.RestoreResult
 	body, err := manageLong(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
 	if err != nil {
@@ -124,7 +126,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		select {
 		case <-time.After(progressInterval):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore continues; check it with: holdfast status")
 		}
 	}
 }

@@ -29,9 +29,9 @@ const (
 func bootstrapCommand() *cli.Command {
 	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
 	name := text(flagClusterName, "`NAME` of the cluster, at most 64 characters")
-	node := &cli.StringSliceFlag{Name: flagNode, Usage: "peer `ADDRESS` of a node of the cluster; may be repeated", Local: true}
+	node := &listFlag{Name: flagNode, Config: parseList, Usage: "peer `ADDRESS` of a node of the cluster; may be repeated", Local: true}
 	file := &cli.StringFlag{Name: flagFile, Usage: "archive `FILE` of \"holdfast snapshot save\", on the node's machine", TakesFile: true, Local: true}
-	uid := &cli.Uint64Flag{Name: flagUID, Usage: "`NUMBER` of the lost node whose place this one takes", Local: true}
+	uid := &numberFlag{Name: flagUID, Config: parseNumber, Usage: "`NUMBER` of the lost node whose place this one takes", Local: true}
 	common := []cli.Flag{
 		text("rack-id", "`RACK` of the node, in a rack-aware cluster"),
 		text("persistent-path", "`DIRECTORY` for the log and snapshots, on the node's machine; default: in its --data-dir"),
@@ -48,7 +48,7 @@ func bootstrapCommand() *cli.Command {
 		Name: "bootstrap", Category: categoryCluster,
 		Usage: "bring up a cluster over HTTP, as Redis Enterprise does it",
 		Description: "Start each agent with --server. It waits to be told what to do. The node is the one\n" +
-			"at the first of --endpoints. --username is the administrator of the cluster.",
+			"at --endpoints. --username is the administrator of the cluster.",
 		Commands: []*cli.Command{
 			{Name: "status", Usage: "show the state of a node", Action: bootstrapStatus},
 			action("create", "make a new cluster of a node", "The --username becomes the first administrator. From then on every client needs credentials.", name, rackAware),
@@ -67,6 +67,9 @@ func bootstrapCommand() *cli.Command {
 func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
 	if verb == "create" && cmd.String("username") == "" {
 		return nil, program.Usage(cmd, "nobody could use the cluster; name the first administrator with --username")
+	}
+	if err := requireOneEndpoint(cmd); err != nil {
+		return nil, err
 	}
 	c, err := newClient(cmd)
 	if err != nil {
@@ -144,6 +147,8 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
 	c, err := startBootstrap(ctx, cmd, "", verb)
 	if err != nil {
 		return err
@@ -168,7 +173,7 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	for _, w := range s.Warnings {
 		fmt.Fprintln(cmd.Root().ErrWriter, w.Message)
 	}
-	return write(cmd.Root().Writer, []byte(s.State+"\n"))
+	return printEither(cmd, s, s.State+"\n")
 }
 
 func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStatus, error) {
@@ -180,7 +185,7 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 		select {
 		case <-time.After(progressInterval / 5):
 		case <-ctx.Done():
-			return s, errors.New("interrupted; the node goes on: holdfast bootstrap status")
+			return s, &client.UnknownOutcomeError{Endpoint: c.Endpoints()[0], Err: errors.New("stopped waiting; the node continues: see holdfast bootstrap status")}
 		}
 	}
 }
@@ -198,6 +203,7 @@ func bootstrapStatus(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return failManage(cmd, c, err)
 	}
+	noteEndpoint(cmd, c)
 	if outputFormat(cmd) == formatJSON {
 		return printRaw(cmd.Root().Writer, answer)
 	}

@@ -38,13 +38,3 @@ func (p *optionParser) browserPolicy(o *agentOptions) (policy httpd.BrowserPolic
 	}
 	return policy
 }
-
-// list returns the comma-separated values of an optional flag.
-func (p *optionParser) list(flag string) (values []string) {
-	for value := range strings.SplitSeq(p.optional(flag), ",") {
-		if value = strings.TrimSpace(value); value != "" {
-			values = append(values, value)
-		}
-	}
-	return values
-}

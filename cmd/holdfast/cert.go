@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,10 +64,10 @@ func certCommand() *cli.Command {
 const maxDays = 36500
 
 func daysFlag(standard string) cli.Flag {
-	return &cli.IntFlag{
+	return &numberFlag{
 		Name: "days", Usage: "`NUMBER` of days for which the certificate is valid", DefaultText: standard, Local: true,
-		Config: cli.IntegerConfig{Base: 10},
-		Validator: func(days int) error {
+		Config: countOf(24 * time.Hour),
+		Validator: func(days uint64) error {
 			if days < 1 || days > maxDays {
 				return fmt.Errorf("use a number from 1 to %d", maxDays)
 			}
@@ -79,7 +80,7 @@ func daysFlag(standard string) cli.Flag {
 func lifetime(cmd *cli.Command, name string) time.Duration {
 	switch {
 	case cmd.IsSet("days"):
-		return time.Duration(cmd.Int("days")) * 24 * time.Hour
+		return time.Duration(cmd.Uint64("days")) * 24 * time.Hour
 	case name == authorityName:
 		return certs.AuthorityLife
 	}
@@ -123,9 +124,14 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	if name == authorityName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
 		return program.Usage(cmd, "%q cannot be the name of a file here; choose a plain name like node1", name)
 	}
-	for _, host := range args[1:] {
-		if host == "" || strings.ContainsAny(host, "/ ") {
-			return program.Usage(cmd, "%q is not a host; write a name or an address like 10.0.0.1", host)
+	var hosts []string
+	for _, list := range args[1:] {
+		if len(splitList(list)) == 0 || slices.ContainsFunc(splitList(list), func(host string) bool { return strings.ContainsAny(host, "/ ") }) {
+			return program.Usage(cmd, "%q is not a host; write a name or an address like 10.0.0.1", list)
+		}
+		for _, host := range splitList(list) {
+			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates have no IPv6 zones
+			hosts = append(hosts, host)
 		}
 	}
 	kind := certs.User
@@ -145,7 +151,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	if _, err := os.Stat(cert); err == nil {
 		return fmt.Errorf("cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first", cert, name)
 	}
-	issued, err := authority.Issue(kind, name, args[1:], lifetime(cmd, name))
+	issued, err := authority.Issue(kind, name, hosts, lifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)
 }
 
@@ -206,6 +212,6 @@ func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err err
 // printCertificate reports the files of a new or renewed certificate.
 func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
 	warnIfShortened(cmd, name, until)
-	fmt.Fprintf(cmd.Root().Writer, "%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly))
-	return nil
+	return printEither(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
+		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
 }

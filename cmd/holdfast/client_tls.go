@@ -1,6 +1,8 @@
 package main
 
 import (
+	"slices"
+
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/holdfast/internal/client"
@@ -24,6 +26,11 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	config, err := program.ClientTLS(cmd)
 	if err != nil {
 		return program.Usage(cmd, "%v", err)
+	}
+	for _, f := range clientTLSFlags() {
+		if name := f.Names()[0]; onCommandLine(cmd, name) && !slices.ContainsFunc(c.Endpoints(), isHTTPS) {
+			warn(cmd, "--%s is not used, because no endpoint begins with https://", name)
+		}
 	}
 	c.UseTLS(config)
 	return nil

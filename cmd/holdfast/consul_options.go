@@ -39,6 +39,8 @@ func (p *optionParser) consulOptions(o *agentOptions) {
 		p.fail("bootstrap-expect", "only a server can make a cluster", "add --server")
 	case o.Bootstrap && o.BootstrapExpect > 0:
 		p.fail("bootstrap-expect", "--bootstrap makes a cluster of one at once", "leave out one of the two")
+	case o.Mode != cluster.Static && strings.Contains(o.InitialAdvertisePeerURL, "%"):
+		p.fail("initial-advertise-peer-urls", "gossip cannot carry an IPv6 zone", "advertise an address that is not link-local, or use --initial-cluster")
 	case o.Mode != cluster.Static && o.Discovery != nil:
 		p.fail("discovery", "a node with --server or --client gets its cluster from others", "leave out one of the two")
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
@@ -92,17 +94,17 @@ func (p *optionParser) bootstrapExpect() int {
 }
 
 // peerAddress returns the address in a peer URL, which "holdfast member list" prints. Other texts stay as they are.
-func peerAddress(text string) string { return strings.TrimPrefix(plainPeerURL(text), "http://") }
+func peerAddress(text string) string {
+	if u, err := parseAddress(text); err == nil {
+		return listenAddr(u)
+	}
+	return strings.TrimPrefix(plainPeerURL(text), "http://")
+}
 
 // joinAddrs parses peer addresses. The port may be missing.
-func (p *optionParser) joinAddrs(flag string) []string {
-	text := p.optional(flag)
-	if text == "" {
-		return nil
-	}
-	var list []string
-	for _, addr := range strings.Split(text, ",") {
-		addr = peerAddress(strings.TrimSpace(addr))
+func (p *optionParser) joinAddrs(flag string) (list []string) {
+	for _, addr := range p.list(flag) {
+		addr = peerAddress(addr)
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 		}

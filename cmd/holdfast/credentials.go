@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"unicode"
 
 	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
@@ -30,13 +31,31 @@ func credentialFlags() []cli.Flag {
 			Name: "password-file", Usage: "`FILE` whose first line is the password",
 			Sources: cli.EnvVars(ourPrefix + "PASSWORD_FILE"),
 		},
+		&cli.StringFlag{
+			Name: "token", Usage: "`TOKEN` from \"holdfast token create\", instead of --username; other users can see a flag, so prefer the variable",
+			Sources: cli.EnvVars(ourPrefix + "TOKEN"),
+		},
 	}
 }
 
-// authenticate gives the client the name and the password of the global flags.
+// authenticate gives the client the credentials of the global flags. If there is both a user and a token, the
+// command line takes precedence over the environment.
 func authenticate(cmd *cli.Command, c *client.Client) error {
-	username := cmd.String("username")
-	if username == "" {
+	username, token := cmd.String("username"), strings.TrimSpace(cmd.String("token"))
+	switch typedUser, typedToken := onCommandLine(cmd, "username"), onCommandLine(cmd, "token"); {
+	case typedToken && token == "":
+		return program.Usage(cmd, "--token is empty; set a value or leave the flag out")
+	case username != "" && token != "" && typedUser == typedToken:
+		return program.Usage(cmd, "both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
+	case onCommandLine(cmd, "password-file") && (username == "" || typedToken):
+		return program.Usage(cmd, "--password-file is only used with --username")
+	case token != "" && (username == "" || typedToken):
+		if strings.ContainsFunc(token, unicode.IsControl) {
+			return program.Usage(cmd, "the token contains a line break or another control character")
+		}
+		c.Authorize("Bearer " + token)
+		return nil
+	case username == "":
 		return nil
 	}
 	name, password, given := strings.Cut(username, ":")

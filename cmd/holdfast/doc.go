@@ -3,11 +3,7 @@
 //
 // The commands for keys and members print what etcdctl prints with
 // ETCDCTL_API=2. Results go to the standard output, errors and notes to the
-// standard error. The exit codes are:
-//
-//	0  success
-//	1  failure
-//	2  usage error: unknown command or flag, missing or invalid argument
+// standard error. exit_codes.go defines the exit codes, and docs/cli.md explains them.
 //
 // Every error has the form "what: where: cause; what to do".
 //

@@ -30,27 +30,24 @@ var kubernetesVariables = regexp.MustCompile(`^[^=]+_SERVICE_(HOST|PORT)[^=]*=|^
 // variables may belong to another program. For each of them ignored has a message.
 func checkEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err error) {
 	settings := variables(flags)
-	known := slices.Concat(variables(clientFlags()), variables(agentFlags(new(string))), otherVariables, []string{passwordVariable})
+	known := slices.Concat(variables(clientFlags()), variables(agentFlags()), otherVariables, []string{passwordVariable})
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		variable, _, _ := strings.Cut(entry, "=")
-		if name, etcd := strings.CutPrefix(variable, etcdPrefix); etcd {
-			if slices.Contains(settings, name) && os.Getenv(ourPrefix+name) == "" {
-				ignored = append(ignored, fmt.Sprintf("%s in the environment: ignored; use %s%s", variable, ourPrefix, name))
-			}
-			continue
-		}
 		name, hasPrefix := strings.CutPrefix(variable, ourPrefix)
-		if !hasPrefix || slices.Contains(known, name) || kubernetesVariables.MatchString(entry) {
+		if !hasPrefix || slices.Contains(known, name) || slices.Contains(etcdOnlyFlags(), flagName(name)) || kubernetesVariables.MatchString(entry) {
 			continue
 		}
 		if meant := program.Nearest(name, settings); meant != "" {
 			return nil, &program.UsageError{Text: fmt.Sprintf("%s: unknown setting %s in the environment; use %s%s, or unset it",
 				program.CommandName(cmd), variable, ourPrefix, meant)}
 		}
-		ignored = append(ignored, fmt.Sprintf("%s in the environment: ignored, unknown setting", variable))
+		ignored = append(ignored, fmt.Sprintf("%s in the environment: ignored, unknown setting; see \"holdfast agent --help\"", variable))
 	}
 	return ignored, nil
 }
+
+// flagName returns the flag that a variable without its prefix stands for.
+func flagName(variable string) string { return strings.ToLower(strings.ReplaceAll(variable, "_", "-")) }
 
 // variables returns the names of the variables that these flags read, without the prefix.
 func variables(flags []cli.Flag) (names []string) {
@@ -62,26 +59,4 @@ func variables(flags []cli.Flag) (names []string) {
 		}
 	}
 	return names
-}
-
-// refuseFlags returns an error if one of these global flags is on the command line of a command
-// that does not use it. In the environment they are allowed, because they are for other
-// commands.
-func refuseFlags(cmd *cli.Command, names ...string) error {
-	if slices.Contains(names, "endpoints") { // it sends no requests
-		names = append(names, "username", "password-file")
-	}
-	for _, name := range names {
-		if onCommandLine(cmd, name) {
-			return program.Usage(cmd, "--%s has no effect on this command; leave it out", name)
-		}
-	}
-	return nil
-}
-
-// onCommandLine reports whether a flag is set on the command line. It returns false if the
-// environment sets the flag too.
-func onCommandLine(cmd *cli.Command, name string) bool {
-	_, inEnvironment := os.LookupEnv(environmentName(name))
-	return cmd.IsSet(name) && !inEnvironment
 }

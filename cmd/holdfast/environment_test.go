@@ -22,8 +22,6 @@ func TestEnvironment(t *testing.T) {
 		{variable: "HOLDFAST_NMAE", refused: "use HOLDFAST_NAME, or unset it"},
 		{variable: "HOLDFAST_HOME", value: "/srv", ignored: "HOLDFAST_HOME in the environment: ignored, unknown setting"},
 		{variable: "HOLDFAST_ADVERTISE_PEER_URLS", value: "http://h:1", ignored: "ignored, unknown setting"},
-		{variable: "ETCD_INITIAL_CLUSTER", value: "a=http://h:1", ignored: "ETCD_INITIAL_CLUSTER in the environment: ignored; use HOLDFAST_INITIAL_CLUSTER"},
-		{variable: "ETCD_UNSUPPORTED_ARCH", value: "arm64"},
 		{variable: "HOLDFAST_SERVICE_HOST", value: "10.0.0.1"},
 		{variable: "HOLDFAST_SERVICE_PORT", value: "2379"},
 		{variable: "HOLDFAST_SERVICE_PORT_CLIENT", value: "2379"},

@@ -40,7 +40,7 @@ func failRequest(what string, c *client.Client, err error) error {
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return fail(what, protocol.Endpoint, err, "name a user with the role root with --username, and see that the password is right")
 	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
-		return fail(what, protocol.Endpoint, err, "specify a user with --username, and check the password")
+		return fail(what, protocol.Endpoint, err, "specify a user with --username, and check the password, or use a valid --token")
 	case errors.As(err, &protocol):
 		return fail(what, protocol.Endpoint, err, "name a store's client address with --endpoints")
 	}

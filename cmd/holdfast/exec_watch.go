@@ -36,9 +36,6 @@ func execWatchCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if err := refuseFlags(cmd, "output", "json"); err != nil {
-				return err
-			}
 			key, command := args[0], args[1:]
 			if len(command) > 0 && command[0] == "--" {
 				command = command[1:]

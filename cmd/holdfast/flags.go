@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -30,15 +30,15 @@ const (
 // after its name.
 func clientFlags() []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{
-			Name: "endpoints", Aliases: []string{"endpoint", "peers", "C"},
-			Usage:   "comma-separated `URLS` of members, tried in this order",
-			Value:   defaultEndpoint,
-			Sources: cli.EnvVars("HOLDFAST_ENDPOINTS"),
+		&listFlag{
+			Name: "endpoints", Aliases: []string{"endpoint", "peers", "C"}, Config: parseList,
+			Usage:       "comma-separated `URLS` of members, tried in this order",
+			DefaultText: defaultEndpoint,
+			Sources:     cli.EnvVars("HOLDFAST_ENDPOINTS"),
 		},
-		&cli.DurationFlag{
-			Name:    "timeout",
-			Usage:   "`TIME` limit for the command; for watch and snapshot save only until the response begins",
+		&durationFlag{
+			Name: "timeout", Config: durationIn(time.Second),
+			Usage:   "`TIME` limit for a request; see docs/cli.md for commands that take long",
 			Value:   defaultTimeout,
 			Sources: cli.EnvVars("HOLDFAST_TIMEOUT"),
 			Validator: func(d time.Duration) error {
@@ -62,7 +62,7 @@ func clientFlags() []cli.Flag {
 			},
 		},
 		&cli.BoolFlag{
-			Name: "json", Usage: "print the server's JSON response, same as --output json",
+			Name: "json", Usage: "print results and errors as JSON, same as --output json",
 			Action: func(_ context.Context, cmd *cli.Command, on bool) error {
 				if format := cmd.String("output"); on && onCommandLine(cmd, "output") && format != formatJSON {
 					return program.Usage(cmd, "--json contradicts --output %s; use one of them", format)
@@ -85,9 +85,16 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 	if _, err := checkEnvironment(cmd, cmd.Root().Flags); err != nil {
 		return nil, err
 	}
-	c, err := client.New(strings.Split(cmd.String("endpoints"), ","), cmd.Duration("timeout"))
+	endpoints := cmd.StringSlice("endpoints")
+	if _, isSet := os.LookupEnv(environmentName("endpoints")); len(endpoints) == 0 && !isSet { // an empty variable is a mistake
+		endpoints = []string{defaultEndpoint}
+	}
+	c, err := client.New(endpoints, cmd.Duration("timeout"))
 	if err != nil {
 		return nil, program.Usage(cmd, "--endpoints: %v", err)
+	}
+	if cmd.IsSet("timeout") {
+		c.SlowTimeout = cmd.Duration("timeout")
 	}
 	if err := useTLS(cmd, c); err != nil {
 		return nil, err
@@ -95,17 +102,26 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 	return c, authenticate(cmd, c)
 }
 
+// requireOneEndpoint rejects several endpoints for a command that changes one specific node.
+func requireOneEndpoint(cmd *cli.Command) error {
+	if n := len(cmd.StringSlice("endpoints")); n > 1 {
+		return program.Usage(cmd, "this command acts on one node, but there are %d endpoints; specify that node with --endpoints", n)
+	}
+	return nil
+}
+
+// limitLong applies --timeout to a command that takes as long as the data requires. It ignores the default and
+// HOLDFAST_TIMEOUT, which are meant for single requests.
+func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.CancelFunc) {
+	if onCommandLine(cmd, "timeout") {
+		return context.WithTimeout(ctx, cmd.Duration("timeout"))
+	}
+	return ctx, func() {}
+}
+
 // ttlFlag is the --ttl flag of the commands that write.
 func ttlFlag() cli.Flag {
-	return &cli.Int64Flag{
-		Name: "ttl", Usage: "expire after `SECONDS`; 0: never", Local: true,
-		Validator: func(seconds int64) error {
-			if seconds < 0 {
-				return errors.New("must not be negative")
-			}
-			return nil
-		},
-	}
+	return &numberFlag{Name: "ttl", Usage: "expire after `SECONDS`, or a duration such as 10m; 0: never", Config: countOf(time.Second), Local: true}
 }
 
 func recursiveFlag(usage string) cli.Flag {

@@ -56,8 +56,8 @@ func valueForm(cmd *cli.Command, value string) url.Values {
 }
 
 func addTTL(cmd *cli.Command, form url.Values) {
-	if seconds := cmd.Int64("ttl"); seconds > 0 {
-		form.Set("ttl", strconv.FormatInt(seconds, 10))
+	if seconds := cmd.Uint64("ttl"); seconds > 0 {
+		form.Set("ttl", strconv.FormatUint(seconds, 10))
 	}
 }
 
@@ -91,7 +91,7 @@ func setCommand() *cli.Command {
 		Usage:     "set the value of a key",
 		ArgsUsage: "KEY [VALUE]",
 		Description: "Without VALUE, the value is read from the standard input.\n" +
-			"Put \"--\" before a value that begins with \"-\": holdfast set -- KEY -VALUE",
+			"VALUE may begin with a dash. If it can look like one of the flags, put \"--\" first: holdfast set -- KEY --json",
 		Flags: []cli.Flag{
 			ttlFlag(),
 			&cli.StringFlag{Name: "swap-with-value", Usage: "only if the current value is `VALUE`", Local: true},
@@ -112,8 +112,8 @@ func setCommand() *cli.Command {
 // indexFlag is a condition on a key's modifiedIndex. The store would ignore 0. So 0 is an
 // error, for example from a shell variable that is not set: the write would not compare.
 func indexFlag(name string) cli.Flag {
-	return &cli.Uint64Flag{
-		Name: name, Usage: "only if the key's modifiedIndex is `INDEX`", Local: true,
+	return &numberFlag{
+		Name: name, Config: parseNumber, Usage: "only if the key's modifiedIndex is `INDEX`", Local: true,
 		Validator: func(index uint64) error {
 			if index == 0 {
 				return errors.New("must be above 0")

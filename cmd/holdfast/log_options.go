@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"io"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
@@ -24,9 +26,13 @@ func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
 	}
 }
 
+// levelSynonyms are the log levels of etcd and Consul that Holdfast does not have.
+var levelSynonyms = map[string]string{"trace": "debug", "warning": "warn", "err": "error", "panic": "error", "fatal": "error"}
+
 func (p *optionParser) logLevel() hclog.Level {
 	const flag = "log-level"
-	level := hclog.LevelFromString(p.cmd.String(flag))
+	name := strings.ToLower(p.cmd.String(flag))
+	level := hclog.LevelFromString(cmp.Or(levelSynonyms[name], name))
 	if level < hclog.Debug || level > hclog.Error {
 		p.fail(flag, "unknown level", "use debug, info, warn or error")
 	}
@@ -36,6 +42,9 @@ func (p *optionParser) logLevel() hclog.Level {
 func (p *optionParser) logFormat() string {
 	const flag = "log-format"
 	format := p.cmd.String(flag)
+	if format == "console" { // etcd's name
+		return logText
+	}
 	if format != logText && format != logJSON {
 		p.fail(flag, "unknown format", "use text or json")
 	}

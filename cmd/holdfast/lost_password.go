@@ -17,8 +17,11 @@ import (
 // replaceLostPassword sets the password of a user without knowing that of root. The member with the data directory
 // dir allows it, since this process can write there.
 func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string) (err error) {
-	if err := cmd.Root().Set("username", ""); err != nil { // it may be in the environment, and nobody knows its password
-		return program.Usage(cmd, "--username: %v", err)
+	if err := refuseFlags(cmd, "username", "token"); err != nil {
+		return err
+	}
+	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil { // they may be in the environment
+		return err
 	}
 	c, err := newClient(cmd)
 	if err != nil {

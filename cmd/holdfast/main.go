@@ -16,7 +16,25 @@ func main() {
 
 // run executes a command line and returns the exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return program.Run(ctx, newApp(stdin, stdout, stderr), args)
+	app := newApp(stdin, stdout, stderr)
+	args = scanArguments(app, args)
+	line, output := lineOf(app), &jsonOutput{w: stdout}
+	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
+		if line.wantsJSON() && line.command.Category != categoryWatch { // a watch prints a document for each event
+			app.Writer = output
+		}
+		return nil, line.check()
+	}
+	failure := program.Execute(ctx, app, args)
+	if app.Writer == output {
+		if err := output.finish(failure == nil); err != nil && failure == nil {
+			failure = &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitFailed}
+		}
+	}
+	if failure == nil {
+		return program.ExitSuccess
+	}
+	return report(stderr, line, failure)
 }
 
 // Headings of the help text.

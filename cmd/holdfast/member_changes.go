@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -17,38 +21,44 @@ import (
 // memberChangeCommands returns the commands that change the members. They take the arguments of
 // etcdctl with ETCDCTL_API=2, and also --peer-urls, as ETCDCTL_API=3 does.
 func memberChangeCommands() []*cli.Command {
-	peerURLs := &cli.StringFlag{Name: "peer-urls", Usage: "comma-separated `URLS` of the member for the other members; may also be the last argument", Local: true}
+	const aboutMember = "MEMBER is a name, uid or peer address from \"holdfast status\", or an ID from \"holdfast member list\"."
+	peerURLs := &listFlag{Name: "peer-urls", Config: parseList, Usage: "comma-separated `URLS` of the member for the other members; may also be the last argument", Local: true}
 	return []*cli.Command{{
 		Name: "add", Usage: "add a member, and print with which settings to start it",
 		ArgsUsage: "NAME URL", Flags: []cli.Flag{peerURLs}, Action: memberAdd,
 		Description: "The new member gets the data and then votes. Until then it costs the cluster nothing.",
 	}, {
 		Name: "remove", Usage: "remove a member; it stops, and cannot come back with its data directory",
-		ArgsUsage: "ID", Action: memberRemove,
+		ArgsUsage: "MEMBER", Action: memberRemove, Description: aboutMember,
 	}, {
 		Name: "update", Usage: "tell the cluster that a member has another peer URL",
-		ArgsUsage: "ID URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate,
+		ArgsUsage: "MEMBER URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate, Description: aboutMember,
 	}, {
 		Name: "promote", Usage: "check that a new member votes; the leader lets it vote as soon as it has caught up",
-		ArgsUsage: "ID", Action: memberPromote,
+		ArgsUsage: "MEMBER", Action: memberPromote, Description: aboutMember,
+	}, {
+		Name: "transfer-leader", Usage: "make another voter the leader; default: the one that is most up to date",
+		ArgsUsage: "[MEMBER]", Action: transferLeader, Description: aboutMember,
 	}}
 }
 
 // memberArguments returns the first argument, and the peer URLs.
 func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
-	urls := cmd.String("peer-urls")
-	if urls != "" {
-		args, err := program.Arguments(cmd, 1, 1, first)
-		if err != nil {
-			return "", nil, err
-		}
-		return args[0], strings.Split(urls, ","), nil
+	urls, count := cmd.StringSlice("peer-urls"), 2
+	if len(urls) > 0 {
+		count = 1
 	}
-	args, err := program.Arguments(cmd, 2, 2, first, "the peer URL")
+	args, err := program.Arguments(cmd, count, count, first, "the peer URL")
 	if err != nil {
 		return "", nil, err
 	}
-	return args[0], strings.Split(args[1], ","), nil
+	urls = append(urls, splitList(strings.Join(args[1:], ""))...)
+	for i, text := range urls {
+		if u, err := parseAddress(text); err == nil { // the server reports errors
+			urls[i] = u
+		}
+	}
+	return args[0], append([]string{}, urls...), nil
 }
 
 func memberAdd(ctx context.Context, cmd *cli.Command) error {
@@ -101,7 +111,7 @@ func memberPromote(ctx context.Context, cmd *cli.Command) error {
 }
 
 func memberUpdate(ctx context.Context, cmd *cli.Command) error {
-	id, urls, err := memberArguments(cmd, "the member's ID")
+	id, urls, err := memberArguments(cmd, "MEMBER")
 	if err != nil {
 		return err
 	}
@@ -111,7 +121,7 @@ func memberUpdate(ctx context.Context, cmd *cli.Command) error {
 }
 
 func changeMember(ctx context.Context, cmd *cli.Command, done string, change func(*client.Client, context.Context, string) error) error {
-	args, err := program.Arguments(cmd, 1, 1, "the member's ID")
+	args, err := program.Arguments(cmd, 1, 1, "MEMBER")
 	if err != nil {
 		return err
 	}
@@ -119,20 +129,113 @@ func changeMember(ctx context.Context, cmd *cli.Command, done string, change fun
 }
 
 // sendChange changes a member and prints done with its id.
-func sendChange(ctx context.Context, cmd *cli.Command, id, done string, change func(*client.Client, context.Context, string) error) error {
-	if _, err := strconv.ParseUint(id, 16, 64); err != nil {
-		return program.Usage(cmd, "%q is no member ID, which \"holdfast member list\" shows", id)
+func sendChange(ctx context.Context, cmd *cli.Command, member, done string, change func(*client.Client, context.Context, string) error) error {
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	id, err := resolveMember(ctx, cmd, c, member)
+	if err != nil {
+		return err
+	}
+	if err := change(c, ctx, id); err != nil {
+		return failChange(cmd, c, err)
+	}
+	return printEither(cmd, map[string]string{"id": id}, fmt.Sprintf(done, id))
+}
+
+// resolveMember returns the ID of the member with a name, uid, peer address or ID. An unknown ID is returned as it is:
+// only the server can tell whether that member was removed.
+func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text string) (string, error) {
+	what := program.CommandName(cmd)
+	if text == "" { // the name of members that have not started
+		return "", program.Usage(cmd, "MEMBER is empty")
+	}
+	members, _, err := c.Members(ctx)
+	if err != nil {
+		return "", failRequest(what, c, err)
+	}
+	addresses := []string{peerAddress(text)}
+	if uid, err := strconv.ParseUint(text, 10, 32); err == nil && uid > 0 {
+		var s clusterStatus
+		answer, err := c.Get(ctx, "/api/v1/status", nil)
+		if err == nil {
+			err = json.Unmarshal(answer.Body, &s)
+		}
+		if err != nil && client.StatusOf(err) != http.StatusNotFound { // etcd has no uids
+			return "", failRequest(what, c, err)
+		}
+		for _, m := range s.Members {
+			if m.UID == uid {
+				addresses = append(addresses, m.Address)
+			}
+		}
+	}
+	id, notID := strconv.ParseUint(text, 16, 64)
+	var found []string
+	for _, m := range members {
+		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(addresses, listenAddr(u)) })
+		if isAt || m.Name == text || notID == nil && m.ID == strconv.FormatUint(id, 16) {
+			found = append(found, m.ID)
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return "", fail(what, text, fmt.Errorf("ambiguous: it matches the members %s", strings.Join(found, " and ")), "specify one of these IDs")
+	case notID == nil:
+		return text, nil
+	}
+	return "", fail(what, text, codedError{errors.New("no member has this name, uid, peer address or ID"), exitNotFound}, `see "holdfast status"`)
+}
+
+// transferLeader transfers the leadership, and waits until the new leader is known. It succeeds if the member already leads.
+func transferLeader(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 0, 1)
+	if err != nil {
+		return err
 	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if err := change(c, ctx, id); err != nil {
-		return failChange(cmd, c, err)
+	what, target, query := program.CommandName(cmd), "", url.Values{}
+	if len(args) == 1 {
+		if target, err = resolveMember(ctx, cmd, c, args[0]); err != nil {
+			return err
+		}
+		query.Set("id", target)
 	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, done, id))
+	before, err := c.Leader(ctx)
+	if err != nil {
+		return failRequest(what, c, err)
+	}
+	leader := before
+	if before.ID != target {
+		_, err := c.Agent(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
+		if _, ok := errors.AsType[*client.AgentError](err); ok {
+			return fail(what, c.Endpoints()[0], err, `the new leader must be a running voter: see "holdfast status"`)
+		} else if err != nil {
+			return failChange(cmd, c, err)
+		}
+		for deadline := time.Now().Add(c.SlowTimeout); err != nil || leader.ID == before.ID; leader, err = c.Leader(ctx) {
+			if time.Now().After(deadline) {
+				return fail(what, c.Endpoints()[0], codedError{errors.New("no new leader is known yet"), exitUnknown}, `see "holdfast status"`)
+			}
+			time.Sleep(leaderPollInterval)
+		}
+	}
+	if target != "" && leader.ID != target {
+		return fail(what, args[0], fmt.Errorf("%s won the election instead", leader.Name), "try again")
+	}
+	return printEither(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", leader.Name, leader.ID))
 }
+
+// leaderPollInterval is the pause between two requests for the leader during a transfer.
+const leaderPollInterval = 50 * time.Millisecond
 
 // failChange is failRequest with the advice for a change of members.
 func failChange(cmd *cli.Command, c *client.Client, err error) error {

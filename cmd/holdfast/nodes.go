@@ -24,8 +24,7 @@ import (
 	"holdfast/cmd/internal/program"
 )
 
-// nodeCommands are Consul's commands about the nodes of a cluster, with its texts and exit codes. They ask
-// the node at the first of --endpoints.
+// nodeCommands are Consul's commands about the nodes of a cluster, with its texts.
 func nodeCommands() []*cli.Command {
 	return []*cli.Command{{
 		Name: "join", Category: categoryCluster, ArgsUsage: "ADDRESS...", Action: join,
@@ -45,7 +44,7 @@ func nodeCommands() []*cli.Command {
 		Usage: "remove this node from its cluster, and stop it",
 	}, {
 		Name: "force-leave", Category: categoryCluster, ArgsUsage: "NODE", Action: forceLeave,
-		Usage: "remove a node that has failed, by its name, member ID or peer address",
+		Usage: "remove a node that has failed, by its name, uid, member ID or peer address",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: "also remove it from the output of \"members\"", Local: true}},
 	}, {
 		Name: "keygen", Category: categoryLocal, Action: keygen,
@@ -53,7 +52,7 @@ func nodeCommands() []*cli.Command {
 	}}
 }
 
-// askAgent sends a request to the local node. what describes it in the error.
+// askAgent sends a request of Consul's API. what describes it in the error.
 func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, query url.Values) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -61,14 +60,24 @@ func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, 
 	}
 	defer c.Close()
 	body, err := c.Agent(ctx, method, path, query)
-	var refusal *client.AgentError
-	switch {
-	case errors.As(err, &refusal):
-		return nil, &program.PlainError{Text: what + ": " + err.Error(), Code: program.ExitFailed}
-	case err != nil:
-		return nil, &program.PlainError{Text: what + ": " + err.Error() + "; name the client address of a running node with --endpoints", Code: program.ExitFailed}
+	if err != nil {
+		text := what + ": " + err.Error()
+		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
+			text += "; name the client address of a running node with --endpoints"
+		}
+		return nil, &program.PlainError{Text: text, Code: program.ExitFailed, Err: err}
+	}
+	if cmd.Name == "info" {
+		noteEndpoint(cmd, c)
 	}
 	return body, nil
+}
+
+// noteEndpoint says which of several endpoints has responded, for a result that differs between nodes.
+func noteEndpoint(cmd *cli.Command, c *client.Client) {
+	if len(c.Endpoints()) > 1 {
+		warn(cmd, "this is the response of %s", c.Endpoints()[0])
+	}
 }
 
 func join(ctx context.Context, cmd *cli.Command) error {
@@ -76,23 +85,28 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	if len(addrs) == 0 {
 		return &program.PlainError{Text: "At least one address to join must be specified.\n\nUsage: holdfast join ADDRESS...", Code: program.ExitFailed}
 	}
-	joined := 0
+	if err := requireOneEndpoint(cmd); err != nil {
+		return err
+	}
+	var joined []string
+	var cause error
 	for _, addr := range addrs {
 		_, err := askAgent(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(peerAddress(addr)), nil)
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
 			fmt.Fprintln(cmd.Root().ErrWriter, failure.Text)
+			cause = failure.Err
 		case err != nil:
 			return err
 		default:
-			joined++
+			joined = append(joined, addr)
 		}
 	}
-	if joined == 0 {
-		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed}
+	if len(joined) == 0 {
+		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: cause}
 	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "Successfully joined cluster by contacting %d nodes.\n", joined))
+	return printEither(cmd, map[string]any{"joined": joined}, fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
 }
 
 // node is an entry of /v1/agent/members.
@@ -200,11 +214,14 @@ func info(ctx context.Context, cmd *cli.Command) error {
 			fmt.Fprintf(&text, "\t%s = %s\n", name, self.Stats[section][name])
 		}
 	}
-	return write(cmd.Root().Writer, []byte(text.String()))
+	return printEither(cmd, self.Stats, text.String())
 }
 
 func leave(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	if err := requireOneEndpoint(cmd); err != nil {
 		return err
 	}
 	if _, err := askAgent(ctx, cmd, "Error leaving", http.MethodPut, "/v1/agent/leave", nil); err != nil {
@@ -222,7 +239,18 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("prune") {
 		query.Set("prune", "1")
 	}
-	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(peerAddress(args[0])), query)
+	name := peerAddress(args[0])
+	if _, err := strconv.ParseUint(name, 10, 32); err == nil { // the server does not resolve uids
+		c, err := newClient(cmd)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		if name, err = resolveMember(ctx, cmd, c, name); err != nil {
+			return err
+		}
+	}
+	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(name), query)
 	return err
 }
 
@@ -232,5 +260,6 @@ func keygen(_ context.Context, cmd *cli.Command) error {
 	}
 	key := make([]byte, gossip.KeyBytes)
 	_, _ = rand.Read(key) // never fails
-	return write(cmd.Root().Writer, []byte(base64.StdEncoding.EncodeToString(key)+"\n"))
+	text := base64.StdEncoding.EncodeToString(key)
+	return printEither(cmd, map[string]string{"key": text}, text+"\n")
 }

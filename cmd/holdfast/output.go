@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"strings"
+
+	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/holdfast/internal/client"
 )
@@ -44,7 +47,40 @@ func printExtended(text *bytes.Buffer, result client.Result) {
 
 // printRaw prints a JSON response on one line.
 func printRaw(w io.Writer, answer []byte) error {
-	return write(w, append(bytes.TrimRight(answer, "\n"), '\n'))
+	return write(rawOutput(w), append(bytes.TrimRight(answer, "\n"), '\n'))
+}
+
+// printEither prints value with --json, and otherwise text.
+func printEither(cmd *cli.Command, value any, text string) error {
+	if outputFormat(cmd) == formatJSON {
+		return printJSON(cmd.Root().Writer, value)
+	}
+	return write(cmd.Root().Writer, []byte(text))
+}
+
+// jsonOutput is the standard output with --json. It collects text, so that a command without a JSON format of its own
+// prints {"message": TEXT}.
+type jsonOutput struct {
+	bytes.Buffer
+	w    io.Writer
+	used bool // the command has written to w
+}
+
+// rawOutput returns the writer for JSON documents and archives.
+func rawOutput(w io.Writer) io.Writer {
+	if j, ok := w.(*jsonOutput); ok {
+		j.used = true
+		return j.w
+	}
+	return w
+}
+
+// finish prints the collected text. A command that succeeds always prints a document.
+func (j *jsonOutput) finish(succeeded bool) error {
+	if j.Len() == 0 && (j.used || !succeeded) {
+		return nil
+	}
+	return printJSON(j.w, map[string]string{"message": strings.TrimSpace(j.String())})
 }
 
 // write writes to the standard output. If it fails, for example because the disk is full, the

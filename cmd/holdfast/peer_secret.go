@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -30,7 +29,11 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 	if text == "" {
 		return nil
 	}
-	for _, part := range strings.Split(p.expandSecrets(text), ",") {
+	parts := splitList(p.expandSecrets(text))
+	if len(parts) == 0 {
+		p.fail("encrypt", "is empty", "set a value or leave the flag out")
+	}
+	for _, part := range parts {
 		if part == noKey {
 			keys = append(keys, nil)
 			continue

@@ -40,13 +40,16 @@ func duCommand() *cli.Command {
 	return &cli.Command{
 		Name: "du", Category: categoryKeys, ArgsUsage: "[DIR]", Action: du,
 		Usage: "show the largest keys and directories in a directory, as counted against the quota",
-		Flags: []cli.Flag{&cli.Uint64Flag{Name: "limit", Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000; the rest is summed up", Local: true}},
+		Flags: []cli.Flag{&numberFlag{Name: "limit", Config: parseNumber, Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000; the rest is summed up", Local: true}},
 	}
 }
 
 // parseQuota parses a size such as 1048576, 512MiB or 4GB.
 func parseQuota(text string) (int64, error) {
-	bytes, err := humanize.ParseBytes(strings.TrimSpace(text))
+	bytes, err := parseNumber(text, 0)
+	if err != nil {
+		bytes, err = humanize.ParseBytes(strings.TrimSpace(text))
+	}
 	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
 		return 0, fmt.Errorf("not a size from %s to %s", formatSize(kernel.MinQuotaBytes), formatSize(kernel.MaxQuotaBytes))
 	}

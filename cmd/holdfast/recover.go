@@ -23,7 +23,7 @@ import (
 
 func recoverCommand() *cli.Command {
 	text := func(name, value, usage string) cli.Flag {
-		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: cli.EnvVars(environmentName(name)), Local: true}
+		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: agentVariables(name), Local: true}
 	}
 	return &cli.Command{
 		Name: "recover", Category: categoryCluster,
@@ -35,12 +35,12 @@ func recoverCommand() *cli.Command {
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{
 				Name: "data-dir", Value: defaultDataDir, Usage: "data `DIRECTORY` of the stopped member", Local: true,
-				Sources: cli.EnvVars(environmentName("data-dir")),
+				Sources: agentVariables("data-dir"),
 			},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask", Local: true},
 			encryptFlag(text),
 		}, peerTLSFlags(text, func(name, usage string) cli.Flag {
-			return &cli.BoolFlag{Name: name, Usage: usage, Sources: cli.EnvVars(environmentName(name)), Local: true}
+			return &parsedFlag[bool]{Name: name, Usage: usage, Config: parseBool, Sources: agentVariables(name), Local: true}
 		})),
 		Action: recoverMember,
 	}
@@ -50,7 +50,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return err
 	}
-	if err := refuseFlags(cmd, "endpoints", "timeout", "output", "json"); err != nil {
+	if err := refuseFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}
 	if _, err := checkEnvironment(cmd, cmd.Flags); err != nil {
@@ -118,7 +118,7 @@ func confirm(ctx context.Context, cmd *cli.Command, question, command string) er
 	if !isFile || !isatty.IsTerminal(in.Fd()) {
 		return fmt.Errorf("nothing was changed: there is no terminal to ask at; to go on, run: %s", command)
 	}
-	if err := write(cmd.Root().Writer, []byte(question+" [y/N] ")); err != nil {
+	if err := write(cmd.Root().ErrWriter, []byte(question+" [y/N] ")); err != nil {
 		return err
 	}
 	answered := make(chan string, 1)

@@ -73,6 +73,8 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return fail("snapshot restore", args[0], err, "nothing was changed")
 	}
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
 	var sent atomic.Int64
 	ended := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
 		if n := sent.Load(); n < size {
@@ -168,7 +170,7 @@ func failRestore(c *client.Client, err error) error {
 	var unreachable *client.UnreachableError
 	switch {
 	case errors.As(err, &refusal):
-		return fail("snapshot restore", refusal.Endpoint, errors.New(refusal.Message), "see docs/backup.md")
+		return fail("snapshot restore", refusal.Endpoint, codedError{errors.New(refusal.Message), exitCode(err)}, "see docs/backup.md")
 	case errors.As(err, &unknown):
 		return fail("snapshot restore", unknown.Endpoint, err, "look at the store, and restore again if it is not the one of the file")
 	case errors.As(err, &unreachable):

@@ -42,7 +42,7 @@ func secretsCommand() *cli.Command {
 	}
 }
 
-// askSecrets sends a request about secrets to the first endpoint. what is the command.
+// askSecrets sends a request about secrets to the first endpoint that responds. what is the command.
 func askSecrets(ctx context.Context, cmd *cli.Command, what, method, path string, body any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -55,7 +55,7 @@ func askSecrets(ctx context.Context, cmd *cli.Command, what, method, path string
 		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
 	}
 	if err != nil {
-		return nil, fail(what, c.Endpoints()[0], err, "name the client address of a running member with --endpoints")
+		return nil, failManage(cmd, c, err)
 	}
 	return answer, nil
 }

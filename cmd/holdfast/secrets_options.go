@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v3"
-
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel/archive/keystore"
 )
@@ -23,7 +21,7 @@ func (p *optionParser) secretOptions(o *agentOptions) {
 	}
 	for _, f := range p.cmd.Flags {
 		name := f.Names()[0]
-		if _, isText := f.(*cli.StringFlag); !isText || !strings.Contains(p.cmd.String(name), keystore.ReferenceStart) {
+		if !strings.Contains(formatValue(f.Get()), keystore.ReferenceStart) {
 			continue
 		}
 		if slices.Contains(secretFlags, name) {

@@ -32,7 +32,7 @@ func statusCommand() *cli.Command {
 			"  error      the members have different states\n" +
 			"  unknown    the node that was asked has no cluster\n\n" +
 			"The exit code is 0 while reads and writes are served: healthy and degraded. It is 1\n" +
-			"for all others, and if no node responds.\n\n" +
+			"for all others, and 5 if no node responds.\n\n" +
 			"The health can be a second old. Before you restart or replace the next member, use --wait:\n" +
 			"it succeeds only when every member votes, has caught up, and has responded since the command started.",
 		Flags: []cli.Flag{

@@ -24,7 +24,7 @@ func tokenCommand() *cli.Command {
 				Name: "create", Usage: "create a token, and print it; it is not shown again", Action: tokenCreate,
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Usage: "`ROLE` whose rights it has", Required: true, Local: true},
-					&cli.DurationFlag{Name: "ttl", Usage: "`TIME` after which it expires, like 24h; default: never", Local: true},
+					&durationFlag{Name: "ttl", Config: durationIn(time.Second), Usage: "`TIME` after which it expires, like 24h; default: never", Local: true},
 				},
 			},
 			{Name: "list", Usage: "list the ids of all tokens, their roles, and when they expire", Action: tokenList},

@@ -17,7 +17,7 @@ import (
 
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
-		return []cli.Flag{&cli.StringSliceFlag{Name: "roles", Usage: "comma-separated `ROLES`", Local: true}}
+		return []cli.Flag{&listFlag{Name: "roles", Config: parseList, Usage: "comma-separated `ROLES`", Local: true}}
 	}
 	return &cli.Command{
 		Name: "user", Category: categoryCluster,
@@ -115,7 +115,7 @@ func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) erro
 	var refusal *client.StoreError
 	switch {
 	case err == nil:
-		return fail(program.CommandName(cmd), "name", errors.New(what+" already exists"), "choose another name")
+		return fail(program.CommandName(cmd), "name", codedError{errors.New(what + " already exists"), exitCondition}, "choose another name")
 	case errors.As(err, &refusal) && refusal.Status == http.StatusNotFound:
 		return nil
 	}

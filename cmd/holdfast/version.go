@@ -19,9 +19,6 @@ func versionCommand() *cli.Command {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
 				return err
 			}
-			if err := refuseFlags(cmd, "endpoints", "timeout"); err != nil {
-				return err
-			}
 			if outputFormat(cmd) != formatJSON {
 				return program.PrintVersion(cmd.Root().Writer, "holdfast")
 			}

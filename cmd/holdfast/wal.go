@@ -37,9 +37,6 @@ func walInspect(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := refuseFlags(cmd, "endpoints", "timeout", "output", "json"); err != nil {
-		return err
-	}
 	if err := wal.Inspect(cmd.Root().Writer, args[0]); err != nil {
 		return fmt.Errorf("wal %w", err)
 	}
@@ -49,9 +46,6 @@ func walInspect(_ context.Context, cmd *cli.Command) error {
 func walVerify(_ context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "DIR")
 	if err != nil {
-		return err
-	}
-	if err := refuseFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}
 	report, err := wal.Verify(args[0])

@@ -14,8 +14,8 @@ import (
 )
 
 func afterIndexFlag() cli.Flag {
-	return &cli.Uint64Flag{
-		Name: "after-index", Local: true,
+	return &numberFlag{
+		Name: "after-index", Config: parseNumber, Local: true,
 		Usage: "start with the first event after store `INDEX`; 0: only new events",
 	}
 }

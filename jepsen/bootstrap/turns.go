@@ -18,7 +18,8 @@ func refused(name, at string, words []string, args ...string) func(*walk) error 
 		if err == nil {
 			return errors.New("nothing was refused")
 		}
-		_, text, _ := strings.Cut(err.Error(), "exit status 1: ")
+		_, text, _ := strings.Cut(err.Error(), "exit status ")
+		_, text, _ = strings.Cut(text, ": ")
 		return w.recordTurn(Turn{name, "holdfast " + strings.ReplaceAll(strings.Join(args, " "), "@", ""), text}, words)
 	}
 }

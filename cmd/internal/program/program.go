@@ -46,7 +46,11 @@ func CommandName(cmd *cli.Command) string {
 type PlainError struct {
 	Text string // empty: nothing is printed
 	Code int    // exit code
+	Err  error  // the cause, or nil
 }
+
+// Unwrap returns the cause.
+func (e *PlainError) Unwrap() error { return e.Err }
 
 // Error implements error.
 func (e *PlainError) Error() string { return e.Text }
@@ -60,17 +64,23 @@ func Main(run func(ctx context.Context, args []string, stdout, stderr io.Writer)
 
 // Run executes a command line, prints the error to app.ErrWriter, and returns the exit code.
 func Run(ctx context.Context, app *cli.Command, args []string) int {
-	prepare(app)
-	err := app.Run(ctx, args)
-	if err == nil {
+	failure := Execute(ctx, app, args)
+	if failure == nil {
 		return ExitSuccess
 	}
+	if failure.Text != "" {
+		fmt.Fprintln(app.ErrWriter, failure.Text)
+	}
+	return failure.Code
+}
+
+// Execute executes a command line. It returns nil, or the message and the exit code of the failure.
+func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
+	prepare(app)
+	err := app.Run(ctx, args)
 	var plain *PlainError
-	if errors.As(err, &plain) {
-		if plain.Text != "" {
-			fmt.Fprintln(app.ErrWriter, plain.Text)
-		}
-		return plain.Code
+	if err == nil || errors.As(err, &plain) {
+		return plain
 	}
 	// Errors that none of our actions returned are from the flag library, for example for a value in the environment
 	// that does not parse. They are usage errors.
@@ -79,11 +89,11 @@ func Run(ctx context.Context, app *cli.Command, args []string) int {
 	if !errors.As(err, &fromAction) && !errors.As(err, &fromUsage) {
 		err = Usage(app, "%v", err)
 	}
-	fmt.Fprintf(app.ErrWriter, "%s %v\n", app.Name, err)
+	failure := &PlainError{Text: fmt.Sprintf("%s %v", app.Name, err), Code: ExitFailed, Err: err}
 	if errors.As(err, &fromUsage) {
-		return ExitUsage
+		failure.Code = ExitUsage
 	}
-	return ExitFailed
+	return failure
 }
 
 // actionError marks an error that one of our actions returned.

@@ -1,14 +1,17 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
 	"unicode/utf8"
 )
 
@@ -36,10 +39,10 @@ func encode(request any) ([]byte, error) {
 	return content, nil
 }
 
-// Antfly sends a request of Antfly's API to the first endpoint, which is the node that is meant. path is escaped already,
+// Antfly sends a request of Antfly's API; see send for the choice of the endpoint. path is already escaped,
 // and body is sent as JSON. It returns the body of the response.
 func (c *Client) Antfly(ctx context.Context, method, path string, body any) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(c.timeout, AgentTimeout))
+	ctx, cancel := c.limit(ctx, method)
 	defer cancel()
 	return c.AntflyLong(ctx, method, path, nil, body)
 }
@@ -65,25 +68,73 @@ func unexpected(status int, answer []byte) string {
 	return fmt.Sprintf("unexpected answer with status %d: %.*q", status, snippetBytes, answer)
 }
 
-// sendJSON sends a request to the first endpoint, and returns status and body of the response.
-func (c *Client) sendJSON(ctx context.Context, method, target string, body any) (status int, answer []byte, err error) {
-	content, err := encode(body)
+// sendJSON is send with a JSON body.
+func (c *Client) sendJSON(ctx context.Context, method, target string, request any) (status int, answer []byte, err error) {
+	content, err := encode(request)
 	if err != nil {
 		return 0, nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, c.endpoints[0]+target, bytes.NewReader(content))
+	return c.send(ctx, method, target, body{"application/json", string(content)})
+}
+
+// limit applies the timeout of a management request.
+func (c *Client) limit(ctx context.Context, method string) (context.Context, context.CancelFunc) {
+	if method == http.MethodGet {
+		return context.WithTimeout(ctx, c.timeout)
+	}
+	return context.WithTimeout(ctx, c.SlowTimeout)
+}
+
+// send sends a management request to one endpoint after another until one serves it, and returns the response. That
+// endpoint becomes the first. Reads share the time until the deadline of ctx. A write is only sent again if it was
+// certainly not applied: without a connection, or after status 503. Otherwise the error is an *UnknownOutcomeError.
+func (c *Client) send(ctx context.Context, method, target string, content body) (status int, answer []byte, err error) {
+	var failed []Attempt
+	responder := -1
+	for i, endpoint := range c.endpoints {
+		attempt, cancel := ctx, func() {}
+		if deadline, ok := ctx.Deadline(); ok && method == http.MethodGet {
+			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
+		}
+		code, text, err := c.sendTo(attempt, method, endpoint, target, content)
+		cancel()
+		if _, unknown := errors.AsType[*UnknownOutcomeError](err); unknown {
+			return 0, nil, err
+		}
+		if err != nil {
+			failed = append(failed, Attempt{endpoint, err})
+		} else if status, answer, responder = code, text, i; status != http.StatusServiceUnavailable {
+			break
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if responder < 0 {
+		return 0, nil, &UnreachableError{Attempts: failed}
+	}
+	c.endpoints = slices.Concat(c.endpoints[responder:], c.endpoints[:responder])
+	return status, answer, nil
+}
+
+func (c *Client) sendTo(ctx context.Context, method, endpoint, target string, content body) (status int, answer []byte, err error) {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	request, err := http.NewRequestWithContext(ctx, method, endpoint+target, strings.NewReader(content.text))
 	if err != nil {
 		return 0, nil, fmt.Errorf("form request: %w", err)
 	}
-	request.Header.Set("Content-Type", "application/json")
+	if content.mediaType != "" {
+		request.Header.Set("Content-Type", content.mediaType)
+	}
 	response, err := c.http.Do(request)
-	if err != nil {
-		return 0, nil, plain(err)
+	if err = plain(err); err == nil {
+		defer response.Body.Close()
+		status = response.StatusCode
+		answer, err = readBody(response, endpoint)
 	}
-	defer response.Body.Close()
-	answer, err = io.ReadAll(io.LimitReader(response.Body, MaxAnswerBytes))
-	if err != nil {
-		return 0, nil, fmt.Errorf("answer cut short: %w", plain(err))
+	if err != nil && method != http.MethodGet && connected.Load() && !WantsCertificate(err) {
+		err = &UnknownOutcomeError{Endpoint: endpoint, Err: err}
 	}
-	return response.StatusCode, answer, nil
+	return status, answer, err
 }

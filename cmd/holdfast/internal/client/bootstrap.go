@@ -9,19 +9,19 @@ import (
 // BootstrapStatus is the state of the bootstrap of a node, in Redis Enterprise's form.
 type BootstrapStatus struct {
 	State   string `json:"state"`
-	Code    string `json:"error_code"`
+	Code    string `json:"error_code,omitempty"`
 	Details struct {
 		Message string `json:"message"`
-	} `json:"error_details"`
+	} `json:"error_details,omitzero"`
 	Warnings []struct {
 		Message string `json:"message"`
-	} `json:"warnings"`
+	} `json:"warnings,omitempty"`
 }
 
-// StartBootstrap sends an action with its body to the first endpoint, which is the node that is meant. The node carries
-// it out in the background.
+// StartBootstrap sends an action with its body to the only endpoint. The node executes
+// it in the background.
 func (c *Client) StartBootstrap(ctx context.Context, action string, body any) error {
-	ctx, cancel := context.WithTimeout(ctx, max(c.timeout, AgentTimeout))
+	ctx, cancel := c.limit(ctx, http.MethodPost)
 	defer cancel()
 	status, answer, err := c.sendJSON(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
 	if err != nil || status == http.StatusOK {
@@ -40,7 +40,7 @@ func (c *Client) StartBootstrap(ctx context.Context, action string, body any) er
 	return &SentenceError{status, text}
 }
 
-// Bootstrap returns the state of the first endpoint, and the whole answer. A node that does not know the sender tells only
+// Bootstrap returns the state of the first endpoint that responds, and the whole answer. A node that does not know the sender tells only
 // the state.
 func (c *Client) Bootstrap(ctx context.Context) (s BootstrapStatus, answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)

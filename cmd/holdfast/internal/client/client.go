@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,8 @@ const (
 	// maxDial is the timeout of one connection attempt. A host that drops packets must not use
 	// up the time for the other endpoints.
 	maxDial = 2 * time.Second
+	// defaultSlowTimeout is the minimum default of Client.SlowTimeout.
+	defaultSlowTimeout = 20 * time.Second
 	// snippetBytes is how much of an unexpected response an error shows.
 	snippetBytes = 120
 )
@@ -33,6 +36,9 @@ const (
 // Client sends requests to a list of endpoints, in this order. It is not safe for concurrent
 // use.
 type Client struct {
+	// SlowTimeout replaces the timeout for management writes, which may wait until a node has joined or left a cluster.
+	SlowTimeout time.Duration
+
 	endpoints []string // scheme://host:port, no trailing slash
 	timeout   time.Duration
 	stall     time.Duration // longest time without progress of a snapshot
@@ -65,11 +71,11 @@ func New(endpoints []string, timeout time.Duration) (*Client, error) {
 // At returns a client for the server of a URL, which may have the scheme https. The client's paths do
 // not begin with that of the URL.
 func At(server *url.URL, timeout time.Duration) *Client {
-	return newClient([]string{server.Scheme + "://" + server.Host}, timeout)
+	return newClient([]string{BaseURL(server)}, timeout)
 }
 
 func newClient(endpoints []string, timeout time.Duration) *Client {
-	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTime}
+	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTime, SlowTimeout: max(timeout, defaultSlowTimeout)}
 	dialer := &net.Dialer{Timeout: min(maxDial, timeout/time.Duration(len(endpoints)))}
 	c.http = &http.Client{
 		Transport: &http.Transport{DialContext: dialer.DialContext, MaxIdleConnsPerHost: 1},
@@ -98,7 +104,7 @@ func normalize(endpoint string) (string, error) {
 	if !strings.Contains(text, "://") {
 		text = "http://" + text
 	}
-	u, err := url.Parse(text)
+	u, err := ParseURL(text)
 	switch {
 	case err != nil:
 		return "", &EndpointError{Endpoint: endpoint, Reason: "is not a URL"}
@@ -109,8 +115,19 @@ func normalize(endpoint string) (string, error) {
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
 		return "", &EndpointError{Endpoint: endpoint, Reason: "has more than scheme, host and port"}
 	}
-	return u.Scheme + "://" + u.Host, nil
+	return BaseURL(u), nil
 }
+
+// bareZone matches a URL up to the "%" of an IPv6 zone, and the "25" that escapes it.
+var bareZone = regexp.MustCompile(`^(\w+://\[[[:xdigit:]:.]+%)(?:25)?([^\]])`)
+
+// ParseURL is url.Parse, but also accepts an IPv6 zone as ip(8) prints it: http://[fe80::1%eth0]:2379.
+func ParseURL(text string) (*url.URL, error) {
+	return url.Parse(bareZone.ReplaceAllString(text, "${1}25$2"))
+}
+
+// BaseURL returns the scheme, host and port of a URL.
+func BaseURL(u *url.URL) string { return (&url.URL{Scheme: u.Scheme, Host: u.Host}).String() }
 
 // Answer is a response with a 2xx status. Its body is empty if the server ended a watch.
 type Answer struct {
@@ -251,15 +268,9 @@ func (c *Client) exchange(request *http.Request, endpoint string) (Answer, error
 }
 
 func readAnswer(response *http.Response, endpoint string) (Answer, error) {
-	body, err := io.ReadAll(io.LimitReader(response.Body, MaxAnswerBytes+1))
+	body, err := readBody(response, endpoint)
 	if err != nil {
-		return Answer{}, fmt.Errorf("answer cut short: %w", plain(err))
-	}
-	if len(body) > MaxAnswerBytes {
-		return Answer{}, &ProtocolError{
-			Endpoint: endpoint, Status: response.StatusCode,
-			Body: fmt.Sprintf("more than %d bytes", MaxAnswerBytes),
-		}
+		return Answer{}, err
 	}
 	if response.StatusCode/100 == 2 {
 		return Answer{
@@ -272,6 +283,18 @@ func readAnswer(response *http.Response, endpoint string) (Answer, error) {
 		return Answer{}, foreign(endpoint, response.StatusCode, body)
 	}
 	return Answer{}, refusal
+}
+
+// readBody reads a response. One that is too long is an error, and is never truncated.
+func readBody(response *http.Response, endpoint string) ([]byte, error) {
+	body, err := io.ReadAll(io.LimitReader(response.Body, MaxAnswerBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("answer cut short: %w", plain(err))
+	}
+	if len(body) > MaxAnswerBytes {
+		return nil, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, Body: fmt.Sprintf("more than %d bytes", MaxAnswerBytes)}
+	}
+	return body, nil
 }
 
 func foreign(endpoint string, status int, body []byte) *ProtocolError {

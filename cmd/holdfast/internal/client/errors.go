@@ -106,6 +106,23 @@ type EndpointError struct {
 // Error has the endpoint and the reason.
 func (e *EndpointError) Error() string { return fmt.Sprintf("%q %s", e.Endpoint, e.Reason) }
 
+// StatusOf returns the HTTP status of an error response of any API, or 0 for other errors.
+func StatusOf(err error) int {
+	if e, ok := errors.AsType[*StoreError](err); ok {
+		return e.Status
+	}
+	if e, ok := errors.AsType[*SentenceError](err); ok {
+		return e.Status
+	}
+	if e, ok := errors.AsType[*AgentError](err); ok {
+		return e.Status
+	}
+	if e, ok := asProtocol(err); ok {
+		return e.Status
+	}
+	return 0
+}
+
 func asProtocol(err error) (*ProtocolError, bool) {
 	var protocol *ProtocolError
 	ok := errors.As(err, &protocol)
