@@ -411,3 +411,15 @@ func TestDeadServerIsRemoved(t *testing.T) {
 	require.True(t, a.log.contain("removed d (member") || b.log.contain("removed d (member"))
 	put(t, a.Member(), "/x", "1")
 }
+
+// A member that has restarted and has no leader does not report a removal that it has not made.
+func TestForceLeaveWithoutLeader(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	a.end()
+	b.end()
+	a = c.start("a", nil)
+	require.Error(t, a.ForceLeave(t.Context(), "b:2380", false))
+}

@@ -119,7 +119,12 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	if a.cfg.Mode == Client && a.gossip != nil {
 		a.refreshServers(ctx, nil) // the servers may just have removed the node
 	}
-	nodes, m := a.Nodes(), a.Member()
+	var stale error
+	m := a.Member()
+	if m != nil {
+		stale = m.catchUp(ctx)
+	}
+	nodes := a.Nodes()
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
 		return name != n.Name && name != n.PeerAddr && !strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
 	})
@@ -149,6 +154,8 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
+	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) { // it may be a member all the same
+		return fmt.Errorf("remove %s: %w", n.label(), stale)
 	}
 	if (prune || n.Role != RoleServer) && a.gossip != nil {
 		a.gossip.Forget(n.PeerAddr)
