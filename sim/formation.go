@@ -51,6 +51,7 @@ type node struct {
 type nodeLife struct {
 	jepsen.NodeLife
 	number    int
+	addr      string // advertised
 	member    string
 	used      []jepsen.Server
 	connected bool // a client agent has found a server
@@ -131,7 +132,10 @@ func (f *formation) starting(m *machine) {
 		n.listedAt = f.w.now + f.w.draws.between(forFormation, 100+uint64(m.index), 3, 1, 1e9)
 	}
 	m.args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
-	n.life = &nodeLife{number: m.incarnation + 1, NodeLife: jepsen.NodeLife{Name: m.name, Meant: n.meant, Agent: flags.Client, From: f.w.now}}
+	n.life = &nodeLife{
+		number: m.incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
+		NodeLife: jepsen.NodeLife{Name: m.name, Meant: n.meant, Agent: flags.Client, From: f.w.now},
+	}
 	f.lives = append(f.lives, n.life)
 }
 
@@ -237,8 +241,13 @@ func (f *formation) allVote() bool {
 	})
 }
 
-// settled reports whether an operator would start a procedure: the cluster is complete, and the client agents have found it.
+// settled reports whether an operator would start a procedure: the cluster is complete and has the current addresses of its
+// servers, and the client agents have found it.
 func (f *formation) settled() bool {
-	return !f.busy && !f.secured && f.allVote() &&
+	moving := func(m *machine) bool {
+		l := m.node.life
+		return !slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member })
+	}
+	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.servers(), moving) &&
 		!slices.ContainsFunc(f.s.members, func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || !m.node.life.connected) })
 }

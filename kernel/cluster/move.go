@@ -61,17 +61,17 @@ func (a *Agent) locateMembers(ctx context.Context) {
 		}
 		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.TakeAnnouncedAddresses()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
-			seen, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
+			seen, displaced, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
 			listed = next
-			m.replica.NoteSightings(seen, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+			m.replica.NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
 		}
 		hadLeader = hasLeader
 	}
 }
 
-// sightMembers returns the members that respond, the addresses in their member lists, and whether one of them has a leader.
-// addrs, gossip and flags only suggest where to look.
-func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []replica.Sighting, listed []string, anyLeader bool) {
+// sightMembers returns the members that respond, the members at whose configured address another node responds, the
+// addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
+func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []replica.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)...)
 	for _, i := range a.cfg.Initial {
 		if addr, err := hostPort(i.PeerURL); err == nil {
@@ -97,6 +97,11 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 			mu.Lock()
 			defer mu.Unlock()
 			reached[addr] = err == nil || transport.IsRefused(err)
+			for id, old := range configured {
+				if err == nil && old == addr && s.Member != id {
+					displaced = append(displaced, id)
+				}
+			}
 			if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
 				return
 			}
@@ -115,5 +120,5 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 	for _, id := range slices.Sorted(maps.Keys(at)) {
 		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]]})
 	}
-	return seen, listed, anyLeader
+	return seen, displaced, listed, anyLeader
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -62,6 +63,26 @@ func TestRestartAtNewAddresses(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a leader.
+func TestMoveAndLostDisk(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	for _, r := range []*runningServer{a, b, d} {
+		r.votes(3)
+	}
+	a.end()
+	b.end()
+	silent, err := c.memory.Host("a").Listen("a:2380")
+	require.NoError(t, err)
+	defer silent.Close()
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
+	c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
+	c.start("b", expecting(0, "d:2380")).votes(3)
 }
 
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.

@@ -38,9 +38,10 @@ type newAddress struct {
 	votes    bool               // raft uses it
 }
 
-// NoteSightings records where members have responded. With leaderless, which the caller sets when neither this member nor
+// NoteSightings records where members have responded. displaced has the IDs of members at whose configured address
+// another node has responded. With leaderless, which the caller sets when neither this member nor
 // any that responded has had a leader for some time, raft may start to use the new addresses.
-func (r *Replica) NoteSightings(seen []Sighting, leaderless bool) {
+func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless bool) {
 	servers := r.currentRaft().GetConfiguration().Configuration().Servers
 	configured := map[raft.ServerID]raft.ServerAddress{}
 	for _, s := range servers {
@@ -64,7 +65,9 @@ func (r *Replica) NoteSightings(seen []Sighting, leaderless bool) {
 	}
 	b.moved = moved
 	voters := votersOf(raft.Configuration{Servers: servers})
-	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return moved[s.ID].to != "" })
+	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
+		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return serverID(id) == s.ID })
+	})
 	for _, s := range seen {
 		id := serverID(s.ID)
 		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || len(stayed) <= len(voters)/2) {
