@@ -159,10 +159,10 @@ func TestWhenANewAddressVotes(t *testing.T) {
 		"a majority":                       {[]Sighting{second, third}, true, true},
 		"there is a leader":                {[]Sighting{{second.Server, true}, third}, false, false},
 	} {
-		r.NoteSightings(test.seen, test.leaderless)
+		r.NoteSightings(test.seen, nil, test.leaderless)
 		require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
 		require.Equal(t, !test.votes, r.checkAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
-		r.NoteSightings([]Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, false)
+		r.NoteSightings([]Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, nil, false)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestVoteBelongsToAnID(t *testing.T) {
 	r := c.live[0]
 	granted := func(id uint64) bool {
 		const addr = "reused:2380"
-		r.NoteSightings([]Sighting{{Server{id, addr}, true}}, true)
+		r.NoteSightings([]Sighting{{Server{id, addr}, true}}, nil, true)
 		ln, err := c.memory.Host("reused").Listen(addr)
 		require.NoError(t, err)
 		candidate, err := raftrpc.New(raftrpc.Config{
