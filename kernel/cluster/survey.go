@@ -3,12 +3,15 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 
 	"holdfast/kernel"
 	"holdfast/transport"
 )
+
+var errForeignServer = errors.New("it belongs to a different or recovered cluster; to use that cluster, restart this client agent")
 
 // clusterView is what members have reported to a node that is not a member. It is replaced, never modified.
 type clusterView struct {
@@ -103,6 +106,8 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 					if delete(leaderless, s.Member); s.NoLeader {
 						leaderless[s.Member] = true
 					}
+				} else if s.Cluster != 0 && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
+					a.cfg.Log.Fault("ignoring server "+s.label(), errForeignServer)
 				}
 			}
 		}
