@@ -54,7 +54,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel/cluster", absent, "aloneTicks", "quietRefusals", "maxNodeTextBytes", "maxCalls", "maxContacts", "kernel.MaxMembers"),
 	fixed("transport/certs", absent, "renewBefore", "maxFileBytes"),
 	fixed("kernel/replica", absent, "warningTTL", "maxWarningBytes"),
-	fixed("kernel/cluster", uncompared, "leaveTime", "aloneTime"),
+	fixed("kernel/cluster", uncompared, "leaveTime", "aloneTime", "askTimeout"),
 	fixed("kernel/cluster", kind, "quietMoves", "labelLevel"),
 	fixed("kernel", uncompared, "indexStep", "maxIndexAge", "maxIndexClock"),
 	fixed("kernel/archive/backup", kind, "kernel.RecoveryLevel"),
