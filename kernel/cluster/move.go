@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/kernel/replica"
 	"holdfast/transport"
 )
@@ -90,12 +91,16 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	self, at, reached := m.mux.Identity(), map[uint64]string{}, map[string]bool{}
+	at, reached := map[uint64]string{}, map[string]bool{}
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
 		wg.Go(func() {
 			s, err := a.statusOf(ctx, addr)
 			mu.Lock()
 			defer mu.Unlock()
+			if err == nil {
+				m.learnLineage(s)
+			}
+			self := m.mux.Identity()
 			reached[addr] = err == nil || transport.IsRefused(err)
 			for id, old := range configured {
 				if err == nil && old == addr && s.Member != id {
@@ -121,4 +126,18 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]]})
 	}
 	return seen, displaced, listed, anyLeader
+}
+
+// learnLineage gives the lineage to an initial member that has moved before it received any entry. The leader cannot reach it,
+// and rejects its announcement without one. Static members are excluded, because they get the same ID after losing their disk.
+func (m *Member) learnLineage(from *status) {
+	self := m.mux.Identity()
+	if m.cfg.Mode != Server || !m.moved || self.Lineage != (kernel.Lineage{}) || from.Cluster != self.Cluster {
+		return
+	}
+	if len(from.Members) == 0 || slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
+		if err := m.replica.AdoptLineage(from.Lineage); err != nil {
+			m.warnf("%v; trying again", err)
+		}
+	}
 }

@@ -85,6 +85,27 @@ func TestMoveAndLostDisk(t *testing.T) {
 	c.start("b", expecting(0, "d:2380")).votes(3)
 }
 
+// An initial member that moves before it has received any entry catches up at its new address.
+func TestFounderMoves(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	cfg := c.config("d")
+	expecting(3, "a:2380", "b:2380")(&cfg)
+	stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+	require.NoError(t, err)
+	a := c.start("a", expecting(3))
+	c.start("b", expecting(3))
+	a.votes(3)
+	eventually(t, "the identity", stalled.found.Load)
+	c.memory.Cut("d", "a")
+	c.memory.Cut("d", "b")
+	require.NoError(t, stalled.Close())
+
+	d := c.start("x", func(moved *Config) { expecting(3, "a:2380")(moved); moved.DataDir = cfg.DataDir })
+	d.votes(3)
+	require.Equal(t, stalled.memberID(), d.Member().ID())
+}
+
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.
 func TestAgentAvoidsLeaderlessServer(t *testing.T) {
 	t.Parallel()

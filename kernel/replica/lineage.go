@@ -16,16 +16,16 @@ import (
 
 // adoptCluster stores what this member has to know of its cluster before it can read its log.
 func (r *Replica) adoptCluster(k *kernel.State) error {
-	if err := r.adoptLineage(k.Lineage()); err != nil {
+	if err := r.AdoptLineage(k.Lineage()); err != nil {
 		return err
 	}
 	return r.noteMembers(k)
 }
 
-// adoptLineage stores the lineage that the log has set, in raft/id and for new connections, before
-// any later entry is applied. From then on this member refuses members of other lineages, also
-// after a restart.
-func (r *Replica) adoptLineage(l kernel.Lineage) error {
+// AdoptLineage stores a committed lineage in raft/id and for new connections. The replica calls it before it applies
+// any entry after the one that sets the lineage. From then on this member rejects members of other lineages, also
+// after a restart. The zero lineage has no effect, and one that differs from the stored lineage is an error.
+func (r *Replica) AdoptLineage(l kernel.Lineage) error {
 	self := r.cfg.Mux.Identity()
 	switch {
 	case l == self.Lineage || l == kernel.Lineage{}:
