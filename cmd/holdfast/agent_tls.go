@@ -170,6 +170,9 @@ func selfSigned(o *agentOptions, to *certs.Options) error {
 
 // warnPlain says how to protect what others in the network can read.
 func warnPlain(o *agentOptions, log *logs.Logger) {
+	if o.TLS.CertFile != "" && !slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), isHTTPS) {
+		log.Warnf("--cert-file is set, but clients connect without TLS; write https:// in --listen-client-urls")
+	}
 	urls := o.ListenClientURLs
 	if o.PeerTLSUse == "" {
 		urls = slices.Concat(urls, o.ListenPeerURLs)

@@ -40,7 +40,7 @@ func backupCommand() *cli.Command {
 			Name: "create", Usage: "save all tables, or some", Action: backupCreate,
 			Description: "The first of --endpoints that responds writes the files, so file:// is on its\n" +
 				"machine, in one of its --backup-dirs. All tables are saved as they are at one\n" +
-				"moment. Nothing is ever overwritten. The exit code is 1 unless all tables are saved.\n\n" +
+				"moment. Nothing is ever overwritten. The exit code is 0 only if all tables are saved.\n\n" +
 				"Users, roles, tokens, secrets and whether authentication is on are not saved.\n" +
 				"For a complete backup, use \"holdfast snapshot save\".",
 			Flags: []cli.Flag{

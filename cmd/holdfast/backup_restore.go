@@ -23,7 +23,7 @@ func restoreCommand() *cli.Command {
 		Name: "restore", Category: categoryCluster, Action: restore,
 		Usage: "restore tables from a backup that \"holdfast backup create\" made",
 		Description: "The backup is checked to its end first. Then each table changes at one moment, on all\n" +
-			"members. Watches end: their clients have to read again. The exit code is 1 unless all\n" +
+			"members. Watches end: their clients have to read again. The exit code is 0 only if all\n" +
 			"tables are restored or skipped. If the member that restores is killed, it goes on after\n" +
 			"its restart, and from a bucket the leader goes on in its place. To replace the whole store, see: holdfast snapshot restore",
 		Flags: []cli.Flag{

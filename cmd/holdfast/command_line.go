@@ -22,6 +22,8 @@ type commandLine struct {
 	foreign []setting
 	// repeated has the flags whose earlier values are lost.
 	repeated []string
+	// forAgent is set if one of etcd's flags precedes the command, as in a unit file that only replaces the program.
+	forAgent bool
 }
 
 // lineKey is the key of the *commandLine in the metadata of the root command.
@@ -53,11 +55,14 @@ func scanArguments(app *cli.Command, args []string) []string {
 			line.command, line.path = sub, append(line.path, sub.Name)
 			continue
 		}
+		match := flagSyntax.FindStringSubmatch(arg)
+		if match == nil && len(cmd.Commands) > 0 {
+			return args
+		}
 		if arg == "--" {
 			operands = append(operands, rest...)
 			break
 		}
-		match := flagSyntax.FindStringSubmatch(arg)
 		if match == nil || cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg {
 			if operands = append(operands, arg); cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
 				operands = append(operands, rest...)
@@ -69,6 +74,9 @@ func scanArguments(app *cli.Command, args []string) []string {
 		known := slices.Concat(cmd.Flags, app.Flags, []cli.Flag{cli.HelpFlag})
 		i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
 		switch {
+		case i < 0 && len(cmd.Commands) > 0:
+			line.forAgent = cmd == app && slices.Contains(slices.Concat(sharedWithEtcd, etcdOnlyFlags()), name)
+			return args
 		case i >= 0:
 			flags = append(flags, arg)
 			if f, ok := known[i].(cli.DocGenerationFlag); ok && f.TakesValue() && !hasValue {

@@ -20,7 +20,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	args = scanArguments(app, args)
 	line, output := lineOf(app), &jsonOutput{w: stdout}
 	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
-		if line.wantsJSON() && line.command.Category != categoryWatch { // a watch prints a document for each event
+		// A watch prints a document for each event, and a command with subcommands only prints shell completions.
+		if line.wantsJSON() && line.command.Category != categoryWatch && len(line.command.Commands) == 0 {
 			app.Writer = output
 		}
 		return nil, line.check()
@@ -33,6 +34,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	if failure == nil {
 		return program.ExitSuccess
+	}
+	if line.forAgent {
+		failure.Text += `; to start a node, run "holdfast agent" with these flags`
 	}
 	return report(stderr, line, failure)
 }

@@ -24,7 +24,7 @@ func tokenCommand() *cli.Command {
 				Name: "create", Usage: "create a token, and print it; it is not shown again", Action: tokenCreate,
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Usage: "`ROLE` whose rights it has", Required: true, Local: true},
-					&durationFlag{Name: "ttl", Config: durationIn(time.Second), Usage: "`TIME` after which it expires, like 24h; default: never", Local: true},
+					&numberFlag{Name: "ttl", Config: countOf(time.Second), Usage: "`TIME` after which it expires, like 24h; default: never", Local: true},
 				},
 			},
 			{Name: "list", Usage: "list the ids of all tokens, their roles, and when they expire", Action: tokenList},
@@ -37,12 +37,12 @@ func tokenCreate(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return err
 	}
-	ttl := cmd.Duration("ttl")
-	if cmd.IsSet("ttl") && ttl < time.Second {
+	ttl := cmd.Uint64("ttl")
+	if cmd.IsSet("ttl") && ttl == 0 {
 		return program.Usage(cmd, "--ttl must be at least 1s")
 	}
 	var created client.Token
-	raw, err := askAccess(ctx, cmd, http.MethodPost, "tokens", map[string]any{"role": cmd.String("role"), "ttl": int64(ttl / time.Second)}, &created)
+	raw, err := askAccess(ctx, cmd, http.MethodPost, "tokens", map[string]any{"role": cmd.String("role"), "ttl": ttl}, &created)
 	if err != nil {
 		return err
 	}

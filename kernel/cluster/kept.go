@@ -26,7 +26,7 @@ func keptName(l kernel.Lineage) string { return leftPrefix + l.String()[:8] }
 func keptDirs(dir, prefix string) (kept []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), leftPrefix) && strings.HasPrefix(e.Name(), prefix) {
+		if strings.HasPrefix(e.Name(), leftPrefix) && strings.HasPrefix(e.Name(), prefix) && !e.Type().IsRegular() {
 			kept = append(kept, filepath.Join(dir, e.Name()))
 		}
 	}
