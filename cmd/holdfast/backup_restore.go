@@ -23,7 +23,7 @@ func restoreCommand() *cli.Command {
 		Name: "restore", Category: categoryCluster, Action: restore,
 		Usage: "restore tables from a backup that \"holdfast backup create\" made",
 		Description: "The backup is checked to its end first. Then each table changes at one moment, on all\n" +
-			"members. Watches end: their clients have to read again. The exit code is 1 unless all\n" +
+			"members. Watches end: their clients have to read again. The exit code is 0 only if all\n" +
 			"tables are restored or skipped. If the member that restores is killed, it goes on after\n" +
 			"its restart, and from a bucket the leader goes on in its place. To replace the whole store, see: holdfast snapshot restore",
 		Flags: []cli.Flag{
@@ -53,6 +53,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		Request: backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")},
 		Mode:    cmd.String("mode"),
 	}
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
 	var started backup.RestoreResult
 	body, err := manageLong(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
 	if err != nil {
@@ -124,7 +126,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		select {
 		case <-time.After(progressInterval):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore continues; check it with: holdfast status")
 		}
 	}
 }

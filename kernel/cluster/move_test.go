@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -62,6 +63,47 @@ func TestRestartAtNewAddresses(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a leader.
+func TestMoveAndLostDisk(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	for _, r := range []*runningServer{a, b, d} {
+		r.votes(3)
+	}
+	a.end()
+	b.end()
+	silent, err := c.memory.Host("a").Listen("a:2380")
+	require.NoError(t, err)
+	defer silent.Close()
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
+	c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
+	c.start("b", expecting(0, "d:2380")).votes(3)
+}
+
+// An initial member that moves before it has received any entry catches up at its new address.
+func TestFounderMoves(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	cfg := c.config("d")
+	expecting(3, "a:2380", "b:2380")(&cfg)
+	stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+	require.NoError(t, err)
+	a := c.start("a", expecting(3))
+	c.start("b", expecting(3))
+	a.votes(3)
+	eventually(t, "the identity", stalled.found.Load)
+	c.memory.Cut("d", "a")
+	c.memory.Cut("d", "b")
+	require.NoError(t, stalled.Close())
+
+	d := c.start("x", func(moved *Config) { expecting(3, "a:2380")(moved); moved.DataDir = cfg.DataDir })
+	d.votes(3)
+	require.Equal(t, stalled.memberID(), d.Member().ID())
 }
 
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.
