@@ -37,7 +37,7 @@ func checkStart(cmd *cli.Command, o agentOptions) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	for _, warning := range files.warnings() {
-		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast agent: warning: %s\n", warning)
+		warn(cmd, "warning: %s", warning)
 	}
 	fmt.Fprintln(cmd.Root().Writer, "the configuration is valid")
 	return nil

@@ -94,7 +94,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 func printWarnings(cmd *cli.Command, warnings []string) {
 	for _, w := range warnings {
 		if outputFormat(cmd) != formatJSON {
-			fmt.Fprintf(cmd.Root().ErrWriter, "holdfast %s: warning: %s\n", program.CommandName(cmd), logs.Escape(w))
+			warn(cmd, "warning: %s", logs.Escape(w))
 		}
 	}
 }

@@ -90,7 +90,7 @@ func lifetime(cmd *cli.Command, name string) time.Duration {
 // warnIfShortened reports a certificate that expires earlier than requested, because the CA does.
 func warnIfShortened(cmd *cli.Command, name string, until time.Time) {
 	if time.Until(until) < lifetime(cmd, name)-time.Hour {
-		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast %s: warning: the certificate expires early, together with the CA; run \"holdfast cert renew ca\", then renew it\n", program.CommandName(cmd))
+		warn(cmd, `warning: the certificate expires early, together with the CA; run "holdfast cert renew ca", then renew it`)
 	}
 }
 

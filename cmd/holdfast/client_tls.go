@@ -7,6 +7,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
+	"holdfast/transport/certs"
 )
 
 // clientTLSFlags have the names of etcdctl.
@@ -34,4 +35,14 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	}
 	c.UseTLS(config)
 	return nil
+}
+
+// warnOfExpiry reports the client's own certificate and CA if they expire soon. No node can announce that.
+func warnOfExpiry(cmd *cli.Command) {
+	files := certificates{warning: defaultExpiryWarning}
+	// useTLS has reported any error.
+	_, _ = files.open(certs.Options{CertFile: cmd.String("cert-file"), KeyFile: cmd.String("key-file"), CAFile: cmd.String("ca-file")}, "", nil)
+	for _, warning := range files.warnings() {
+		warn(cmd, "warning: %s", warning)
+	}
 }

@@ -27,7 +27,7 @@ func statusCommand() *cli.Command {
 		Description: "The health is one of\n" +
 			"  healthy    there is a leader, and each voter has all that is committed\n" +
 			"  degraded   reads and writes are served, but a voter does not answer or lags, a restore runs,\n" +
-			"             or the store uses 80% of its quota\n" +
+			"             the store uses 80% of its quota, a certificate expires soon, or snapshots are overdue\n" +
 			"  unhealthy  there is no leader\n" +
 			"  error      the members have different states\n" +
 			"  unknown    the node that was asked has no cluster\n\n" +
@@ -73,6 +73,7 @@ func status(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
+	warnOfExpiry(cmd)
 	var answer client.Answer
 	timeout := defaultWaitTimeout
 	if cmd.IsSet("timeout") {

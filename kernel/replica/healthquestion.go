@@ -79,9 +79,17 @@ func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 	default:
 		h.Members[i].State = MemberFailed
 		h.add(Unhealthy, "the leader, %s, does not answer this member, %s", h.Members[i].label(), r.cfg.Name)
+		h.addSettingsError(&h.Members[i], err)
 	}
 	r.addWarnings(&h)
 	return h
+}
+
+// addSettingsError explains why a member that is running cannot be reached, such as an expired certificate.
+func (h *Health) addSettingsError(m *MemberHealth, err error) {
+	if transport.IsSettingsError(err) {
+		h.add(Unhealthy, "%s is running, but connections to it fail: %.500v", m.label(), err)
+	}
 }
 
 // leaderlessHealth returns what is left to know without a leader: which members answer this one now.
@@ -90,12 +98,13 @@ func (r *Replica) leaderlessHealth() Health {
 	ctx, cancel := r.electionContext()
 	defer cancel()
 	var wg sync.WaitGroup
+	failures := make([]error, len(h.Members))
 	for i := range h.Members {
 		if m := &h.Members[i]; m.ID != r.cfg.ID {
 			wg.Go(func() {
 				c, _, err := transport.DialProto(ctx, r.cfg.Network, m.Addr, transport.ProtoMember, r.cfg.Mux.Identity())
 				if err != nil {
-					m.State = MemberFailed
+					m.State, failures[i] = MemberFailed, err
 					return
 				}
 				_ = c.Close()
@@ -114,6 +123,9 @@ func (r *Replica) leaderlessHealth() Health {
 		cause += fmt.Sprintf(": %d of %d voters must answer, and there is no answer from %s", voters/2+1, voters, strings.Join(silent, " and "))
 	}
 	h.add(Unhealthy, "%s", cause)
+	for i, err := range failures {
+		h.addSettingsError(&h.Members[i], err)
+	}
 	r.addWarnings(&h)
 	return h
 }
