@@ -54,8 +54,9 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 		if slices.Contains(p.Upgrades, 0) {
 			fresh++
 		}
-		// An earlier build has no small limits, and may not change members or restore, or know users.
+		// An earlier build has no small limits or quota, and may not change members or restore, or know users.
 		p.Upgrades, plain.Limits, plain.Spares, plain.Restores, plain.Backups = nil, nil, 0, false, false
+		plain.Knobs.QuotaBytes = 0
 		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool { return w.Name == "rights" })
 		assert.Equal(t, plain, p, "all else is drawn as without it")
 	}
