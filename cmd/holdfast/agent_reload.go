@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"holdfast/kernel"
 	"holdfast/kernel/cluster"
 )
 
@@ -61,7 +62,14 @@ func (s *service) reload() {
 			values = ""
 		}
 		if !s.change(name, &found) {
-			s.log.Warnf("%s: --%s has changed%s in %s; restart this node to use it", what, name, values, file)
+			advice := "restart this node to use it"
+			switch name {
+			case kernel.SettingQuota:
+				advice = "it only applies to a new cluster; run: holdfast quota set SIZE"
+			case kernel.SettingHistoryEvents:
+				advice = "it only applies to a new cluster"
+			}
+			s.log.Warnf("%s: --%s has changed%s in %s; %s", what, name, values, file, advice)
 			continue
 		}
 		s.settings[name] = now
