@@ -5,6 +5,8 @@
 //
 // Consul's Go client makes all calls that Holdfast supports.
 //
+// TestDocs runs the shell examples of the README and the guides.
+//
 // The package has only tests, with the build tag "gate". They need the programs
-// etcd and etcdctl (apt-get install etcd-server etcd-client).
+// etcd, etcdctl and curl (apt-get install etcd-server etcd-client curl).
 package acceptance
