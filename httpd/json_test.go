@@ -197,7 +197,7 @@ func TestRefusals(t *testing.T) {
 		{&kernel.Error{Code: 108}, 403, `{"errorCode":108,"message":"Directory not empty","index":0}`},
 		{&kernel.Error{Code: 401}, 400, `{"errorCode":401,"message":"The event in requested index is outdated and cleared","index":0}`},
 		{wrapped, 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"request timed out, outcome unknown","index":0}`},
-		{fmt.Errorf("x: %w", replica.ErrNoLeader), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"no leader: nothing was done","index":0}`},
+		{fmt.Errorf("x: %w", replica.ErrNoLeader), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"no leader: the request was not processed","index":0}`},
 		// A write that may be committed, although this member stopped before it applied it: "nothing
 		// was done" could be wrong.
 		{fmt.Errorf("%w (%w)", replica.ErrUnknown, replica.ErrStopped), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"request timed out, outcome unknown","index":0}`},

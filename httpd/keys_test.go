@@ -138,7 +138,7 @@ func TestRequestsOnOneConnection(t *testing.T) {
 		{"DELETE", "/v2/members", "", 405, "Method Not Allowed\n"},
 		{"DELETE", "/v2/members/XYZ", "", 404, `{"message":"No such member: XYZ"}`},
 		{"DELETE", "/v2/members/ABC", "", 404, `{"message":"No such member: abc"}`},
-		{"DELETE", "/v2/members/beef", "", 409, `{"message":"unsafe change of members: it is the only voter, and a cluster needs one; stop the member to stop the cluster"}`},
+		{"DELETE", "/v2/members/beef", "", 409, `{"message":"unsafe change of members: it is the only voter in the cluster; to shut down the cluster, stop the member instead"}`},
 		{"PUT", "/v2/members/beef", "x=1", 415, `{"message":"Bad Content-Type application/x-www-form-urlencoded, accept application/json"}`},
 		{"GET", "/v2/stats/leader", "", 200, `{"leader":"beef","followers":{}}`},
 		{"GET", "/v2/stats/store", "", 200, `{"getsSuccess":2,"getsFail":0,"setsSuccess":2,"setsFail":1,"deleteSuccess":0,"deleteFail":0,"updateSuccess":0,"updateFail":0,` +

@@ -199,7 +199,7 @@ func TestClientAgentHealth(t *testing.T) {
 			return strings.HasPrefix(body, `{"health":"`+status+`"`) && c.agent.whyNotReady() == ready
 		}, answerTimeout, time.Millisecond)
 	}
-	const none = "no known servers; run 'holdfast join ADDRESS' with the peer address of one"
+	const none = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
 	shows("unknown", none)
 	d.set(1, 2, 3)
 	shows("healthy", "")

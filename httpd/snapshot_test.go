@@ -108,7 +108,7 @@ func TestSnapshotRefusals(t *testing.T) {
 	for query, advice := range map[string]string{"": "or ask with ?stale", "?stale": "or ask another member"} {
 		resp, body := f.dial().ask("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
-		require.Contains(t, body, "503 member is stopping: nothing was done; try again, "+advice)
+		require.Contains(t, body, "503 member is stopping: the request was not processed; try again, "+advice)
 	}
 	require.Zero(t, f.server.Stats().Snapshots.Now, "a refusal gives its place back")
 }

@@ -362,7 +362,7 @@ func TestReplicaStopsEndsWatches(t *testing.T) {
 	require.Empty(t, body)
 	resp, text := c.ask("GET", "/v2/keys/k", "")
 	require.Equal(t, 500, resp.StatusCode)
-	require.Equal(t, `{"errorCode":300,"message":"Raft Internal Error","cause":"member is stopping: nothing was done","index":0}`+"\n", text)
+	require.Equal(t, `{"errorCode":300,"message":"Raft Internal Error","cause":"member is stopping: the request was not processed","index":0}`+"\n", text)
 	resp, text = c.ask("PUT", "/v2/keys/k", "value=x")
 	require.Equal(t, 500, resp.StatusCode)
 	require.Contains(t, text, `"errorCode":300`)

@@ -7,8 +7,8 @@ import (
 
 // Parts of the reasons for which a member refuses a backup or a restore.
 const (
-	tableExists  = "it exists, and nothing was changed"
-	fileExists   = "it exists already in"
+	tableExists  = "already exists; nothing was changed"
+	fileExists   = "already exists in"
 	overQuota    = "and its quota is"
 	cannotRemove = "cannot be removed"
 )

@@ -80,7 +80,7 @@ type answering struct{ member, service string }
 // are being sent.
 const (
 	tooManySaves    = "snapshots are being sent by this member"
-	overloaded      = "too many requests under way"
+	overloaded      = "too many requests in progress"
 	tooManyWatchers = "too many watchers"
 )
 

@@ -95,7 +95,7 @@ func (s *runBuilder) eachSwap(change func(*Event)) {
 }
 
 func TestTableRestoresTellApart(t *testing.T) {
-	refusal := `status 400: {"error":"backup \"x\": there is none in file:///backup"}`
+	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]bend{
 		"order": {
 			{"one that was refused", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail }, "no client asked for it"},
@@ -130,7 +130,7 @@ func TestTableRestoresTellApart(t *testing.T) {
 				o, _ := s.first(Backup)
 				o.Outcome, o.Status = Fail, 500
 				again := *o
-				again.Call, again.Return, again.Status, again.Error = o.Return+1, o.Return+2, 400, strings.Replace(refusal, "there is none", "it exists already", 1)
+				again.Call, again.Return, again.Status, again.Error = o.Return+1, o.Return+2, 400, strings.Replace(refusal, "not found", "already exists", 1)
 				s.r.History = append(s.r.History, again)
 			}, "must have left nothing"},
 		},

@@ -102,7 +102,7 @@ func (br *blockReader) header() error {
 // errors of the reader unchanged.
 func orMalformed(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("cut short: %w", ErrMalformed)
+		return fmt.Errorf("truncated: %w", ErrMalformed)
 	}
 	return err
 }
@@ -127,7 +127,7 @@ func (br *blockReader) block() error {
 	var head [blockHeadBytes]byte
 	br.start = br.end
 	if _, err := io.ReadFull(br.r, head[:]); err != nil {
-		return fmt.Errorf("head: %w", orMalformed(err))
+		return fmt.Errorf("block header: %w", orMalformed(err))
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n == 0 || n > maxBlockBytes {
@@ -141,7 +141,7 @@ func (br *blockReader) block() error {
 		return fmt.Errorf("records: %w", orMalformed(err))
 	}
 	if crc32.Checksum(br.buf, castagnoli) != binary.BigEndian.Uint32(head[4:]) {
-		return fmt.Errorf("checksum differs: %w", ErrMalformed)
+		return fmt.Errorf("checksum mismatch: %w", ErrMalformed)
 	}
 	br.rest = br.buf
 	br.end = br.start + int64(len(head)) + int64(n)
@@ -152,10 +152,10 @@ func (br *blockReader) atEnd() error {
 	var b [1]byte
 	n, err := io.ReadFull(br.r, b[:])
 	if n != 0 || len(br.rest) != 0 {
-		return fmt.Errorf("bytes after the end: %w", ErrMalformed)
+		return fmt.Errorf("unexpected trailing data: %w", ErrMalformed)
 	}
 	if !errors.Is(err, io.EOF) {
-		return fmt.Errorf("after the end: %w", err)
+		return fmt.Errorf("read past the last block: %w", err)
 	}
 	return nil
 }

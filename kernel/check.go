@@ -40,13 +40,13 @@ func (c *Command) check() error {
 			return fmt.Errorf("command: %w", err)
 		}
 	} else if len(c.Path) > MaxNameBytes {
-		return fmt.Errorf("command: a name of %d bytes: %w of %d", len(c.Path), ErrLimit, MaxNameBytes)
+		return fmt.Errorf("command: name of %d bytes is %w of %d", len(c.Path), ErrLimit, MaxNameBytes)
 	}
 	if value, longest := max(len(c.Value), len(c.PrevValue)), c.Op.maxValueBytes(); value > longest {
-		return fmt.Errorf("command: a value of %d bytes: %w of %d", value, ErrLimit, longest)
+		return fmt.Errorf("command: value of %d bytes is %w of %d", value, ErrLimit, longest)
 	}
 	if c.TTLSeconds > MaxTTLSeconds {
-		return fmt.Errorf("command: a time to live of %d seconds: %w of %d", c.TTLSeconds, ErrLimit, int64(MaxTTLSeconds))
+		return fmt.Errorf("command: TTL of %d seconds is %w of %d", c.TTLSeconds, ErrLimit, int64(MaxTTLSeconds))
 	}
 	if c.Op == OpFeatureLevel {
 		return c.checkFeatureLevel()
@@ -73,14 +73,14 @@ func (c *Command) check() error {
 // checkPath returns an error if path is not canonical or exceeds the limits.
 func checkPath(path string) error {
 	if len(path) > MaxPathBytes {
-		return fmt.Errorf("a path of %d bytes: %w of %d", len(path), ErrLimit, MaxPathBytes)
+		return fmt.Errorf("path of %d bytes is %w of %d", len(path), ErrLimit, MaxPathBytes)
 	}
 	depth, canonical := namesIn(path)
 	if !canonical {
-		return fmt.Errorf("path %.100q: %w; give one like /a/b", path, ErrMalformed)
+		return fmt.Errorf("path %.100q: %w; use a path such as /a/b", path, ErrMalformed)
 	}
 	if depth > MaxDepth {
-		return fmt.Errorf("a path of %d names: %w of %d", depth, ErrLimit, MaxDepth)
+		return fmt.Errorf("path depth of %d is %w of %d", depth, ErrLimit, MaxDepth)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (m *Member) check() error {
 		return fmt.Errorf("member: id 0: %w", ErrMalformed)
 	}
 	if len(m.Name) > MaxNameBytes {
-		return fmt.Errorf("member: a name of %d bytes: %w of %d", len(m.Name), ErrLimit, MaxNameBytes)
+		return fmt.Errorf("member: name of %d bytes is %w of %d", len(m.Name), ErrLimit, MaxNameBytes)
 	}
 	for _, list := range [][]string{m.PeerURLs, m.ClientURLs} {
 		if len(list) > MaxURLs {
@@ -98,7 +98,7 @@ func (m *Member) check() error {
 		}
 		for _, u := range list {
 			if len(u) > MaxURLBytes {
-				return fmt.Errorf("member: a URL of %d bytes: %w of %d", len(u), ErrLimit, MaxURLBytes)
+				return fmt.Errorf("member: URL of %d bytes is %w of %d", len(u), ErrLimit, MaxURLBytes)
 			}
 		}
 	}

@@ -65,13 +65,13 @@ func (c Code) Message() string {
 	case CodeEventCleared:
 		return "The event in requested index is outdated and cleared"
 	case CodeUnsafeChange:
-		return "The change of members is not safe now"
+		return "Unsafe membership change"
 	case CodeRestoreRunning:
-		return "Another restore is under way"
+		return "Another restore is in progress"
 	case CodeRestoreEnded:
-		return "The restore has ended"
+		return "The restore is no longer running"
 	case CodeAccessChanged:
-		return "Users or roles have changed meanwhile"
+		return "Users or roles were modified concurrently"
 	case CodeQuotaExceeded:
 		return "Storage quota exceeded"
 	}

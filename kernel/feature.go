@@ -52,7 +52,7 @@ func (c *Command) checkFeatureLevel() error {
 		return fmt.Errorf("command: feature level %.32q: %w", c.Path, ErrMalformed)
 	}
 	if level > BuildFeatureLevel {
-		return fmt.Errorf("command: feature level %d, this build has %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
+		return fmt.Errorf("command: feature level %d, but this build supports up to %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
 	}
 	if _, err := ParseLineage(c.Value); err != nil {
 		return fmt.Errorf("command: %w", err)
@@ -67,7 +67,7 @@ func ParseLineage(text string) (l Lineage, err error) {
 		_, err = hex.Decode(l[:], []byte(text))
 	}
 	if err != nil || l == (Lineage{}) || l.String() != text {
-		return Lineage{}, fmt.Errorf("lineage id %.64q: %w; it has %d hexadecimal digits, not all zero", text, ErrMalformed, hex.EncodedLen(len(l)))
+		return Lineage{}, fmt.Errorf("lineage ID %.64q: %w; expected %d hexadecimal digits, not all zero", text, ErrMalformed, hex.EncodedLen(len(l)))
 	}
 	return l, nil
 }
@@ -109,7 +109,7 @@ func (s *State) appendFeature(b []byte) []byte {
 func (l *loader) feature(r *reader) {
 	level := r.uvarint()
 	if r.err == nil && level > BuildFeatureLevel {
-		r.err = fmt.Errorf("feature level %d, this build has %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
+		r.err = fmt.Errorf("feature level %d, but this build supports up to %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
 		return
 	}
 	l.s.level = int(level)

@@ -30,7 +30,7 @@ func SetLabel(member uint64, name, value string) Command {
 
 func (c *Command) checkLabel() error {
 	if c.Path == "" {
-		return fmt.Errorf("command: a label without a name: %w", ErrMalformed)
+		return fmt.Errorf("command: label name is empty: %w", ErrMalformed)
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func (o Op) onSecret() bool { return o == OpSecretSet || o == OpSecretDelete }
 // checkSecret checks an operation on a secret.
 func (c *Command) checkSecret() error {
 	if !ValidSecretName(c.Path) {
-		return fmt.Errorf("command: a secret's name: %w; use letters, digits, \".\", \"_\" and \"-\"", ErrMalformed)
+		return fmt.Errorf(`command: secret name: %w; use only letters, digits, ".", "_" and "-"`, ErrMalformed)
 	}
 	if (c.Value == "") != (c.Op == OpSecretDelete) {
-		return fmt.Errorf("command: the value of a secret: %w", ErrMalformed)
+		return fmt.Errorf("command: secret value: %w", ErrMalformed)
 	}
 	return nil
 }

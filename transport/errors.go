@@ -9,7 +9,7 @@ import (
 
 var (
 	// ErrNoTCP means that this build has no sockets.
-	ErrNoTCP = errors.New("no TCP under wasip1; use the simulated or the in-memory network")
+	ErrNoTCP = errors.New("TCP is not available under wasip1; use the simulated or in-memory network")
 	// ErrRefused means that nothing listens at the dialled address, or that the listener's queue is
 	// full (in-memory network).
 	ErrRefused = errors.New("connection refused")
@@ -20,22 +20,22 @@ var (
 	// ErrForeign means that two members belong to different clusters.
 	ErrForeign = errors.New("the two members belong to different clusters")
 	// ErrNeedsTLS means that a peer accepts only connections with TLS.
-	ErrNeedsTLS = errors.New("it accepts only members with TLS; give this one certificates with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls if the others have that")
+	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
 	// ErrWithoutTLS means that a peer accepts only connections without TLS.
-	ErrWithoutTLS = errors.New("it does not use TLS, and this node does; start both with TLS or both without it: see docs/tls.md")
+	ErrWithoutTLS = errors.New("this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/tls.md")
 	// ErrNeedsSecret means that the peer has a secret and this node has none. See [Secret].
-	ErrNeedsSecret = errors.New("it has an --encrypt key, and this node has none; add the same --encrypt KEY here")
+	ErrNeedsSecret = errors.New("the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")
 	// ErrWithoutSecret means that the peer has no secret and this node has one.
-	ErrWithoutSecret = errors.New("it has no --encrypt key, and this node has one; start it with the same --encrypt KEY")
+	ErrWithoutSecret = errors.New("this node has an --encrypt key, but the peer has none; start the peer with the same --encrypt KEY")
 	// ErrOtherSecret means that the two ends of a connection have different secrets.
-	ErrOtherSecret = errors.New("it has another --encrypt key than this node; start both with the same --encrypt KEY")
+	ErrOtherSecret = errors.New("the peer uses a different --encrypt key; start both nodes with the same --encrypt KEY")
 	// ErrPassedOn means that both ends know the secret, and somebody is between them.
-	ErrPassedOn = errors.New("somebody passes on what the two nodes say to each other; if the network translates addresses, start all with --peer-auto-tls")
+	ErrPassedOn = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
 	// ErrAgentCertificate means that the certificate of a client agent was used for something that only members may do.
-	ErrAgentCertificate = errors.New("an agent certificate cannot act as a member; issue the certificates of servers without --agent")
+	ErrAgentCertificate = errors.New("a client agent certificate cannot be used by a member; issue server certificates without --agent")
 	// ErrNoLineage is wrapped together with ErrForeign if the cluster ids are equal and one of the
 	// two members has no lineage yet. Usually that member is about to get the other's.
-	ErrNoLineage = errors.New("one has no lineage yet")
+	ErrNoLineage = errors.New("one of the members has no lineage ID yet")
 )
 
 // IsRefused reports whether a Dial was refused, on any network. The peer's host has answered then:

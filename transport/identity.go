@@ -27,7 +27,7 @@ func (id ClusterIdentity) String() string {
 	if id.Lineage != ([16]byte{}) {
 		lineage = fmt.Sprintf("%x", id.Lineage)
 	}
-	return fmt.Sprintf("cluster id %x, lineage id %s", id.Cluster, lineage)
+	return fmt.Sprintf("cluster ID %x, lineage ID %s", id.Cluster, lineage)
 }
 
 // Check returns nil if this member, whose identity is id, may serve a connection of proto from peer.

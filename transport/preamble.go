@@ -110,11 +110,11 @@ func readPreamble(r io.Reader) (preamble, error) {
 	p := preamble{proto: Proto(b[4])}
 	switch {
 	case string(head[:4]) != preambleMagic:
-		return p, fmt.Errorf("preamble: magic % x: %w; is the peer port meant?", head[:4], ErrPreamble)
+		return p, fmt.Errorf("preamble: magic % x: %w; check that the address is a peer port", head[:4], ErrPreamble)
 	case b[5] == preambleV1 && b[6] == 0 && b[7] == 0:
 		return p, nil
 	case b[5] != preambleV2:
-		return p, fmt.Errorf("preamble: version %d, % x: %w; this build speaks versions %d and %d",
+		return p, fmt.Errorf("preamble: version %d, % x: %w; this build supports versions %d and %d",
 			b[5], head[6:], ErrPreamble, preambleV1, preambleV2)
 	}
 	if _, err := io.ReadFull(r, rest); err != nil {
@@ -203,7 +203,7 @@ func readAnswer(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
 	case answer.withIdentity && refusals[answer.proto] != nil:
 		return ClusterIdentity{}, refusals[answer.proto]
 	case !answer.withIdentity || answer.proto != served && answer.proto != refused:
-		return ClusterIdentity{}, fmt.Errorf("answer %d: %w", answer.proto, ErrPreamble)
+		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", answer.proto, ErrPreamble)
 	case answer.proto == refused:
 		return answer.peer, self.foreignError(answer.peer)
 	}

@@ -105,7 +105,7 @@ func readSecretAnswer(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	if !isSecretMessage(head) {
-		return nil, fmt.Errorf("answer % x: %w", head, ErrPreamble)
+		return nil, fmt.Errorf("unexpected response % x: %w", head, ErrPreamble)
 	}
 	_, err := io.ReadFull(r, field)
 	return field, err

@@ -16,11 +16,11 @@ import (
 )
 
 var (
-	errPlainHTTP      = errors.New("the client speaks HTTP without TLS")
-	errPlainMember    = errors.New("it does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the others have that")
-	errNoCertificate  = errors.New("no certificate for TLS is configured")
-	errBeforeShake    = errors.New("a server does not write before the handshake")
-	errUnreadResponse = errors.New("the peer sends TLS messages and does not read the answers")
+	errPlainHTTP      = errors.New("the client sent a plain HTTP request to a TLS port")
+	errPlainMember    = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
+	errNoCertificate  = errors.New("no TLS certificate is configured")
+	errBeforeShake    = errors.New("the server cannot write before the TLS handshake")
+	errUnreadResponse = errors.New("the peer is sending TLS messages without reading the responses")
 )
 
 // maxRecordBytes is how much is encrypted at a time. It is the largest payload of a TLS record.

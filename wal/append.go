@@ -40,7 +40,7 @@ func (l *Log) store(entries []*raft.Log) error {
 	}
 	for i, e := range entries {
 		if n := len(e.Data) + len(e.Extensions); n > MaxEntryDataBytes {
-			return fmt.Errorf("store entry %d: %d bytes: %w; an entry holds at most %d", e.Index, n, ErrTooLarge, MaxEntryDataBytes)
+			return fmt.Errorf("store entry %d: %d bytes: %w; the limit is %d", e.Index, n, ErrTooLarge, MaxEntryDataBytes)
 		}
 		if want := entries[0].Index + uint64(i); e.Index != want || e.Index == 0 {
 			return fmt.Errorf("store entry %d after %d: %w", e.Index, want-1, ErrGap)

@@ -14,19 +14,19 @@ var (
 	ErrFailed = errors.New("log cannot be used after a failed write")
 	// ErrHangs is wrapped by the error of a write that took too long. The write may still complete
 	// later.
-	ErrHangs = errors.New("the disk has not answered")
+	ErrHangs = errors.New("the disk did not respond")
 	// ErrClosed is returned by every call after Close.
 	ErrClosed = errors.New("log is closed")
 	// ErrGap is returned by StoreLogs for entries that do not follow the last one. Nothing was
 	// written.
-	ErrGap = errors.New("entries do not continue the log")
+	ErrGap = errors.New("entries are not contiguous with the log")
 	// ErrTooLarge is returned for data that exceeds a limit of this package. Nothing was written.
 	ErrTooLarge = errors.New("too large")
 	// ErrMiddle is returned by DeleteRange for a range that would leave a gap. Nothing was deleted.
 	ErrMiddle = errors.New("range is neither a prefix nor a suffix of the log")
 	// ErrEntriesLost is returned by Reconcile when entries that this member has acknowledged are
 	// neither in the log nor in a snapshot.
-	ErrEntriesLost = errors.New("log and snapshots do not hold all this member has acknowledged")
+	ErrEntriesLost = errors.New("acknowledged entries are missing from the log and snapshots")
 	// ErrNotFound is returned by Stable for a key that was never set. raft compares the text, so it
 	// must not be changed.
 	ErrNotFound = errors.New("not found")
@@ -39,7 +39,7 @@ type Fault struct {
 	Cause  string // what is wrong
 }
 
-const faultRemedy = "do not delete anything: copy the data directory to another place, then remove this member from the cluster and let it join again with an empty one"
+const faultRemedy = "do not delete anything; back up the data directory, remove this member from the cluster, and add it again with an empty data directory"
 
 // Error returns the text `what: where: cause; do this`.
 func (f *Fault) Error() string {

@@ -45,13 +45,13 @@ func mkdirDurable(dir string) error {
 		if _, err := os.Stat(p); err == nil || p == filepath.Dir(p) {
 			break
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("make directory %s: %w", dir, err)
+			return fmt.Errorf("create directory %s: %w", dir, err)
 		}
 		missing = append(missing, p)
 	}
 	for i := len(missing) - 1; i >= 0; i-- {
 		if err := mkdir(missing[i]); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("make directory: %w", err)
+			return fmt.Errorf("create directory: %w", err)
 		}
 		if err := syncDir(filepath.Dir(missing[i])); err != nil {
 			return err
@@ -97,7 +97,7 @@ func writeSynced(path string, data []byte) error {
 func removeTmp(path string) (found bool, err error) {
 	err = remove(path + tmpSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, fmt.Errorf("remove leftover: %w", err)
+		return false, fmt.Errorf("remove temporary file: %w", err)
 	}
 	return err == nil, nil
 }
@@ -109,7 +109,7 @@ func readBounded(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if fi.Size() > limit {
-		return nil, &Fault{File: path, Cause: fmt.Sprintf("%d bytes long, at most %d are possible", fi.Size(), limit)}
+		return nil, &Fault{File: path, Cause: fmt.Sprintf("file size %d exceeds the limit of %d bytes", fi.Size(), limit)}
 	}
 	return os.ReadFile(path)
 }

@@ -117,11 +117,11 @@ func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHe
 		return frameHeader{}, "record is shorter than a header"
 	}
 	if string(b[:len(frameMagic)]) != frameMagic {
-		return frameHeader{}, "no record of this log starts here"
+		return frameHeader{}, "no valid record starts at this offset"
 	}
 	le := binary.LittleEndian
 	if le.Uint32(b[4:]) != k.headerSum(b, segment, pos) {
-		return frameHeader{}, "checksum of the record's header does not match"
+		return frameHeader{}, "record header checksum mismatch"
 	}
 	h := frameHeader{
 		bodySum:   le.Uint32(b[8:]),
@@ -142,11 +142,11 @@ func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHe
 	}
 	switch {
 	case uint64(h.dataLen)+uint64(h.extLen) > MaxEntryDataBytes:
-		return frameHeader{}, "record is longer than an entry can be"
+		return frameHeader{}, "record exceeds the maximum entry size"
 	case h.index < segment:
-		return frameHeader{}, fmt.Sprintf("record has index %d, the file starts at %d", h.index, segment)
+		return frameHeader{}, fmt.Sprintf("record has index %d, but the file starts at %d", h.index, segment)
 	case h.durable.covers(segment, pos) || h.durable.index >= h.index:
-		return frameHeader{}, "record claims that bytes after it had been synced before it"
+		return frameHeader{}, "record's sync position is beyond the record itself"
 	}
 	return h, ""
 }
@@ -158,11 +158,11 @@ func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint
 	case cause != "":
 		return frameHeader{}, cause
 	case h.frameLen() != len(frame):
-		return frameHeader{}, fmt.Sprintf("record is %d bytes long, its header says %d", len(frame), h.frameLen())
+		return frameHeader{}, fmt.Sprintf("record is %d bytes long, but its header specifies %d", len(frame), h.frameLen())
 	case h.index != index:
 		return frameHeader{}, fmt.Sprintf("record has index %d, expected %d", h.index, index)
 	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)], frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
-		return frameHeader{}, "checksum of the record's data does not match"
+		return frameHeader{}, "record data checksum mismatch"
 	}
 	return h, ""
 }
@@ -174,13 +174,13 @@ func decodePrefix(b []byte) (frameLen, width int, cause string) {
 	n, w := binary.Uvarint(b[:min(len(b), maxPrefixBytes+1)])
 	switch {
 	case w <= 0 && len(b) <= maxPrefixBytes:
-		return 0, 0, "length of the record is cut off"
+		return 0, 0, "record length is truncated"
 	case w <= 0 || n > maxFrameBytes:
-		return 0, 0, "record is longer than an entry can be"
+		return 0, 0, "record exceeds the maximum entry size"
 	case n < frameHeaderBytes:
-		return 0, 0, fmt.Sprintf("record of %d bytes is too short to be one", n)
+		return 0, 0, fmt.Sprintf("record of %d bytes is too short", n)
 	case w != prefixLen(int(n)):
-		return 0, 0, "length of the record is not in its shortest form"
+		return 0, 0, "record length is not minimally encoded"
 	}
 	return int(n), w, ""
 }

@@ -29,7 +29,7 @@ type logHeader struct {
 func newLogHeader() (logHeader, error) {
 	h := logHeader{resetTo: 1}
 	if _, err := rand.Read(h.salt[:]); err != nil {
-		return h, fmt.Errorf("draw a salt: %w", err)
+		return h, fmt.Errorf("generate salt: %w", err)
 	}
 	return h, nil
 }
@@ -46,9 +46,9 @@ func (h logHeader) encode() []byte {
 func decodeLogHeader(b []byte) (h logHeader, cause string) {
 	switch {
 	case len(b) != logHeaderBytes:
-		return h, fmt.Sprintf("%d bytes long, must be %d", len(b), logHeaderBytes)
+		return h, fmt.Sprintf("%d bytes long, expected %d", len(b), logHeaderBytes)
 	case string(b[:4]) != logHeaderMagic:
-		return h, "not the header of a log of this version"
+		return h, "invalid log header or unsupported version"
 	case binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
 		return h, "checksum does not match"
 	}
@@ -65,7 +65,7 @@ func readLogHeader(dir string) (logHeader, error) {
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCorrupt) {
 			return logHeader{}, err
 		}
-		return logHeader{}, fmt.Errorf("read header of the log: %w", err)
+		return logHeader{}, fmt.Errorf("read log header: %w", err)
 	}
 	h, cause := decodeLogHeader(b)
 	if cause != "" {
@@ -76,7 +76,7 @@ func readLogHeader(dir string) (logHeader, error) {
 
 func writeLogHeader(dir string, h logHeader) error {
 	if err := replaceFile(filepath.Join(dir, logHeaderFile), h.encode()); err != nil {
-		return fmt.Errorf("write header of the log: %w", err)
+		return fmt.Errorf("write log header: %w", err)
 	}
 	return nil
 }

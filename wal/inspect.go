@@ -55,7 +55,7 @@ func verify(root string) (r Report, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil // the first start was interrupted
 		if r.LastIndex > 0 {
-			err = &Fault{File: path, Cause: fmt.Sprintf("term and vote are missing beside a log that reaches entry %d", r.LastIndex)}
+			err = &Fault{File: path, Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex)}
 		}
 	}
 	if err != nil {
@@ -143,7 +143,7 @@ func (p *printer) log(root string) error {
 		return err
 	}
 	if scan.header.resetTo != 0 {
-		p.printf("  being reset to start with entry %d; everything else here is void\n", scan.header.resetTo)
+		p.printf("  reset in progress: the log will restart at entry %d, and existing entries will be discarded\n", scan.header.resetTo)
 		return err
 	}
 	for i, s := range scan.segs {
@@ -153,12 +153,12 @@ func (p *printer) log(root string) error {
 		}
 		p.printf("  %s: %d entries, %d bytes", segmentName(s.first), len(s.offs), s.size)
 		if len(s.offs) > 0 {
-			p.printf(", %d to %d, last of term %d in batch %d", s.first, s.next()-1, last.term, last.storeCall)
+			p.printf(", %d to %d, last entry has term %d in batch %d", s.first, s.next()-1, last.term, last.storeCall)
 		}
 		p.printf("\n")
 	}
 	if scan.tailCause != "" {
-		p.printf("  torn at offset %d: %s; no sync had completed, the next start cuts off %d bytes\n",
+		p.printf("  torn write at offset %d: %s; the write was never synced, so the next start will truncate %d bytes\n",
 			scan.segs[len(scan.segs)-1].size, scan.tailCause, scan.fileSize-scan.segs[len(scan.segs)-1].size)
 	}
 	if scan.zeroBytes > 0 {
@@ -222,7 +222,7 @@ func raftDir(dir string) (string, error) {
 			return "", err
 		}
 	}
-	return "", fmt.Errorf("%s: neither it nor its directory raft has a directory log; name a data directory", dir)
+	return "", fmt.Errorf("%s: no log or raft/log directory found; specify a data directory", dir)
 }
 
 // logFiles reads a closed log for planReconcile.

@@ -30,13 +30,13 @@ func TestVerifyReportsWhatThereIs(t *testing.T) {
 			Snapshots: []string{"7-30-2", "6-10-1"}}, r)
 		var out bytes.Buffer
 		require.NoError(t, Inspect(&out, dir))
-		for _, want := range []string{segmentName(11), "11 to ", " to 60, last of term 7", "synced up to entry 60", "CurrentTerm: 7", "LastVoteCand: \"me\"", "7-30-2: index 30, term 7"} {
+		for _, want := range []string{segmentName(11), "11 to ", " to 60, last entry has term 7", "synced up to entry 60", "CurrentTerm: 7", "LastVoteCand: \"me\"", "7-30-2: index 30, term 7"} {
 			require.Contains(t, out.String(), want)
 		}
 	}
 	_, err := Verify(t.TempDir())
-	require.ErrorContains(t, err, "name a data directory")
-	require.ErrorContains(t, Inspect(new(bytes.Buffer), "/nonexistent"), "name a data directory")
+	require.ErrorContains(t, err, "specify a data directory")
+	require.ErrorContains(t, Inspect(new(bytes.Buffer), "/nonexistent"), "specify a data directory")
 }
 
 // Verify and Inspect report the first damage with file and offset, and what a start would repair.
@@ -81,7 +81,7 @@ func TestVerifyNamesTheFault(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, ierr)
 				require.True(t, r.InterruptedWrite != "" || r.Reset != 0)
-				require.Regexp(t, "next start cuts off 100 bytes|being reset to start with entry 31", out.String())
+				require.Regexp(t, "next start will truncate 100 bytes|the log will restart at entry 31", out.String())
 				return
 			}
 			requireFault(t, err, file, offset)
@@ -119,8 +119,8 @@ func (badWriter) Write([]byte) (int, error) { return 0, errBadWriter }
 // cannot be opened.
 func TestVerifyNamesWhatIsMissing(t *testing.T) {
 	for name, words := range map[string]string{
-		"log/header":    "log/header: offset 0: the file is missing, but there are others of the log",
-		"stable/stable": "stable/stable: offset 0: term and vote are missing beside a log that reaches entry 3",
+		"log/header":    "log/header: offset 0: the file is missing, but other log files exist",
+		"stable/stable": "stable/stable: offset 0: term and vote are missing, but the log has entries up to 3",
 	} {
 		root := t.TempDir()
 		l := open(t, filepath.Join(root, "log"))

@@ -59,7 +59,7 @@ func (o *Options) setDefaults() error {
 		o.Logf = func(string, ...any) {}
 	}
 	if o.SegmentBytes < 1 || o.SegmentBytes > MaxSegmentBytes || o.CacheBytes < 0 || o.SyncDeadline < 0 {
-		return fmt.Errorf("open log: options: segment bytes %d, cache bytes %d, sync deadline %v: out of range; segments take 1 to %d bytes, the others no negative value",
+		return fmt.Errorf("open log: options out of range: segment bytes %d, cache bytes %d, sync deadline %v; segment bytes must be 1 to %d, and the other values must not be negative",
 			o.SegmentBytes, o.CacheBytes, o.SyncDeadline, MaxSegmentBytes)
 	}
 	return nil
@@ -177,7 +177,7 @@ func (l *Log) load() (*logScan, error) {
 		return scan, nil
 	}
 	if err := runWithTimeout(l.opts.SyncDeadline, func() error { return scan.repair(l.dir, l.opts.Logf) }); err != nil {
-		return nil, fmt.Errorf("make what was found durable: %w", err)
+		return nil, fmt.Errorf("sync existing files: %w", err)
 	}
 	return scan, nil
 }
@@ -208,7 +208,7 @@ func missingHeaderFault(dir string) error {
 	}
 	_, err = os.Stat(filepath.Join(dir, watermarkFileName))
 	if len(firsts) > 0 || err == nil {
-		return &Fault{File: filepath.Join(dir, logHeaderFile), Cause: "the file is missing, but there are others of the log"}
+		return &Fault{File: filepath.Join(dir, logHeaderFile), Cause: "the file is missing, but other log files exist"}
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (l *Log) openFiles() error {
 		return fmt.Errorf("open segments: %w", err)
 	}
 	if last, err := t.LastIndex(); err != nil || last != tail.next()-1 {
-		return errors.Join(fmt.Errorf("open segments: tidwall/wal ends with entry %d, verified up to %d: %v", last, tail.next()-1, err), t.Close())
+		return errors.Join(fmt.Errorf("open segments: tidwall/wal ends at entry %d, but entries were verified up to %d: %v", last, tail.next()-1, err), t.Close())
 	}
 	r, err := openTailFile(l.dir, tail.first, tail.size)
 	if err != nil {

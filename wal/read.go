@@ -140,7 +140,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 	buf := make([]byte, min(max(p.end-p.off, readAheadBytes), p.size-p.off))
 	if _, err := f.ReadAt(buf, p.off); err != nil {
 		if err == io.EOF {
-			err = &Fault{File: f.Name(), Offset: p.off, Cause: "the file has become shorter"}
+			err = &Fault{File: f.Name(), Offset: p.off, Cause: "the file was truncated"}
 		}
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 	for len(buf) > 0 {
 		n, width, cause := decodePrefix(buf)
 		if cause == "" && width+n > len(buf) {
-			cause = "record goes on beyond what was written"
+			cause = "record extends beyond the written data"
 		}
 		var h frameHeader
 		if cause == "" {

@@ -27,7 +27,7 @@ func Reconcile(l *Log, s *Snapshots) error {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	for _, d := range p.damaged {
-		s.logf("snapshot %s is set aside, the log holds all of it: %v", d.id, d.fault)
+		s.logf("moved damaged snapshot %s aside; the log still contains all of its entries: %v", d.id, d.fault)
 		if err := s.setAside(d.id); err != nil {
 			return fmt.Errorf("reconcile log and snapshots: %w", err)
 		}
@@ -87,7 +87,7 @@ func planReconcile(snapDir string, l logReader) (p reconcileSteps, err error) {
 			return p, err
 		}
 		if !inLog || p.resetTo != 0 {
-			return p, p.entriesLost(fmt.Sprintf("snapshot %s is damaged, and neither an older snapshot nor the log holds its entries", d.id))
+			return p, p.entriesLost(fmt.Sprintf("snapshot %s is damaged, and neither an older snapshot nor the log contains its entries", d.id))
 		}
 	}
 	return p, nil
@@ -103,7 +103,7 @@ func (p *reconcileSteps) checkStart(l logReader) error {
 	if base+1 >= first {
 		return nil
 	}
-	return p.entriesLost(fmt.Sprintf("the log starts with entry %d, and no intact snapshot reaches entry %d (the newest ends with %d)", first, first-1, base))
+	return p.entriesLost(fmt.Sprintf("the log starts at entry %d, but no intact snapshot covers entry %d (the newest ends at %d)", first, first-1, base))
 }
 
 func (p *reconcileSteps) decideReset(l logReader) error {
@@ -114,7 +114,7 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	first, next := l.bounds()
 	if id.index >= next {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("snapshot %s lies beyond the log's end, %d: the log starts anew with entry %d", id, next-1, p.resetTo)
+		p.why = fmt.Sprintf("snapshot %s is ahead of the last log entry %d; resetting the log to start at entry %d", id, next-1, p.resetTo)
 		return nil
 	}
 	if id.index < first {
@@ -123,7 +123,7 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	same, err := sameTerm(l, id)
 	if err == nil && !same {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("the log has another term than snapshot %s at its index: the log starts anew with entry %d", id, p.resetTo)
+		p.why = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d", id, p.resetTo)
 	}
 	return err
 }
@@ -144,5 +144,5 @@ func (p *reconcileSteps) entriesLost(why string) error {
 	for _, d := range p.damaged {
 		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.fault)
 	}
-	return fmt.Errorf("%w: %s: this member must not start, it would forget entries and votes that the others count on; %s%s", ErrEntriesLost, why, faultRemedy, b.String())
+	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s", ErrEntriesLost, why, faultRemedy, b.String())
 }

@@ -160,7 +160,7 @@ func TestReconcile(t *testing.T) {
 			err := Reconcile(d.l, d.s)
 			if c.err != nil {
 				require.ErrorIs(t, err, c.err)
-				require.ErrorContains(t, err, "this member must not start")
+				require.ErrorContains(t, err, "starting this member could lose")
 				require.ErrorIs(t, verr, c.err)
 				require.Equal(t, before, append(listOf(t, d.l.dir), listOf(t, d.s.dir)...), "a refusal changes nothing")
 				return

@@ -52,7 +52,7 @@ func scanLog(dir string) (*logScan, error) {
 	}
 	if h.resetTo != 0 {
 		// During a reset no other file counts.
-		scan.watermark, scan.watermarkCause = watermark{}, "a reset is under way"
+		scan.watermark, scan.watermarkCause = watermark{}, "a reset is in progress"
 		scan.segs = []*segment{{first: h.resetTo}}
 		return scan, nil
 	}
@@ -80,7 +80,7 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() != first {
 		prev := scan.segs[n-1]
 		return &Fault{File: segmentPath(dir, prev.first), Offset: prev.size,
-			Cause: fmt.Sprintf("the file ends with entry %d, the next one, %s, starts with %d", prev.next()-1, segmentName(first), first)}
+			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d", prev.next()-1, segmentName(first), first)}
 	}
 	s, err := scanSegment(dir, scan.key, first)
 	if err != nil {
@@ -148,14 +148,14 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		what := s.stopCause
 		switch {
 		case what == "":
-			what = "the file ends here"
+			what = "unexpected end of file"
 		case s.zeroTail:
-			what = "only zeros follow"
+			what = "the rest of the file is zeros"
 		}
 		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but entry %d, ending at offset %d, had been synced", what, scan.watermark.index, scan.watermark.offset)}
 	}
 	if s.proof > 0 {
-		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d was written after this had been synced", s.stopCause, s.proof)}
+		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d shows that this data had been synced", s.stopCause, s.proof)}
 	}
 	scan.durable = watermark{segment: s.first}
 	for _, w := range []watermark{scan.watermark, s.last.durable} {
@@ -178,13 +178,13 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	}
 	defer f.Close()
 	if scan.tailCause != "" {
-		logf("%s: offset %d: %s; no sync of it had completed: cutting off %d bytes after entry %d",
+		logf("%s: offset %d: %s; recovering from an unsynced write by truncating %d bytes after entry %d",
 			path, tail.size, scan.tailCause, scan.fileSize-tail.size, tail.next()-1)
 	}
 	if scan.fileSize > tail.size {
 		// Preallocated zeros as well: tidwall/wal would take them for empty records.
 		if err := truncate(f, tail.size); err != nil {
-			return fmt.Errorf("cut what follows the last record: %w", err)
+			return fmt.Errorf("truncate after the last record: %w", err)
 		}
 	}
 	if err := rewrite(f, scan.durable.offset, tail.size); err != nil {

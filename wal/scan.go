@@ -55,7 +55,7 @@ func listSegments(dir string) ([]uint64, error) {
 			continue
 		}
 		if err != nil || first == 0 || len(name) > segmentNameLen || f.IsDir() {
-			return nil, &Fault{File: filepath.Join(dir, name), Cause: "not a file that this log has written"}
+			return nil, &Fault{File: filepath.Join(dir, name), Cause: "unexpected file in the log directory"}
 		}
 		firsts = append(firsts, first)
 	}
@@ -137,9 +137,9 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 	switch {
 	case cause != "":
 	case int64(width+n) > left:
-		cause = "record goes on beyond the end of the file"
+		cause = "record extends beyond the end of the file"
 	case s.size > math.MaxUint32:
-		cause = "file is longer than a segment can be"
+		cause = "file exceeds the maximum segment size"
 	}
 	if cause != "" {
 		s.stopCause = cause

@@ -40,7 +40,7 @@ func (m *snapMeta) encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(body) > MaxSnapshotMetaBytes {
-		return nil, fmt.Errorf("describing the snapshot takes %d bytes: %w; at most %d", len(body), ErrTooLarge, MaxSnapshotMetaBytes)
+		return nil, fmt.Errorf("snapshot metadata is %d bytes: %w; the limit is %d", len(body), ErrTooLarge, MaxSnapshotMetaBytes)
 	}
 	b := append([]byte(snapMagic), 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
@@ -52,9 +52,9 @@ func (m *snapMeta) encode() ([]byte, error) {
 func decodeSnapMeta(b []byte) (m snapMeta, cause string) {
 	switch {
 	case len(b) < snapHeadBytes:
-		return m, fmt.Sprintf("%d bytes are too few for a description", len(b))
+		return m, fmt.Sprintf("snapshot metadata is too short (%d bytes)", len(b))
 	case string(b[:4]) != snapMagic:
-		return m, "not the description of a snapshot of this version"
+		return m, "invalid snapshot metadata or unsupported version"
 	case binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
 		return m, "checksum does not match"
 	case int64(binary.LittleEndian.Uint32(b[8:])) != int64(len(b)-snapHeadBytes):
@@ -64,7 +64,7 @@ func decodeSnapMeta(b []byte) (m snapMeta, cause string) {
 		return m, "cannot be decoded: " + err.Error()
 	}
 	if m.Size < 0 || m.Version < raft.SnapshotVersionMin || m.Version > raft.SnapshotVersionMax {
-		return m, fmt.Sprintf("size %d or version %d is impossible", m.Size, m.Version)
+		return m, fmt.Sprintf("invalid size %d or version %d", m.Size, m.Version)
 	}
 	return m, ""
 }
@@ -163,7 +163,7 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	}
 	m, cause := k.decode(id, b)
 	if cause == "" && (m.ID != id.String() || m.Index != id.index || m.Term != id.term) {
-		cause = fmt.Sprintf("describes snapshot %.64q", m.ID)
+		cause = fmt.Sprintf("metadata belongs to snapshot %.64q", m.ID)
 	}
 	if cause != "" {
 		return m, &Fault{File: path, Cause: cause}
@@ -176,7 +176,7 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	case err != nil:
 		return m, err
 	case fi.Size() != m.Size:
-		return m, &Fault{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("%d bytes long, must be %d", fi.Size(), m.Size)}
+		return m, &Fault{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("%d bytes long, expected %d", fi.Size(), m.Size)}
 	}
 	return m, nil
 }

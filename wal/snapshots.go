@@ -36,7 +36,7 @@ type Snapshots struct {
 // When a snapshot is completed, those that are older than these are removed.
 func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	if keep < 1 {
-		return nil, fmt.Errorf("open snapshots: %d to keep: at least one must be kept", keep)
+		return nil, fmt.Errorf("open snapshots: retain count is %d, must be at least 1", keep)
 	}
 	if err := mkdirDurable(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
@@ -52,7 +52,7 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 				continue
 			}
 			if err := removeAll(filepath.Join(dir, f.Name())); err != nil {
-				return nil, fmt.Errorf("open snapshots: remove leftover: %w", err)
+				return nil, fmt.Errorf("open snapshots: remove temporary files: %w", err)
 			}
 		}
 		if id, ours := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix)); ours {
@@ -134,7 +134,7 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 			metas = append(metas, &found[i].meta.SnapshotMeta)
 		} else if id := found[i].id.String(); !s.reported[id] {
 			s.reported[id] = true
-			s.logf("snapshot %s is damaged and not used: %v", id, found[i].fault)
+			s.logf("ignoring damaged snapshot %s: %v", id, found[i].fault)
 		}
 	}
 	return metas, nil
@@ -169,7 +169,7 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 func openSnapshot(dir, name string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	id, ok := parseSnapID(name)
 	if !ok {
-		return nil, nil, fmt.Errorf("open snapshot %.64q: no such id; List has them", name)
+		return nil, nil, fmt.Errorf("open snapshot %.64q: no such snapshot", name)
 	}
 	meta, err := readSnapMeta(filepath.Join(dir, name), id)
 	if err != nil {
@@ -213,9 +213,9 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	r.left -= int64(n)
 	switch {
 	case r.left == 0 && r.sum != r.want:
-		return 0, &Fault{File: r.f.Name(), Cause: "checksum of the state does not match"}
+		return 0, &Fault{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
 	case err == io.EOF && r.left > 0:
-		return n, &Fault{File: r.f.Name(), Cause: fmt.Sprintf("the state ends %d bytes early", r.left)}
+		return n, &Fault{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated by %d bytes", r.left)}
 	case err == io.EOF:
 		err = nil // returned by the next call
 	}
@@ -232,7 +232,7 @@ func (s *Snapshots) setAside(id snapID) error {
 	defer s.changes.Add(1)
 	path := filepath.Join(s.dir, id.String())
 	if err := rename(path, path+damagedSuffix); err != nil {
-		return fmt.Errorf("set damaged snapshot aside: %w", err)
+		return fmt.Errorf("move damaged snapshot aside: %w", err)
 	}
 	return syncDir(s.dir)
 }

@@ -18,7 +18,7 @@ var _ raft.SnapshotSink = (*sink)(nil)
 // format of the configuration.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("create snapshot: version %d: only version %d is written", version, raft.SnapshotVersionMax)
+		return nil, fmt.Errorf("create snapshot: unsupported version %d, expected %d", version, raft.SnapshotVersionMax)
 	}
 	s.mu.Lock()
 	s.counter++

@@ -88,7 +88,7 @@ func (s *Stable) Set(key, val []byte) error {
 		return s.failure
 	}
 	if len(key) > MaxStableKeyBytes || len(val) > MaxStableValueBytes {
-		return fmt.Errorf("set %.32q: %w; a key takes %d bytes, a value %d", key, ErrTooLarge, MaxStableKeyBytes, MaxStableValueBytes)
+		return fmt.Errorf("set %.32q: %w; the limit is %d bytes for a key and %d for a value", key, ErrTooLarge, MaxStableKeyBytes, MaxStableValueBytes)
 	}
 	name := string(key)
 	if name == keyLastVoteTerm {
@@ -101,7 +101,7 @@ func (s *Stable) Set(key, val []byte) error {
 		values[keyLastVoteTerm] = s.pendingVoteTerm
 	}
 	if len(values) > MaxStableKeys {
-		return fmt.Errorf("set %.32q: %w; the store takes %d keys", key, ErrTooLarge, MaxStableKeys)
+		return fmt.Errorf("set %.32q: %w; the limit is %d keys", key, ErrTooLarge, MaxStableKeys)
 	}
 	if name == keyLastVoteCand {
 		s.pendingVoteTerm = nil
@@ -141,7 +141,7 @@ func (s *Stable) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(val) != 8 {
-		return 0, fmt.Errorf("get %.32q: value of %d bytes is no number", key, len(val))
+		return 0, fmt.Errorf("get %.32q: value of %d bytes is not a uint64", key, len(val))
 	}
 	return be64(val), nil
 }

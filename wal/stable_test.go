@@ -68,7 +68,7 @@ func TestStableSurvivesReopen(t *testing.T) {
 	}
 	require.NoError(t, s.Set([]byte("text"), []byte("abc")))
 	_, err := s.GetUint64([]byte("text"))
-	require.ErrorContains(t, err, "is no number")
+	require.ErrorContains(t, err, "is not a uint64")
 }
 
 // A vote of term 5 with the candidate of term 4 (hashicorp/raft#661) is never on disk nor in

@@ -42,26 +42,26 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 	le := binary.LittleEndian
 	switch {
 	case len(b) < stableHeadBytes:
-		return r, fmt.Sprintf("%d bytes are too few for a record", len(b))
+		return r, fmt.Sprintf("record is too short (%d bytes)", len(b))
 	case string(b[:4]) != stableMagic:
-		return r, "not a stable record of this version"
+		return r, "invalid stable record or unsupported version"
 	case le.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
 		return r, "checksum does not match"
 	}
 	r = stableRecord{number: le.Uint64(b[8:]), values: map[string][]byte{}}
 	n := le.Uint32(b[16:])
 	if n > MaxStableKeys {
-		return r, fmt.Sprintf("%d keys are more than there can be", n)
+		return r, fmt.Sprintf("too many keys (%d)", n)
 	}
 	b = b[stableHeadBytes:]
 	last := ""
 	for i := range n {
 		if len(b) < 6 {
-			return r, "a key is cut off"
+			return r, "a key is truncated"
 		}
 		kl, vl := int(le.Uint16(b)), int(le.Uint32(b[2:]))
 		if kl > MaxStableKeyBytes || vl > MaxStableValueBytes || len(b) < 6+kl+vl {
-			return r, "a key is cut off or too long"
+			return r, "a key is truncated or too long"
 		}
 		key := string(b[6 : 6+kl])
 		if i > 0 && key <= last {
@@ -71,7 +71,7 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 		b = b[6+kl+vl:]
 	}
 	if len(b) > 0 {
-		return r, "bytes follow the last key"
+		return r, "trailing data after the last key"
 	}
 	return r, ""
 }

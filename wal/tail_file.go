@@ -53,7 +53,7 @@ func (r *tailFile) preallocate(size, limit int64) error {
 	for at := size; at < end; {
 		n := min(end-at, int64(len(zeros)))
 		if err := writeAt(r.f, zeros[:n], at); err != nil {
-			return fmt.Errorf("write ahead: %w", err)
+			return fmt.Errorf("preallocate: %w", err)
 		}
 		at += n
 	}

@@ -62,7 +62,7 @@ func (l *Log) Reset(next uint64) error {
 		return err
 	}
 	if next == 0 {
-		return fmt.Errorf("reset log: indices start at 1")
+		return fmt.Errorf("reset log: indexes start at 1")
 	}
 	return l.reset(next)
 }
@@ -174,7 +174,7 @@ func (l *Log) cutSuffix(from uint64) error {
 func truncateSynced(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, fileMode)
 	if err != nil {
-		return fmt.Errorf("cut %s: %w", filepath.Base(path), err)
+		return fmt.Errorf("truncate %s: %w", filepath.Base(path), err)
 	}
 	if err = truncate(f, size); err == nil {
 		err = syncFile(f)
@@ -183,7 +183,7 @@ func truncateSynced(path string, size int64) error {
 		err = cerr
 	}
 	if err != nil {
-		return fmt.Errorf("cut %s: %w", filepath.Base(path), err)
+		return fmt.Errorf("truncate %s: %w", filepath.Base(path), err)
 	}
 	return nil
 }

@@ -49,16 +49,16 @@ func encodeWatermark(k frameKey, w watermark, storeCall uint64) []byte {
 func decodeWatermark(b []byte, k frameKey) (w watermark, storeCall uint64, cause string) {
 	switch {
 	case len(b) != watermarkFileBytes:
-		return w, 0, fmt.Sprintf("%d bytes long, must be %d", len(b), watermarkFileBytes)
+		return w, 0, fmt.Sprintf("%d bytes long, expected %d", len(b), watermarkFileBytes)
 	case string(b[:4]) != watermarkMagic:
-		return w, 0, "not a hint of this version"
+		return w, 0, "invalid hint file or unsupported version"
 	case binary.LittleEndian.Uint32(b[4:]) != crc32.Update(uint32(k), castagnoli, b[8:]):
 		return w, 0, "checksum does not match"
 	}
 	word := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8+8*i:]) }
 	w = watermark{index: word(0), segment: word(1), offset: int64(word(2))}
 	if w.offset < 0 || w.segment == 0 {
-		return watermark{}, 0, "no such place in a log"
+		return watermark{}, 0, "invalid log position"
 	}
 	return w, word(3), ""
 }
@@ -69,9 +69,9 @@ func readWatermark(dir string, k frameKey) (w watermark, storeCall uint64, cause
 	b, err := readBounded(filepath.Join(dir, watermarkFileName), watermarkFileBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return w, 0, "there is none", nil
+		return w, 0, "the file is missing", nil
 	case errors.Is(err, ErrCorrupt):
-		return w, 0, "it is too long", nil
+		return w, 0, "the file is too large", nil
 	case err != nil:
 		return w, 0, "", fmt.Errorf("read hint: %w", err)
 	}
@@ -115,7 +115,7 @@ func (h *watermarkFile) close() error { return h.f.Close() }
 // system may not have written earlier changes of the old file to disk yet.
 func moveWatermarkBack(dir string, k frameKey, w watermark, storeCall uint64) error {
 	if err := replaceFile(filepath.Join(dir, watermarkFileName), encodeWatermark(k, w, storeCall)); err != nil {
-		return fmt.Errorf("move hint back: %w", err)
+		return fmt.Errorf("rewind hint: %w", err)
 	}
 	return nil
 }

@@ -146,7 +146,7 @@ func TestIdleServer(t *testing.T) {
 			return memory.Host("client").Dial(ctx, addr)
 		},
 	}}
-	const none = "not part of a cluster; see docs/bootstrap.md"
+	const none = "not part of a cluster; see docs/consul.md"
 	for _, row := range []struct {
 		url    string
 		status int

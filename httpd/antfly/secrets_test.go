@@ -62,7 +62,7 @@ func TestSecrets(t *testing.T) {
 		{"POST", "/api/v1/secrets/rotate", "", 200, `{"secrets":3}`},
 		{"POST", "/api/v1/secrets/a", "", 405, "use PUT or DELETE"},
 		{"DELETE", "/api/v1/secrets/openai.api_key", "", 204, ""},
-		{"DELETE", "/api/v1/secrets/openai.api_key", "", 404, "not stored"},
+		{"DELETE", "/api/v1/secrets/openai.api_key", "", 404, "secret openai.api_key not found"},
 	} {
 		status, answer := ask(h, row.method, row.path, row.body)
 		assert.Equal(t, row.status, status, "%s %s %s: %s", row.method, row.path, row.body, answer)

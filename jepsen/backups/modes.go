@@ -51,7 +51,7 @@ func (r *run) refused(m *process.Member, p place) error {
 	if err == nil {
 		return errors.New("it was restored")
 	}
-	if !strings.Contains(err.Error(), "table "+tableName(0)+": it exists, and nothing was changed") {
+	if !strings.Contains(err.Error(), "table "+tableName(0)+" already exists; nothing was changed") {
 		return err
 	}
 	return nil

@@ -50,7 +50,7 @@ func guide() []section {
 		}},
 		{"\"If you accidentally start another server with the flag set, do not fret.\"", []step{
 			{"Node X starts with --bootstrap", start("X", 6, "--server", "--bootstrap")},
-			{"X cannot join", refused("a second server with --bootstrap joins", "X", []string{"two clusters never merge", "remove raft/"}, "join", "@A")},
+			{"X cannot join", refused("a second server with --bootstrap joins", "X", []string{"clusters cannot be merged", "remove raft/"}, "join", "@A")},
 			{"nothing is lost", reads("A", "B", "C")},
 			{"X stops, without its raft/ it starts again without the flag", all(stop("X"), removeRaft("X"), start("X", 6, "--server"))},
 			{"X: holdfast join A", types("X", joinedOne, "join", "@A")},

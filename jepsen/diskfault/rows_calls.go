@@ -56,14 +56,14 @@ func join(parts ...[]Row) (rows []Row) {
 var logRows = join(
 	each("write of log records", Dies, couldNotBeWritten, faults.Rule{Op: "append", Nth: 30}, "fatal: log cannot be used after a failed write: store entries: write:"),
 	each("sync of the log", Dies, couldNotBeWritten, faults.Rule{Op: "sync", Path: segments, Nth: 30}, "fatal: log cannot be used after a failed write: store entries: sync:"),
-	each("write of zeros ahead of the log", Dies, couldNotBeWritten, faults.Rule{Op: "write", Path: segments, Nth: 2}, "fatal: log cannot be used after a failed write: store entries: write ahead:"),
+	each("write of zeros ahead of the log", Dies, couldNotBeWritten, faults.Rule{Op: "write", Path: segments, Nth: 2}, "fatal: log cannot be used after a failed write: store entries: preallocate:"),
 	each("sync of a segment that is full", Dies, couldNotBeWritten, faults.Rule{Op: "fill", Nth: 2}, "fatal: log cannot be used after a failed write: store entries: write:"),
 	each("sync of the log's directory", Dies, couldNotBeWritten, faults.Rule{Op: "syncdir", Path: "raft/log", Nth: 5}, "sync directory"),
 	each("write of the hint", Dies, couldNotBeWritten, faults.Rule{Op: "write", Path: "raft/log/hint", Nth: 30}, "fatal: log cannot be used after a failed write: store entries: write hint:"),
 	each("removal of an old segment", Dies, couldNotBeWritten, faults.Rule{Op: "remove", Path: segments, Nth: 1}, "fatal: log cannot be used after a failed write: delete oldest segments: remove segment:"),
-	each("sync of the log at the start", Refuses, cannotStart, faults.Rule{Op: "sync", Path: segments, Nth: 1}, "open log: open log: make what was found durable: repair log:"),
-	each("sync of the log's directory at the start", Refuses, cannotStart, faults.Rule{Op: "syncdir", Path: "raft/log", Nth: 1}, "open log: open log: make what was found durable: sync directory"),
-	each("opening of the hint", Refuses, cannotStart, faults.Rule{Op: "create", Path: "raft/log/hint", Nth: 1}, "open log: open log: open hint:"),
+	each("sync of the log at the start", Refuses, cannotStart, faults.Rule{Op: "sync", Path: segments, Nth: 1}, "open log: sync existing files: repair log:"),
+	each("sync of the log's directory at the start", Refuses, cannotStart, faults.Rule{Op: "syncdir", Path: "raft/log", Nth: 1}, "open log: sync existing files: sync directory"),
+	each("opening of the hint", Refuses, cannotStart, faults.Rule{Op: "create", Path: "raft/log/hint", Nth: 1}, "open log: open hint:"),
 )
 
 // stableRows are about term and vote. They are written at the start, and when they change, as in
@@ -89,7 +89,7 @@ func stableRows() (rows []Row) {
 // snapshotRows are about snapshots. Without snapshots only the log grows.
 func snapshotRows() []Row {
 	snapshot := func(what, op, path string) []Row {
-		return each(what, Starts, snapshotFailed, faults.Rule{Op: op, Path: path, Nth: 1}, "snapshot: not taken, the next check tries again:")
+		return each(what, Starts, snapshotFailed, faults.Rule{Op: op, Path: path, Nth: 1}, "snapshot failed and will be retried:")
 	}
 	return join(
 		snapshot("directory of a snapshot", "mkdir", "raft/snapshots/*.tmp"),
@@ -97,7 +97,7 @@ func snapshotRows() []Row {
 		snapshot("sync of a snapshot", "sync", "raft/snapshots/*/state"),
 		snapshot("description of a snapshot", "write", "raft/snapshots/*/meta"),
 		snapshot("rename of a snapshot", "rename", "raft/snapshots/*[0-9]"),
-		each("sync of the snapshots' directory at the start", Refuses, cannotStart, faults.Rule{Op: "syncdir", Path: "raft/snapshots", Nth: 1}, "open snapshots: open snapshots: sync directory"),
+		each("sync of the snapshots' directory at the start", Refuses, cannotStart, faults.Rule{Op: "syncdir", Path: "raft/snapshots", Nth: 1}, "open snapshots: sync directory"),
 	)
 }
 
@@ -110,7 +110,7 @@ func firstStartRows() []Row {
 		each("first start: id", Refuses, cannotStart, faults.Rule{Op: "write", Path: "raft/id.tmp", Nth: 1}, "identity:"),
 		each("first start: sync of the id", Refuses, cannotStart, faults.Rule{Op: "sync", Path: "raft/id.tmp", Nth: 1}, "identity:"),
 		each("first start: rename of the id, started", Refuses, cannotStart, faults.Rule{Op: "rename", Path: "raft/id", Nth: 2}, "identity:"),
-		each("first start: header", Refuses, cannotStart, faults.Rule{Op: "write", Path: "raft/log/header.tmp", Nth: 1}, "write header of the log:"),
+		each("first start: header", Refuses, cannotStart, faults.Rule{Op: "write", Path: "raft/log/header.tmp", Nth: 1}, "write log header:"),
 		each("first start: first segment", Refuses, cannotStart, faults.Rule{Op: "create", Path: segments, Nth: 1}, "start segment:"),
 	)
 	for i := range rows {
@@ -123,13 +123,13 @@ func firstStartRows() []Row {
 // system it ends when that returns.
 var hangRows = []Row{
 	{Fault: "the sync of the log hangs", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: segments, Nth: 30, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk has not answered within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk did not respond within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the write of log records hangs", From: stopped, Rules: []faults.Rule{{Op: "append", Nth: 30, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk has not answered within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk did not respond within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the sync of term and vote hangs", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: "raft/stable/stable.tmp", Nth: 2, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"write stable record:", "the disk has not answered within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"write stable record:", "the disk did not respond within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the sync of term and vote hangs at the start", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: "raft/stable/stable.tmp", Nth: 1, Do: faults.Hang}},
-		Expect: Refuses, Words: []string{"write stable record:", "the disk has not answered within 10s"}, Section: cannotStart},
+		Expect: Refuses, Words: []string{"write stable record:", "the disk did not respond within 10s"}, Section: cannotStart},
 	{Fault: "the sync of the log hangs at the start", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: segments, Nth: 1, Do: faults.Hang}},
-		Expect: Refuses, Words: []string{"open log: open log: make what was found durable: the disk has not answered within 10s"}, Section: cannotStart},
+		Expect: Refuses, Words: []string{"open log: sync existing files: the disk did not respond within 10s"}, Section: cannotStart},
 }

@@ -117,19 +117,19 @@ var (
 	tailRows = []Row{
 		{Fault: "killed between a write and its sync", From: killed, Expect: Starts, Section: interrupted},
 		{Fault: "bit flip above the watermark", From: killed, Damage: editSegment(-1, records(flip(-10))),
-			Expect: Starts, Words: []string{"no sync of it had completed: cutting off"}, Section: interrupted},
+			Expect: Starts, Words: []string{"recovering from an unsynced write by truncating"}, Section: interrupted},
 		{Fault: "torn tail", From: killed, Damage: editSegment(-1, records(shorten(10))),
-			Expect: Starts, Words: []string{"no sync of it had completed: cutting off"}, Section: interrupted},
+			Expect: Starts, Words: []string{"recovering from an unsynced write by truncating"}, Section: interrupted},
 		{Fault: "zeros behind the end", From: stopped, Damage: editSegment(-1, func(b []byte) []byte { return append(b, make([]byte, 4096)...) }),
 			Expect: Starts, Section: interrupted},
 		{Fault: "zeros in the place of the last record, which no sync had reached", From: killed, Damage: editSegment(-1, func(b []byte) []byte {
 			clear(b[len(bytes.TrimRight(b, "\x00"))-10:])
 			return b
-		}), Expect: Starts, Words: []string{"no sync of it had completed: cutting off"}, Section: interrupted},
+		}), Expect: Starts, Words: []string{"recovering from an unsynced write by truncating"}, Section: interrupted},
 		{Fault: "garbage behind the end", From: stopped, Damage: editSegment(-1, func(b []byte) []byte { return append(b, "garbage, garbage, garbage"...) }),
-			Expect: Starts, Words: []string{"no sync of it had completed: cutting off"}, Section: interrupted},
+			Expect: Starts, Words: []string{"recovering from an unsynced write by truncating"}, Section: interrupted},
 		{Fault: "the last record cut off, and the hint lost", From: stopped, Damage: both(dropHint, editSegment(-1, shorten(10))),
-			Expect: Starts, Words: []string{"no sync of it had completed: cutting off"}, Loses: lastGone, Section: notTold},
+			Expect: Starts, Words: []string{"recovering from an unsynced write by truncating"}, Loses: lastGone, Section: notTold},
 	}
 
 	damageRows = []Row{
@@ -140,7 +140,7 @@ var (
 		{Fault: "synced end of the log cut off", From: stopped, Damage: editSegment(-1, shorten(10)),
 			Expect: Refuses, Words: []string{"data on disk is corrupt", "had been synced"}, Verify: "had been synced", Section: logDamaged},
 		{Fault: "a segment in the middle is missing", From: stopped, Damage: segment(1, os.Remove),
-			Expect: Refuses, Words: []string{"data on disk is corrupt", "the next one"}, Verify: "the next one", Section: logDamaged},
+			Expect: Refuses, Words: []string{"data on disk is corrupt", "the next file"}, Verify: "the next file", Section: logDamaged},
 		{Fault: "lost directory entry: the newest segment", From: stopped, Damage: segment(-1, os.Remove),
 			Expect: Refuses, Words: []string{"data on disk is corrupt", "the file is missing; entries up to"}, Verify: "the file is missing; entries up to", Section: logDamaged},
 		{Fault: "lost directory entry: the newest segment and the hint", From: stopped, Damage: both(dropHint, segment(-1, os.Remove)),
@@ -157,34 +157,34 @@ var (
 			}
 		}, Expect: Refuses, Words: []string{"the log has a header but no segment"}, Verify: "the log has a header but no segment", Section: logDamaged},
 		{Fault: "header missing", From: stopped, Damage: remove("raft/log/header"),
-			Expect: Refuses, Words: []string{"the file is missing, but there are others of the log"}, Verify: "the file is missing, but there are others of the log", Section: logDamaged},
+			Expect: Refuses, Words: []string{"the file is missing, but other log files exist"}, Verify: "the file is missing, but other log files exist", Section: logDamaged},
 		{Fault: "header damaged", From: stopped, Damage: edit("raft/log/header", flip(12)),
 			Expect: Refuses, Words: []string{"raft/log/header: offset 0: checksum does not match"}, Verify: "raft/log/header: offset 0: checksum does not match", Section: logDamaged},
 		{Fault: "hint missing", From: stopped, Damage: dropHint, Expect: Starts, Section: nothingToDo},
 		{Fault: "hint damaged", From: stopped, Damage: edit("raft/log/hint", flip(12)), Expect: Starts, Section: nothingToDo},
 		{Fault: "LOCK missing", From: stopped, Damage: remove("LOCK"), Expect: Starts, Section: nothingToDo},
 		{Fault: "term and vote missing", From: stopped, Damage: remove("raft/stable/stable"),
-			Expect: Refuses, Words: []string{"term and vote are missing beside a log that reaches entry"}, Verify: "term and vote are missing beside a log that reaches entry", Section: voteDamaged},
+			Expect: Refuses, Words: []string{"term and vote are missing, but the log has entries up to"}, Verify: "term and vote are missing, but the log has entries up to", Section: voteDamaged},
 		{Fault: "term and vote damaged", From: stopped, Damage: edit("raft/stable/stable", flip(12)),
 			Expect: Refuses, Words: []string{"raft/stable/stable: offset 0: checksum does not match"}, Verify: "raft/stable/stable: offset 0: checksum does not match", Section: voteDamaged},
 		{Fault: "id missing", From: stopped, Damage: remove("raft/id"),
-			Expect: Refuses, Words: []string{"raft/id: damaged: the file is missing beside a log"}, Section: idDamaged},
+			Expect: Refuses, Words: []string{"raft/id: damaged: the file is missing, but a log exists"}, Section: idDamaged},
 		{Fault: "id damaged", From: stopped, Damage: edit("raft/id", shorten(20)),
 			Expect: Refuses, Words: []string{"raft/id: damaged: unexpected end of JSON input"}, Section: idDamaged},
 		{Fault: "lost directory entry: the log", From: stopped, Damage: remove("raft/log"),
-			Expect: Refuses, Words: []string{"the log that belongs to it, raft/log, is missing"}, Verify: "has a directory log", Section: logMissing},
+			Expect: Refuses, Words: []string{"the log directory raft/log is missing"}, Verify: "no log or raft/log directory found", Section: logMissing},
 		{Fault: "lost directory entry: raft/, of a member that is alone", From: stopped, Damage: remove("raft"),
-			Expect: Starts, Loses: allGone, Verify: "has a directory log", Section: notTold},
+			Expect: Starts, Loses: allGone, Verify: "no log or raft/log directory found", Section: notTold},
 	}
 
 	snapshotDamageRows = []Row{
 		{Fault: "newest snapshot damaged, the log reaches back", From: stopped, Damage: editSnapshots(-1, "state", flip(100)),
-			Expect: Starts, Words: []string{"is set aside, the log holds all of it", "checksum of the state does not match"}, Verify: "checksum of the state does not match", Section: notNeeded},
+			Expect: Starts, Words: []string{"aside; the log still contains all of its entries", "snapshot state checksum mismatch"}, Verify: "snapshot state checksum mismatch", Section: notNeeded},
 		{Fault: "newest snapshot's description damaged, the log reaches back", From: stopped, Damage: editSnapshots(-1, "meta", flip(20)),
-			Expect: Starts, Words: []string{"is set aside, the log holds all of it", "/meta"}, Verify: "/meta", Section: notNeeded},
+			Expect: Starts, Words: []string{"aside; the log still contains all of its entries", "/meta"}, Verify: "/meta", Section: notNeeded},
 		{Fault: "all snapshots damaged", From: stopped, Damage: editSnapshots(0, "state", flip(100)),
-			Expect: Refuses, Words: []string{"log and snapshots do not hold all this member has acknowledged", "and no intact snapshot reaches entry"}, Verify: "and no intact snapshot reaches entry", Section: needed},
+			Expect: Refuses, Words: []string{"acknowledged entries are missing from the log and snapshots", "but no intact snapshot covers entry"}, Verify: "but no intact snapshot covers entry", Section: needed},
 		{Fault: "lost directory entry: snapshots", From: stopped, Damage: remove("raft/snapshots"),
-			Expect: Refuses, Words: []string{"log and snapshots do not hold all this member has acknowledged", "and no intact snapshot reaches entry"}, Verify: "and no intact snapshot reaches entry", Section: needed},
+			Expect: Refuses, Words: []string{"acknowledged entries are missing from the log and snapshots", "but no intact snapshot covers entry"}, Verify: "but no intact snapshot covers entry", Section: needed},
 	}
 )

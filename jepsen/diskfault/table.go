@@ -49,7 +49,7 @@ func WriteTable(w io.Writer, results []Result) error {
 // maxWords is the maximum length of a message in the table.
 const maxWords = 330
 
-var advice = regexp.MustCompile(`; (do not delete anything|this member must not start).*`)
+var advice = regexp.MustCompile(`; (do not delete anything|starting this member could lose).*`)
 
 // code formats a message as code.
 func code(text string) string {

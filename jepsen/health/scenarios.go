@@ -21,18 +21,18 @@ func lostMembers(s *stage) error {
 	s.static(n1, n2, n3)
 	idle.Extra, client.Extra = []string{"--server"}, []string{"--client"}
 	s.start(n1, n2, n3, idle, client)
-	s.sees("unknown", !serves, "a server has not joined a cluster", "not part of a cluster; see docs/bootstrap.md", idle)
+	s.sees("unknown", !serves, "a server has not joined a cluster", "not part of a cluster; see docs/consul.md", idle)
 	s.sees("unknown", !serves, "a client agent knows no server", "no known servers; run 'holdfast join ADDRESS' .*", client)
-	s.sees("healthy", serves, "all members run", "all 3 voters answer and have what is committed", n1, n2, n3)
+	s.sees("healthy", serves, "all members run", "all 3 voters are reachable and up to date", n1, n2, n3)
 	s.run(client, "join", strings.TrimPrefix(n1.PeerURL, "http://"))
-	s.sees("healthy", serves, "a client agent has joined", "all 3 voters answer and have what is committed", client)
+	s.sees("healthy", serves, "a client agent has joined", "all 3 voters are reachable and up to date", client)
 	s.kill(n3)
-	s.sees("degraded", serves, "one of three members is killed", member+" has not answered for \\d+ s", n1, n2, client)
+	s.sees("degraded", serves, "one of three members is killed", member+" has not responded for \\d+ s", n1, n2, client)
 	s.kill(n2)
 	s.sees("unhealthy", !serves, "two of three members are killed",
-		"no leader for \\d+ s: 2 of 3 voters must answer, and there is no answer from "+member+" and "+member, n1, client)
+		"no leader for \\d+ s: a quorum requires 2 of 3 voters; no response from "+member+" and "+member, n1, client)
 	s.start(n2, n3)
-	s.sees("healthy", serves, "they are started again", "all 3 voters answer and have what is committed", n1, n2, n3, client)
+	s.sees("healthy", serves, "they are started again", "all 3 voters are reachable and up to date", n1, n2, n3, client)
 	return s.err
 }
 
@@ -65,7 +65,7 @@ func oldDirectory(s *stage) error {
 	s.step(func() error { return errors.Join(os.RemoveAll(a.DataDir), os.Rename(kept(term), a.DataDir)) })
 	s.start(a, b)
 	s.sees("error", !serves, "one of two members got an old copy of its directory, and the other did not",
-		`the state of this member, \w, has differed from that of member \w \(\S+\) for \d+ s, at log index \d+, and none has a majority: see docs/recovery.md`, a, b)
+		`the state of this member \(\w\) has differed from member \w \(\S+\) for \d+ s at log index \d+, and no state has a majority; see docs/troubleshooting.md`, a, b)
 	return s.err
 }
 

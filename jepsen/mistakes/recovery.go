@@ -26,8 +26,8 @@ func Recoveries() []Scenario {
 
 // Messages about a recovery, as in scenario.go.
 var (
-	majorityLeft    = []string{"a majority is left", "start it as before"}
-	inUse           = []string{"in use by the process with pid", "stop it"}
+	majorityLeft    = []string{"the cluster may still have a quorum", "start this member normally"}
+	inUse           = []string{"in use by the process with pid", "stop that process"}
 	leftBehind      = []string{"permanently removed from the cluster", "run 'holdfast member add'"}
 	recoveredBefore = []string{"belongs to another cluster", "stop that cluster first"}
 	recovered       = []string{"Recovered. Start the member"}
@@ -131,7 +131,7 @@ func killedWhileRecovering(s *stage) {
 		}
 		// If only the last sync was missing, there is nothing left to do.
 		s.step(func() error {
-			if out, err := s.run(nil, "recover", "--yes", "--data-dir", n3.DataDir); err != nil && !strings.Contains(out, "already a cluster of one") {
+			if out, err := s.run(nil, "recover", "--yes", "--data-dir", n3.DataDir); err != nil && !strings.Contains(out, "already a single-member cluster") {
 				return fmt.Errorf("recover again after a kill at operation %d: %w: %s", nth, err, out)
 			}
 			return nil

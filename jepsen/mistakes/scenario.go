@@ -23,12 +23,12 @@ func Scenarios() []Scenario {
 
 // Messages about a mistake and what to do about it. Each is in docs/recovery.md.
 var (
-	otherCluster = []string{"belongs to another cluster", "start all members with the same two"}
-	foreign      = []string{"belong to different clusters", "keep the members whose data you want, and add the others anew"}
-	otherMember  = []string{"another member's directory", "give --data-dir this member's own directory"}
-	otherAddress = []string{"peer URL: the cluster has this member at", ", not at http://"}
-	notStanding  = []string{"election: not standing", "start the members that have them"}
-	forgotten    = []string{"old copy of its directory", "see docs/recovery.md"}
+	otherCluster = []string{"belongs to another cluster", "use the same values on all members"}
+	foreign      = []string{"belong to different clusters", "keep the members whose data you need, and add the others again"}
+	otherMember  = []string{"the directory belongs to another member", "set --data-dir to this member's directory"}
+	otherAddress = []string{"peer URL: this member is registered at", " instead of http://"}
+	notStanding  = []string{"election: not campaigning", "start the members that have these entries"}
+	forgotten    = []string{"old copy of its data directory", "see docs/troubleshooting.md"}
 )
 
 func listsAnother(s *stage) {

@@ -243,13 +243,13 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"no tar", pack(t, nil)[:20], "meta.json"},
 		{"one file", pack(t, whole[:1]), "state.bin"},
 		{"two files", pack(t, whole[:2]), "SHA256SUMS"},
-		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `"state.bin" in its place`},
-		{"a file too many", pack(t, append(whole[:3:3], part{"x", nil})), "behind SHA256SUMS"},
-		{"bytes behind the tar", pack(t, whole, 0, 1), "behind the last file"},
-		{"more zeros than tar adds", pack(t, whole, make([]byte, maxPaddingBytes+1)...), "behind the last file"},
+		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `found "state.bin" instead`},
+		{"a file too many", pack(t, append(whole[:3:3], part{"x", nil})), "extra file after SHA256SUMS"},
+		{"bytes behind the tar", pack(t, whole, 0, 1), "after the last file"},
+		{"more zeros than tar adds", pack(t, whole, make([]byte, maxPaddingBytes+1)...), "after the last file"},
 		{"a name with a path", pack(t, append([]part{{"../meta.json", whole[0].content}}, whole[1:]...)), "meta.json"},
-		{"a long description", pack(t, with(0, strings.Repeat(" ", MaxMetaBytes+1))), "the limit is 65536"},
-		{"long sums", pack(t, with(2, strings.Repeat(" ", MaxSumsBytes+1))), "the limit is 4096"},
+		{"a long description", pack(t, with(0, strings.Repeat(" ", MaxMetaBytes+1))), "exceeds the limit of 65536"},
+		{"long sums", pack(t, with(2, strings.Repeat(" ", MaxSumsBytes+1))), "exceeds the limit of 4096"},
 		{"no JSON", pack(t, summed(with(0, "{"))), "meta.json"},
 		{"no fields", pack(t, summed(with(0, "{}"))), "a field is missing"},
 		{"another size", pack(t, field(`"Size":`, `"Size":1`)), "state.bin"},
@@ -260,9 +260,9 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"another state", pack(t, summed([]part{whole[0], other[1]})), "state.bin"},
 		{"no state", pack(t, summed(with(1, ""))), "state.bin"},
 		{"a state cut short", pack(t, summed(with(1, string(whole[1].content[:50])))), "state.bin"},
-		{"a wrong sum of meta.json", pack(t, with(2, planted(3))), "meta.json: not an intact snapshot archive: its sum"},
-		{"a wrong sum of state.bin", pack(t, with(2, planted(len(sums)-20))), "state.bin: not an intact snapshot archive: its sum"},
-		{"a sum too few", pack(t, with(2, sums[:len(sums)/2])), "not of two files"},
+		{"a wrong sum of meta.json", pack(t, with(2, planted(3))), "meta.json: invalid or corrupt snapshot archive: checksum does not match"},
+		{"a wrong sum of state.bin", pack(t, with(2, planted(len(sums)-20))), "state.bin: invalid or corrupt snapshot archive: checksum does not match"},
+		{"a sum too few", pack(t, with(2, sums[:len(sums)/2])), "exactly two files"},
 	} {
 		err := verify(c.bytes)
 		if assert.ErrorIs(t, err, ErrDamaged, c.name) {
@@ -304,7 +304,7 @@ func TestReaderErrors(t *testing.T) {
 	require.ErrorIs(t, err, broken)
 	require.NotErrorIs(t, err, ErrDamaged)
 	_, err = Read(bytes.NewReader(good), func(Meta, io.Reader) error { return nil })
-	require.ErrorContains(t, err, "bytes left over", "a state that nobody read")
+	require.ErrorContains(t, err, "unexpected trailing data", "a state that nobody read")
 }
 
 // Write ends with the writer's error, wherever it occurs. When stop is closed, before or during

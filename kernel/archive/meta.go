@@ -31,7 +31,7 @@ const (
 const version = 1
 
 // ErrDamaged says that the input is not an archive, or not an intact one.
-var ErrDamaged = errors.New("not an intact snapshot archive")
+var ErrDamaged = errors.New("invalid or corrupt snapshot archive")
 
 // Meta describes an archive. Its first five fields have the names and meanings of Consul's.
 type Meta struct {
@@ -81,7 +81,7 @@ func decodeMeta(b []byte) (m Meta, err error) {
 	}
 	_, err = strconv.ParseUint(m.ClusterID, 16, 64)
 	if err != nil || m.Version != version || m.Size <= 0 || m.Index == 0 || m.Committed >= m.Index || m.ID != m.id() {
-		return Meta{}, fmt.Errorf("%s: %w: a field is missing or impossible", metaFile, ErrDamaged)
+		return Meta{}, fmt.Errorf("%s: %w: a field is missing or invalid", metaFile, ErrDamaged)
 	}
 	return m, nil
 }

@@ -41,7 +41,7 @@ func Verify(r io.Reader) (Meta, *kernel.SnapshotInfo, error) {
 			return err
 		}
 		if info.AppliedIndex != meta.Index || info.Index != meta.StoreIndex {
-			return fmt.Errorf("%w: it is of log index %d and store index %d, %s says %d and %d",
+			return fmt.Errorf("%w: the state has log index %d and store index %d, but %s lists %d and %d",
 				ErrDamaged, info.AppliedIndex, info.Index, metaFile, meta.Index, meta.StoreIndex)
 		}
 		return nil
@@ -95,14 +95,14 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 		return meta, err
 	}
 	if _, err := t.Next(); !errors.Is(err, io.EOF) {
-		return meta, damaged("a file behind "+sumsFile, err)
+		return meta, damaged("extra file after "+sumsFile, err)
 	}
 	// The end of the gzip stream contains its checksum.
 	if err := atPaddedEnd(z); err != nil {
-		return meta, damaged("behind the last file", err)
+		return meta, damaged("after the last file", err)
 	}
 	if err := atEnd(raw); err != nil {
-		return meta, damaged("behind the archive", err)
+		return meta, damaged("after the end of the archive", err)
 	}
 	return meta, nil
 }
@@ -114,12 +114,12 @@ func damaged(what string, cause error) error {
 	case cause == nil:
 		return fmt.Errorf("%s: %w", what, ErrDamaged)
 	case errors.Is(cause, io.EOF) || errors.Is(cause, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%s: %w: it is cut short", what, ErrDamaged)
+		return fmt.Errorf("%s: %w: unexpected end of file", what, ErrDamaged)
 	}
 	return fmt.Errorf("%s: %w: %w", what, ErrDamaged, cause)
 }
 
-var errMore = errors.New("bytes left over")
+var errMore = errors.New("unexpected trailing data")
 
 // atEnd returns an error unless r is at its end.
 func atEnd(r io.Reader) error {
@@ -152,7 +152,7 @@ func nextFile(t *tar.Reader, name string) (size int64, err error) {
 		return 0, damaged(name, err)
 	}
 	if h.Name != name || h.Typeflag != tar.TypeReg {
-		return 0, fmt.Errorf("%s: %w: there is %.64q in its place", name, ErrDamaged, h.Name)
+		return 0, fmt.Errorf("%s: %w: found %.64q instead", name, ErrDamaged, h.Name)
 	}
 	return h.Size, nil
 }
@@ -164,7 +164,7 @@ func readFile(t *tar.Reader, name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if size > limit {
-		return nil, fmt.Errorf("%s: %w: %d bytes, the limit is %d", name, ErrDamaged, size, limit)
+		return nil, fmt.Errorf("%s: %w: %d bytes exceeds the limit of %d", name, ErrDamaged, size, limit)
 	}
 	content := make([]byte, size)
 	if _, err := io.ReadFull(t, content); err != nil {
@@ -179,7 +179,7 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 		return sum, err
 	}
 	if size != meta.Size {
-		return sum, fmt.Errorf("%s: %w: %d bytes, %s says %d", stateFile, ErrDamaged, size, metaFile, meta.Size)
+		return sum, fmt.Errorf("%s: %w: found %d bytes, but %s lists %d", stateFile, ErrDamaged, size, metaFile, meta.Size)
 	}
 	h := sha256.New()
 	// A read error here, below the checks of the state itself, is damage of the archive.
@@ -207,9 +207,9 @@ func checkSums(sums []byte, metaSum, stateSum [sha256.Size]byte) error {
 	half := len(want) - len(stateFile) - 2*sha256.Size - len("  \n")
 	switch {
 	case len(sums) != len(want):
-		return fmt.Errorf("%s: %w: it is not of two files", sumsFile, ErrDamaged)
+		return fmt.Errorf("%s: %w: expected checksums for exactly two files", sumsFile, ErrDamaged)
 	case !bytes.Equal(sums[:half], want[:half]):
-		return fmt.Errorf("%s: %w: its sum is not the one in %s", metaFile, ErrDamaged, sumsFile)
+		return fmt.Errorf("%s: %w: checksum does not match %s", metaFile, ErrDamaged, sumsFile)
 	}
-	return fmt.Errorf("%s: %w: its sum is not the one in %s", stateFile, ErrDamaged, sumsFile)
+	return fmt.Errorf("%s: %w: checksum does not match %s", stateFile, ErrDamaged, sumsFile)
 }

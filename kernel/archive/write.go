@@ -16,7 +16,7 @@ import (
 )
 
 // ErrStopped says that the caller stopped the writing.
-var ErrStopped = errors.New("told to stop")
+var ErrStopped = errors.New("operation canceled")
 
 const (
 	// bufferBytes is the size of the write buffer.
@@ -39,7 +39,7 @@ func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{})
 	}
 	level, err := measure(state, &meta)
 	if err != nil {
-		return fmt.Errorf("write archive: try samples: %w", err)
+		return fmt.Errorf("write archive: choose compression level: %w", err)
 	}
 	out := bufio.NewWriterSize(w, bufferBytes)
 	z, err := gzip.NewWriterLevel(out, level)

@@ -80,13 +80,13 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 	n, err := a.statusOf(ctx, addr)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("member %s cannot reach the server: %w; check its --initial-advertise-peer-urls", a.cfg.Name, err)
+		return 0, fmt.Errorf("member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls", a.cfg.Name, err)
 	case n.Member == id && n.Starting:
-		return 0, fmt.Errorf("%s is already becoming a member", n.label())
+		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
 	case n.Member != id || n.PeerAddr != addr || !n.idle():
-		return 0, fmt.Errorf("another node, %s, responds at this address; give each server its own --initial-advertise-peer-urls", n.label())
+		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server", n.label())
 	case n.Waits:
-		return 0, fmt.Errorf("the last bootstrap request of %s failed; repeat it, or run 'holdfast join' there", n.label())
+		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node", n.label())
 	case added >= 0 && n.Replaces == 0:
 		return table[added].ID, nil
 	}
@@ -114,7 +114,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 				continue
 			}
 			if slices.ContainsFunc(m.replica.Health().Members, func(h replica.MemberHealth) bool { return h.ID == k.ID && h.State != replica.MemberFailed }) {
-				return fmt.Errorf("member %016x with uid %d is running, and only a lost member can be replaced", k.ID, k.UID)
+				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced", k.ID, k.UID)
 			}
 		}
 		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
@@ -127,7 +127,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 // changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, op kernel.Op, member kernel.Member) error {
 	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
-		return errors.New("some members run an earlier version; upgrade all before you change the members")
+		return errors.New("some members run an earlier version; upgrade all members before changing the membership")
 	}
 	result, err := m.replica.ProposeAs(ctx, &kernel.Command{Op: op, Member: member})
 	if err == nil && result.Err != nil {

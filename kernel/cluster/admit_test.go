@@ -65,7 +65,7 @@ func joining(addr string, credential Credential) func(*Config) {
 func (r *runningServer) awaitsConsent() {
 	r.servers.t.Helper()
 	eventually(r.servers.t, "the advice", func() bool {
-		return r.log.contain("needs root's consent; run 'holdfast --username root join " + r.peerAddr())
+		return r.log.contain("requires root credentials; run 'holdfast --username root join " + r.peerAddr())
 	})
 	require.Nil(r.servers.t, r.Member())
 	require.True(r.servers.t, r.ClusterRequiresAuth())
@@ -168,7 +168,7 @@ func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 	a, b := c.start("a", expect), c.start("b", expect)
 	c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
 	a.joins("b")
-	eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster at x:2380") })
+	eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster member at x:2380") })
 	require.Nil(t, a.Member())
 	require.Nil(t, b.Member())
 }
@@ -199,7 +199,7 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 	c := newServers(t)
 	a := c.start("a", func(cfg *Config) { cfg.Mode, cfg.StartGossip, cfg.Initial = Static, nil, nil })
 	a.votes(1)
-	require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "runs no gossip")
+	require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
 	b, d := c.start("b", joining("a:2380", Credential{})), c.start("d", joining("a:2380", Credential{}))
 	b.votes(3)
 	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
@@ -288,7 +288,7 @@ func TestOtherClusterCannotCapture(t *testing.T) {
 	require.False(t, web.refreshServers(t.Context(), nil))
 
 	waiting := c.start("waiting", joining("a:2380", Credential{}))
-	require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was started to join another cluster")
+	require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was configured to join another cluster")
 	require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
 
 	require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")

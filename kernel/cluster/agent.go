@@ -136,11 +136,11 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return errors.Join(err, locked.Close())
 	}
 	if restart && a.cfg.Bootstrap {
-		a.warnf("settings: --bootstrap is ignored: %s has the data of a member already; leave the flag out", a.cfg.DataDir)
+		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
 	}
 	if restart && id.JoinAddr != "" && id.JoinAddr != a.peerAddr() {
 		// The cluster cannot reach it, and its log may not list any member to report the move to.
-		a.logf("the peer address changed from %s before this server had finished joining; it must be joined again", id.JoinAddr)
+		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
 		a.former = id.Member
 	} else if restart && !id.Removed {
 		a.member, err = startMember(ctx, a.cfg, locked, nil, nil)
@@ -161,7 +161,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 		}
 	}
 	if a.cfg.Bootstrap && !hasData {
-		a.logf("bootstrap: this server makes a cluster of its own; 3 or 5 servers are recommended, since 1 loses its data with its disk")
+		a.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
 		first, err := a.firstIdentity()
 		if err != nil {
 			return errors.Join(err, locked.Close())
@@ -170,13 +170,13 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return err
 	}
 	if id.Removed {
-		a.logf("this server has left its cluster, and waits to be joined to one; its old data stays in %s until then", a.cfg.DataDir)
+		a.logf("this server has left its cluster and is waiting to join a cluster; its old data remains in %s until then", a.cfg.DataDir)
 	}
 	if restart {
 		kept = append([]string{a.cfg.DataDir}, kept...)
 	}
 	if err := a.loadRetained(kept); err != nil {
-		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data away", err)
+		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere", err)
 	}
 	if hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
 		a.ignoreBootstrap(kept[0])
@@ -194,7 +194,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 // again without their data.
 func (a *Agent) ignoreBootstrap(dir string) {
 	a.cfg.Bootstrap, a.cfg.BootstrapExpect = false, 0
-	a.warnf("settings: --bootstrap and --bootstrap-expect are ignored: %s has the data of a cluster; start a server that is still a member of that, or, if there is none, make one of this: holdfast recover --data-dir %s; to begin without the data, move it away",
+	a.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
 		dir, dir)
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrHasCluster says that this server has a cluster, or is about to get one.
-var ErrHasCluster = errors.New("this server has a cluster already, or is about to get one")
+var ErrHasCluster = errors.New("this server already belongs to a cluster or is joining one")
 
 // Entry says how an idle server becomes a member.
 type Entry struct {
@@ -106,7 +106,7 @@ func (a *Agent) awaitVote(ctx context.Context, limit time.Duration) (*Member, er
 		m := a.Member()
 		switch {
 		case m == nil && limit > 0 && time.Since(began) > limit:
-			return nil, fmt.Errorf("the cluster has not added this server in %v; the log of this server says why", limit)
+			return nil, fmt.Errorf("the cluster did not add this server within %v; check this server's log for the cause", limit)
 		case m != nil && m.isVoter(m.id):
 			return m, nil
 		}
@@ -156,7 +156,7 @@ func (a *Agent) linkKeys(dir string) error {
 		return nil
 	}
 	if err := os.Symlink(dir, ours); err != nil {
-		return fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
 }
@@ -193,7 +193,7 @@ func (a *Agent) SetUnfinished(what string) error {
 		err = syncDir(a.cfg.DataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
 }
@@ -235,7 +235,7 @@ func (m *Member) forgetLabels() bool {
 		return true
 	}
 	if err := m.updateIdentity(func(id *memberIdentity) { id.Labels, id.UID = nil, 0 }); err != nil {
-		m.warnf("%v; trying again", err)
+		m.warnf("%v; retrying", err)
 		return false
 	}
 	return true

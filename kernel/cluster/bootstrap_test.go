@@ -57,7 +57,7 @@ func TestEnter(t *testing.T) {
 	assert.Empty(t, a.Unfinished())
 
 	b := idleServer(t, memory, gossip, "n2", t.TempDir())
-	require.ErrorContains(t, b.CheckPaths(disk, ""), "has the data of a member")
+	require.ErrorContains(t, b.CheckPaths(disk, ""), "already contains a member's data")
 	joined, err := b.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7})
 	require.NoError(t, err)
 	self, ok := joined.Replica().Applied(), false
@@ -68,7 +68,7 @@ func TestEnter(t *testing.T) {
 	// A server that could not take the place of another one does not join by itself later.
 	c := idleServer(t, memory, gossip, "n3", t.TempDir())
 	_, err = c.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7, Timeout: time.Second})
-	require.ErrorContains(t, err, "has not added this server")
+	require.ErrorContains(t, err, "did not add this server")
 	pause(t.Context(), time.Second)
 	assert.Nil(t, c.Member())
 	require.NoError(t, c.Join(t.Context(), "n1:2380", Credential{}))

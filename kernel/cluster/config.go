@@ -29,16 +29,16 @@ var (
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
 	// ErrUnsure says that it cannot be decided yet whether this member ran before, because the
 	// peer's cluster has no leader.
-	ErrUnsure = errors.New("peers cannot tell yet")
+	ErrUnsure = errors.New("membership cannot be verified yet")
 	// ErrOtherCluster says that a member of the initial cluster already belongs to another one.
 	ErrOtherCluster = errors.New("belongs to another cluster")
 	// ErrOtherMember says that the data directory belongs to another member of the same
 	// cluster.
-	ErrOtherMember = errors.New("another member's directory")
+	ErrOtherMember = errors.New("the directory belongs to another member")
 	// ErrNotMember says that no peer knows this member.
 	ErrNotMember = errors.New("not a member of the cluster")
 	// ErrRecovering says that a recovery of the data directory was interrupted.
-	ErrRecovering = errors.New("its recovery was interrupted")
+	ErrRecovering = errors.New("a previous recovery was interrupted")
 )
 
 // InitialMember is one member of --initial-cluster.
@@ -162,7 +162,7 @@ func clusterID(ids []uint64) uint64 {
 func hostPort(raw string) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil || u.Host == "" || u.Port() == "" {
-		return "", fmt.Errorf("peer URL: %q: no host and port; write it as http://host:2380", raw)
+		return "", fmt.Errorf("peer URL: %q: missing host or port; use the form http://host:2380", raw)
 	}
 	return u.Host, nil
 }

@@ -156,7 +156,7 @@ func (a *Agent) query(ctx context.Context, entries []string, more ...string) *ro
 		}
 	}
 	if r.unknown != nil {
-		r.unknown = fmt.Errorf("cannot tell whether a cluster exists at an address to join: %w; make the address reachable, or remove it from the list", r.unknown)
+		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list", r.unknown)
 	}
 	return r
 }
@@ -177,7 +177,7 @@ func (r *round) namedCluster() (*status, error) {
 	case len(ids) == 0:
 		return nil, nil
 	case len(ids) > 1 && count[ids[0]] == count[ids[1]]:
-		return nil, fmt.Errorf("%w: the addresses to join lead to cluster %x (%s) and to cluster %x (%s); specify only one of them",
+		return nil, fmt.Errorf("%w: the join addresses belong to both cluster %x (%s) and cluster %x (%s); specify addresses from only one cluster",
 			ErrTwoClusters, ids[0], best[ids[0]].label(), ids[1], best[ids[1]].label())
 	}
 	return best[ids[0]], nil
@@ -185,7 +185,7 @@ func (r *round) namedCluster() (*status, error) {
 
 // ErrNotJoined is the error of [GossipConfig.Check] for nodes of a cluster that an idle server was not joined to. It also occurs
 // briefly while a cluster forms.
-var ErrNotJoined = errors.New("this server was not joined to that cluster")
+var ErrNotJoined = errors.New("this server was not asked to join that cluster")
 
 // checkGossip implements [GossipConfig.Check].
 func (a *Agent) checkGossip(ours, theirs []Node) error {
@@ -225,7 +225,7 @@ func (a *Agent) acceptIntroduction(q *request) error {
 	case !q.Direct && (a.JoinsAtStart() || a.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
 		return ErrNotJoined
 	case !a.follows(q.Cluster, q.Lineage):
-		return fmt.Errorf("%s is waiting for another cluster; to move it, run 'holdfast join %s' on that server", a.cfg.Name, q.PeerAddr)
+		return fmt.Errorf("%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server", a.cfg.Name, q.PeerAddr)
 	}
 	a.contacts.add(q.PeerAddr, q.Cluster)
 	a.wake()

@@ -42,7 +42,7 @@ var diskOp = func(op, path string, do func() error) error { return do() }
 func checkEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("data directory: %s: %w; give --data-dir a directory that this user may read and write", dir, err)
+		return fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user", dir, err)
 	}
 	has := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
@@ -51,12 +51,12 @@ func checkEntries(dir string) error {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
-		return fmt.Errorf("data directory: %s: %w: it contains etcd's data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client", dir, ErrNotDataDirectory)
+		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client", dir, ErrNotDataDirectory)
 	}
 	ours := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
 		if !slices.Contains(ours, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
-			return fmt.Errorf("data directory: %s: %w: it holds %q; give --data-dir an empty directory or one of holdfast's own", dir, ErrNotDataDirectory, e.Name())
+			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory", dir, ErrNotDataDirectory, e.Name())
 		}
 	}
 	return nil
@@ -79,7 +79,7 @@ func prepareDataDir(dir string) error {
 	}
 	for _, d := range []string{dir, filepath.Join(dir, raftDir), filepath.Join(dir, tmpDir)} {
 		if err := makeDir(d); err != nil {
-			return fmt.Errorf("data directory: %w; give --data-dir a directory that this user may write", err)
+			return fmt.Errorf("data directory: %w; set --data-dir to a directory that is writable by this user", err)
 		}
 	}
 	return nil

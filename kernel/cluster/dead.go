@@ -49,11 +49,11 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 		if err := m.changeMembers(replica.Internal(ctx), kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
 			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.refused[k.ID] != reason {
 				d.refused[k.ID] = reason
-				a.warnf("%s does not answer, and stays a member: %s", m.nameOf(k.ID), reason)
+				a.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
 			}
 			continue
 		}
 		delete(d.silentSince, k.ID)
-		a.warnf("removed %s (member %016x), which has not answered for %v", k.Name, k.ID, limit)
+		a.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
 	}
 }

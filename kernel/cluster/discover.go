@@ -18,7 +18,7 @@ func (m *Member) discover(ctx context.Context, begun uint64) error {
 			return err
 		}
 		if registered {
-			return fmt.Errorf("start: %s: member %016x has registered with the discovery service, and has no log here: %w; if its disk was lost, run 'holdfast member remove %016x', then add it again; if its cluster never began, take a new token",
+			return fmt.Errorf("start: %s: member %016x is registered with the discovery service but has no log in this directory: %w; if its disk was lost, run 'holdfast member remove %016x', then add it again; if the cluster never formed, use a new discovery token",
 				m.cfg.DataDir, id, ErrBootstrapped, id)
 		}
 		// The cluster's id is not known before the others are.

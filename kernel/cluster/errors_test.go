@@ -65,14 +65,14 @@ func TestDataDirIsAFile(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	err := startError(t, config(t, transport.NewMemory().Host("n1"), file, "n1:2380"))
 	require.ErrorContains(t, err, file)
-	require.ErrorContains(t, err, "give --data-dir a directory")
+	require.ErrorContains(t, err, "set --data-dir to a directory")
 }
 
 // The disk is not at fault if the files belong to another user, for example after a start as
 // root.
 func TestFilesOfAnotherUser(t *testing.T) {
 	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
-	require.EqualError(t, err, "open log: open d/raft/log/1: permission denied; give all that is in --data-dir to the user who runs the member")
+	require.EqualError(t, err, "open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
 }
 
 // Missing parents of the data directory are created.
@@ -136,8 +136,8 @@ func TestWipedMemberWhenAllRestart(t *testing.T) {
 // If either the log or raft/id is lost, the member must not start as a new one.
 func TestLogOrIDLost(t *testing.T) {
 	for _, c := range []struct{ lost, message string }{
-		{logDir, "the log that belongs to it, raft/log, is missing"},
-		{idFile, "the file is missing beside a log"},
+		{logDir, "the log directory raft/log is missing"},
+		{idFile, "the file is missing, but a log exists"},
 	} {
 		nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
 		start(t, config(t, nw, dir, "n1:2380")).end(t)
@@ -165,7 +165,7 @@ func TestExistingWithoutPeers(t *testing.T) {
 	cfg.Initial = c.initial[2:]
 	err = startError(t, cfg)
 	require.ErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "--initial-cluster names no other member to ask")
+	require.ErrorContains(t, err, "--initial-cluster lists no other members")
 }
 
 // Peers do not accept a member that was not added. An added member gets the id that the cluster
@@ -179,7 +179,7 @@ func TestExisting(t *testing.T) {
 	cfg.Initial = []InitialMember{{"default", "http://n1:2380"}, {"n2", "http://n2:2380"}}
 	err := startError(t, cfg)
 	require.ErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "n1:2380 does not know http://n2:2380; add it first")
+	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
 
 	added := &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
 	require.NoError(t, first.propose(context.Background(), added))
@@ -208,14 +208,14 @@ func TestDamagedIdentity(t *testing.T) {
 		{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
 		{name: "no JSON", content: "id", message: "invalid character"},
 		{name: "other JSON", content: `{"version":1,"member_id":7}`, message: "member_id"},
-		{name: "no version", content: `{}`, message: "version 0 is not known; run the holdfast that wrote it", other: true},
-		{name: "newer", content: `{"version":2,"member_id":7}`, message: "version 2 is not known; run the holdfast that wrote it", other: true},
-		{name: "no ids", content: `{"version":1}`, message: `member_id: "" is no id`},
-		{name: "zero", content: `{"version":1,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: "0000000000000000" is no id`},
-		{name: "zero cluster", content: `{"version":1,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: "0" is no id`},
-		{name: "half an id", content: `{"version":1,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: "12xyz" is no id`},
-		{name: "zero voter", content: `{"version":1,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: "0" is no id`},
-		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "65537 bytes long, at most 65536 are possible"},
+		{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
+		{name: "newer", content: `{"version":2,"member_id":7}`, message: "unsupported version 2; run the version of holdfast that wrote the file", other: true},
+		{name: "no ids", content: `{"version":1}`, message: `member_id: invalid ID ""`},
+		{name: "zero", content: `{"version":1,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: invalid ID "0000000000000000"`},
+		{name: "zero cluster", content: `{"version":1,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
+		{name: "half an id", content: `{"version":1,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
+		{name: "zero voter", content: `{"version":1,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: invalid ID "0"`},
+		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte(c.content), 0o600))
@@ -266,7 +266,7 @@ func TestPeerPortInUse(t *testing.T) {
 	err = startError(t, cfg)
 	require.ErrorIs(t, err, transport.ErrAddrInUse)
 	require.ErrorContains(t, err, "peer port: ")
-	require.ErrorContains(t, err, "choose another with --listen-peer-urls")
+	require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
 	require.NoError(t, other.Close())
 	m := start(t, cfg)
 	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
@@ -281,10 +281,10 @@ func TestBadConfig(t *testing.T) {
 	nw, dir := transport.NewMemory().Host("n1"), filepath.Join(t.TempDir(), "data")
 	long := string(make([]byte, kernel.MaxURLBytes+1))
 	for message, change := range map[string]func(*Config){
-		"no host and port; write it as http://host:2380":        func(c *Config) { c.PeerURL = "n1" },
-		"http://n1:2380, this member's peer URL, is not listed": func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}} },
-		`peer URL: "n2": no host and port`:                      func(c *Config) { c.Initial = append(c.Initial, InitialMember{"n2", "n2"}) },
-		"shorten the name or the URLs":                          func(c *Config) { c.ClientURLs = []string{long} },
+		"missing host or port; use the form http://host:2380":    func(c *Config) { c.PeerURL = "n1" },
+		"does not include this member's peer URL http://n1:2380": func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}} },
+		`peer URL: "n2": missing host or port`:                   func(c *Config) { c.Initial = append(c.Initial, InitialMember{"n2", "n2"}) },
+		"shorten the name or the URLs":                           func(c *Config) { c.ClientURLs = []string{long} },
 	} {
 		cfg := config(t, nw, dir, "n1:2380")
 		cfg.Initial = []InitialMember{{"default", "http://n1:2380"}}

@@ -109,7 +109,7 @@ func (a *Agent) mayBootstrap(ctx context.Context) (bool, error) {
 	for ; ctx.Err() == nil; pause(ctx, rejoinPause) {
 		r := a.query(ctx, a.joinList())
 		if peer, err := r.namedCluster(); peer != nil || err != nil {
-			a.warnf("settings: --bootstrap is ignored: the addresses to join lead to an existing cluster; remove the flag")
+			a.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
 			return false, nil
 		}
 		if r.unknown == nil {
@@ -140,7 +140,7 @@ var errTooFew = errors.New("waiting for more servers")
 func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	expect := a.cfg.BootstrapExpect
 	if id := cmp.Or(a.view.Load().cluster, a.contacts.anyCluster()); id != 0 {
-		return nil, fmt.Errorf("cluster %x exists, but none of its members responds; start them, or restart this server if that cluster is gone", id)
+		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists", id)
 	}
 	candidates, names := map[uint64]acceptor{}, map[string]bool{a.cfg.Name: true}
 	for _, s := range r.found {
@@ -148,7 +148,7 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 		switch {
 		case !s.idle() || s.Expect == 0:
 		case s.Expect != expect:
-			return nil, fmt.Errorf("%s has --bootstrap-expect %d, and this server has %d; use the same number on all servers", s.label(), s.Expect, expect)
+			return nil, fmt.Errorf("%s has --bootstrap-expect %d, but this server has %d; use the same value on all servers", s.label(), s.Expect, expect)
 		default:
 			candidates[s.Member] = s.Acceptor
 		}
@@ -158,7 +158,7 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 		switch {
 		case n.Status == Left || r.found[n.PeerAddr] != nil:
 		case n.Cluster != 0:
-			return nil, fmt.Errorf("gossip reports a cluster at %s, which does not respond; start that server, or restart all new servers if it does not exist", n.PeerAddr)
+			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists", n.PeerAddr)
 		case n.Expect != 0 && !names[n.Name]:
 			silent++
 		}
@@ -169,7 +169,7 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	case r.unknown != nil:
 		return nil, r.unknown
 	case silent >= expect:
-		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may be a cluster already; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
 	}
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }

@@ -91,7 +91,7 @@ func TestExpectMustMatch(t *testing.T) {
 	c := newServers(t)
 	c.start("d", expecting(3))
 	a, b := c.start("a", expecting(2, "b:2380", "d:2380")), c.start("b", expecting(2, "a:2380"))
-	a.logs("use the same number on all servers")
+	a.logs("use the same value on all servers")
 	require.Nil(t, a.Member())
 	require.Nil(t, b.Member())
 }
@@ -130,8 +130,8 @@ func TestExpectContactsEveryAddress(t *testing.T) {
 		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
 	}
 	a, b := c.start("a", byName), c.start("b", byName)
-	a.logs("cannot tell whether a cluster exists")
-	b.logs("cannot tell whether a cluster exists")
+	a.logs("cannot determine whether a cluster already exists")
+	b.logs("cannot determine whether a cluster already exists")
 	for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
 		r.surveying <- struct{}{}
 	}
@@ -187,7 +187,7 @@ func TestAmbiguousJoinList(t *testing.T) {
 	c.first("a")
 	c.first("x")
 	b := c.start("b", expecting(0, "a:2380", "x:2380"))
-	b.logs("specify only one of them")
+	b.logs("specify addresses from only one cluster")
 	require.Nil(t, b.Member())
 	b.joins("x")
 	b.votes(2)
@@ -213,7 +213,7 @@ func TestExpectWaitsForDNS(t *testing.T) {
 		expecting(1, "old:2380")(cfg)
 		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
 	})
-	a.logs("cannot tell whether a cluster exists")
+	a.logs("cannot determine whether a cluster already exists")
 	require.Nil(t, a.Member())
 }
 

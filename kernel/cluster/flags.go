@@ -36,7 +36,7 @@ func (m *Member) compareFlags(id memberIdentity) error {
 		if slices.ContainsFunc(table, func(k kernel.Member) bool {
 			return k.ID != id.Member && hasPeerURL(&k, m.cfg.PeerURL) && (k.Name == m.cfg.Name || k.Name == "")
 		}) {
-			return fmt.Errorf("start: %s: %w: it is that of the member at %s, and the peer URL given is %s; give --data-dir this member's own directory, or correct --initial-advertise-peer-urls",
+			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, own, m.cfg.PeerURL)
 		}
 		m.moved = m.hasMoved(own)
@@ -49,21 +49,21 @@ func (m *Member) compareFlags(id memberIdentity) error {
 	slices.Sort(members)
 	slices.Sort(given)
 	if len(given) > 1 && clusterID(ids) != id.Cluster && !slices.Equal(given, members) {
-		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","), "the members are "+strings.Join(members, ","))
+		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","), "the current members are "+strings.Join(members, ","))
 	}
 	if computed := memberID(own, m.cfg.Token); computed != id.Member && m.cfg.Token != DefaultToken && !m.cfg.Existing {
 		flag := "--initial-cluster-token "
 		if m.cfg.Discovery != nil {
 			flag = "--discovery with "
 		}
-		m.logIgnoredFlag(flag+m.cfg.Token, fmt.Sprintf("this member is %016x, and not %016x", id.Member, computed))
+		m.logIgnoredFlag(flag+m.cfg.Token, fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
 	}
 	return nil
 }
 
 // logIgnoredFlag logs that a flag has no effect, and the value that is used instead.
 func (m *Member) logIgnoredFlag(flag, instead string) {
-	m.warnf("settings: %s is ignored: %s; the flag only has an effect at a member's first start", flag, instead)
+	m.warnf("settings: %s is ignored: %s; the flag applies only when a member starts for the first time", flag, instead)
 }
 
 // logRename logs that this member is about to change its name, and which other member has the
@@ -73,9 +73,9 @@ func (m *Member) logRename() {
 	for _, k := range known {
 		switch {
 		case k.ID == m.id && k.Name != "" && k.Name != m.cfg.Name:
-			m.logf("name: this member was called %q, and is called %q now, as --name says", k.Name, m.cfg.Name)
+			m.logf("name: renaming this member from %q to %q, as set by --name", k.Name, m.cfg.Name)
 		case k.ID != m.id && k.Name == m.cfg.Name:
-			m.warnf("name: member %016x is called %q, too; give each its own --name", k.ID, k.Name)
+			m.warnf("name: member %016x is also named %q; set a unique --name on each member", k.ID, k.Name)
 		}
 	}
 }

@@ -25,17 +25,17 @@ func TestRestartFlags(t *testing.T) {
 		{name: "given as a list", change: func(c *Config) { c.Initial = []InitialMember{{"default", "http://n1:2380"}} }},
 		{name: "no token", change: func(c *Config) { c.Token = DefaultToken }},
 		{name: "another token", change: func(c *Config) { c.Token = "u" }, logs: []string{
-			"settings: --initial-cluster-token u is ignored: this member is " + formatID(memberID("http://n1:2380", "t")) +
-				", and not " + formatID(memberID("http://n1:2380", "u")) + "; the flag only has an effect at a member's first start\n",
+			"settings: --initial-cluster-token u is ignored: this member's ID is " + formatID(memberID("http://n1:2380", "t")) +
+				", not " + formatID(memberID("http://n1:2380", "u")) + "; the flag applies only when a member starts for the first time\n",
 		}},
 		{name: "a list", change: func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}, {"default", "http://n1:2380"}} }, logs: []string{
-			"settings: --initial-cluster with http://n1:2380,http://n2:2380 is ignored: the members are http://n1:2380; ",
+			"settings: --initial-cluster with http://n1:2380,http://n2:2380 is ignored: the current members are http://n1:2380; ",
 		}},
 		{name: "a loopback URL", change: func(c *Config) { c.PeerURL = "http://127.0.0.1:2380" }, logs: []string{
-			"peer URL: the cluster knows this member at http://n1:2380, and keeps that: other hosts cannot reach http://127.0.0.1:2380; ",
+			"peer URL: keeping this member's registered URL http://n1:2380, because other hosts cannot reach http://127.0.0.1:2380; ",
 		}},
 		{name: "another name", change: func(c *Config) { c.Name = "b" }, logs: []string{
-			`name: this member was called "default", and is called "b" now, as --name says`,
+			`name: renaming this member from "default" to "b", as set by --name`,
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestSwappedDirectories(t *testing.T) {
 		}
 		err := startError(t, cfg)
 		require.ErrorIs(t, err, ErrOtherMember)
-		require.ErrorContains(t, err, "start: "+c.data(1)+": another member's directory: it is that of the member at http://n1:2380, and the peer URL given is http://n2:2380; ")
+		require.ErrorContains(t, err, "start: "+c.data(1)+": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
 	}
 	members = []*running{nil, c.start(1), c.start(2)}
 	published(t, members[1], "n1", "n2", "n3")
@@ -81,6 +81,6 @@ func TestSwappedDirectories(t *testing.T) {
 	cfg.Name, cfg.Initial, cfg.Log = "n2", nil, logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
 	start(t, cfg)
 	eventually(t, "logged", func() bool {
-		return logged.contain("name: member " + formatID(members[2].ID()) + ` is called "n2", too; give each its own --name`)
+		return logged.contain("name: member " + formatID(members[2].ID()) + ` is also named "n2"; set a unique --name on each member`)
 	})
 }

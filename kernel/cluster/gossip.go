@@ -111,7 +111,7 @@ const maxNodeTextBytes = 512
 func (n *Node) idle() bool { return n.Role == RoleServer && n.Cluster == 0 && n.Status == Alive }
 
 // ErrTwoClusters says that two nodes belong to different clusters.
-var ErrTwoClusters = errors.New("two clusters never merge")
+var ErrTwoClusters = errors.New("clusters cannot be merged")
 
 // checkMerge returns an error if there are two clusters among the nodes of both sides of a join. Both
 // sides look at the same nodes, so both refuse.
@@ -121,7 +121,7 @@ func checkMerge(ours, theirs []Node) error {
 			if a.Cluster == 0 || b.Cluster == 0 || sameCluster(&a, &b) {
 				continue
 			}
-			return fmt.Errorf("%w: %s belongs to cluster %s, %s to cluster %s; stop the one whose data you do not need, remove raft/ from its --data-dir, start it without --bootstrap, and join again",
+			return fmt.Errorf("%w: %s belongs to cluster %s, and %s belongs to cluster %s; stop the node whose data you do not need, remove raft/ from its --data-dir, start it without --bootstrap, and join again",
 				ErrTwoClusters, a.label(), a.cluster(&b), b.label(), b.cluster(&a))
 		}
 	}
@@ -137,7 +137,7 @@ func sameCluster(a, b *Node) bool {
 // cluster describes the cluster of a node so that it differs from that of another one. A recovered cluster keeps its id.
 func (n *Node) cluster(other *Node) string {
 	if n.Cluster == other.Cluster {
-		return fmt.Sprintf("%x of lineage %v", n.Cluster, n.Lineage)
+		return fmt.Sprintf("%x (lineage %v)", n.Cluster, n.Lineage)
 	}
 	return fmt.Sprintf("%x", n.Cluster)
 }

@@ -59,7 +59,7 @@ func (a *Agent) healthOfServers() replica.Health {
 		}
 	}
 	if last.State == "" {
-		return replica.UnknownHealth(fmt.Sprintf("none of %d known servers answers this client agent, %s: %v", len(servers), a.cfg.Name, lastErr))
+		return replica.UnknownHealth(fmt.Sprintf("none of the %d known servers is reachable from client agent %s: %v", len(servers), a.cfg.Name, lastErr))
 	}
 	return last
 }

@@ -75,8 +75,8 @@ const (
 	maxIdentityBytes = 64 << 10
 	// remedyID and remedyLog say what to do. A copy of the id file is always good, because ids
 	// never change. A copy of the log may be too old.
-	remedyID  = "put a copy of the file back, or write it anew: see docs/recovery.md"
-	remedyLog = "never start the member empty, it may have voted: see docs/recovery.md"
+	remedyID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
+	remedyLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
 )
 
 // HasMember reports whether a data directory is that of a member that has run before.
@@ -100,9 +100,9 @@ func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
 	case err != nil && !noLog:
 		return id, false, fmt.Errorf("identity: %w", err)
 	case noLog && !noFile && id.LogCreated:
-		return id, false, fmt.Errorf("identity: %s: %w: the log that belongs to it, %s, is missing; %s", path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
+		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s", path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
 	case !noLog && noFile:
-		return id, false, damaged(path, "the file is missing beside a log")
+		return id, false, damaged(path, "the file is missing, but a log exists")
 	}
 	return id, !noLog, nil
 }
@@ -113,7 +113,7 @@ func readIdentity(path string) (id memberIdentity, err error) {
 		return id, fmt.Errorf("identity: %w", err)
 	}
 	if info.Size() > maxIdentityBytes {
-		return id, damaged(path, fmt.Sprintf("%d bytes long, at most %d are possible", info.Size(), maxIdentityBytes))
+		return id, damaged(path, fmt.Sprintf("file size %d exceeds the limit of %d bytes", info.Size(), maxIdentityBytes))
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -132,7 +132,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		return id, damaged(path, err.Error())
 	}
 	if version.Version != identityVersion {
-		return id, fmt.Errorf("identity: %s: version %d is not known; run the holdfast that wrote it", path, version.Version)
+		return id, fmt.Errorf("identity: %s: unsupported version %d; run the version of holdfast that wrote the file", path, version.Version)
 	}
 	var file identityJSON
 	if err := json.Unmarshal(b, &file); err != nil {
@@ -178,7 +178,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 func parseID(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 16, 64)
 	if err != nil || id == 0 {
-		return 0, fmt.Errorf("%.32q is no id: 1 to 16 hexadecimal digits, not all zero", text)
+		return 0, fmt.Errorf("invalid ID %.32q: expected 1 to 16 hexadecimal digits, not all zero", text)
 	}
 	return id, nil
 }
@@ -211,7 +211,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 		return fmt.Errorf("identity: %w", err)
 	}
 	if err := replaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
-		return fmt.Errorf("identity: %w; see that the disk has room and may be written", err)
+		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
 }

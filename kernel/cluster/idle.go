@@ -34,13 +34,13 @@ func (a *Agent) firstIdentity() (memberIdentity, error) {
 }
 
 // errNoMember means that an idle server has found no member of any cluster.
-var errNoMember = errors.New("no member of a cluster is reachable")
+var errNoMember = errors.New("no cluster member is reachable")
 
 // findCluster is the periodic work of an idle server. It reports whether the next attempt should follow soon.
 func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
 	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.toldAlone {
 		t.toldAlone = true
-		a.logf("no known peers: this server waits for others; run 'holdfast join ADDRESS' here, or there with %s", a.peerAddr())
+		a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.peerAddr())
 	}
 	a.mu.Lock()
 	through, credential := a.entry.Through, a.entry.Credential
@@ -193,9 +193,9 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
-			a.warnf("data directory: the data of this server's former cluster is kept in %s; delete it when it is no longer needed, or see docs/recovery.md", kept)
+			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md", kept)
 		}
-		a.logf("this server is member %016x of cluster %x now", id.Member, id.Cluster)
+		a.logf("this server is now member %016x of cluster %x", id.Member, id.Cluster)
 	}
 	a.mu.Lock()
 	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
@@ -213,4 +213,4 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 }
 
 // NoCluster is what an idle server answers to everything that needs a cluster.
-const NoCluster = "not part of a cluster; see docs/bootstrap.md"
+const NoCluster = "not part of a cluster; see docs/consul.md"

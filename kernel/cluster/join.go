@@ -28,8 +28,7 @@ const (
 )
 
 var (
-	errNoGossip = errors.New("this member belongs to a static cluster, which runs no gossip; add a server with 'holdfast member add', " +
-		"or run 'holdfast join' on the new node with the peer address of this member")
+	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join' on the new node with this member's peer address")
 	errNotAdded = errors.New("the server was not added")
 )
 
@@ -78,7 +77,7 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
 		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
 	}
-	a.warnf("join: reached %s, but not all servers vote yet; they will when the cluster has a leader and they have caught up", addr)
+	a.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up", addr)
 	return nil
 }
 
@@ -130,7 +129,7 @@ func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error 
 	case peer == nil:
 		return err
 	case a.AwaitsConsent() && !a.follows(peer.Found, peer.FoundLineage):
-		return fmt.Errorf("%w: this server was started to join another cluster; restart it with a different --join", ErrTwoClusters)
+		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join", ErrTwoClusters)
 	case a.cfg.Mode == Client:
 		if err := checkMerge(a.servers(), []Node{peer.Node}); err != nil {
 			return err
@@ -239,11 +238,11 @@ func (a *Agent) joinAtStart(ctx context.Context) error {
 	}
 	_, err := a.contact(ctx, false, a.cfg.Join...)
 	if err != nil && a.Member() != nil && !errors.Is(err, ErrTwoClusters) {
-		a.warnf("--join: %v; trying again", err)
+		a.warnf("--join: %v; retrying", err)
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("--join: %w; or use --retry-join, which tries until it answers", err)
+		return fmt.Errorf("--join: %w; or use --retry-join to keep retrying", err)
 	}
 	return nil
 }
@@ -261,7 +260,7 @@ func (a *Agent) keepJoined(ctx context.Context) {
 			// A member that is down or starts later needs no action.
 			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
 				reason = err.Error()
-				a.warnf("%v; trying again", err)
+				a.warnf("%v; retrying", err)
 			}
 		}
 		wg.Wait()

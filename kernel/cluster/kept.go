@@ -96,7 +96,7 @@ func (m *Member) finishJoin() bool {
 		m.warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
 	}
 	if err := m.updateIdentity(func(id *memberIdentity) { id.JoinAddr = "" }); err != nil {
-		m.warnf("%v; trying again", err)
+		m.warnf("%v; retrying", err)
 		return false
 	}
 	return true

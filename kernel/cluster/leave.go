@@ -16,7 +16,7 @@ import (
 // Errors of Leave and ForceLeave.
 var (
 	// ErrStays says that a member stops without leaving its cluster.
-	ErrStays = errors.New("this server stops, but stays a member")
+	ErrStays = errors.New("this server is stopping but remains a member")
 	// ErrNoNode says that no node has a name.
 	ErrNoNode = errors.New("no node found")
 	// ErrAlive says that a node that is to be removed by force still answers.
@@ -50,13 +50,13 @@ func (a *Agent) leave(ctx context.Context) error {
 		if err := m.leave(ctx); err != nil {
 			return fmt.Errorf("%w: %w", ErrStays, err)
 		}
-		a.logf("this server has left its cluster; it can be joined again after its next start")
+		a.logf("this server has left its cluster; it can rejoin after a restart")
 	} else {
-		a.logf("this node leaves")
+		a.logf("this node is leaving the cluster")
 	}
 	if a.gossip != nil {
 		if err := a.gossip.Leave(); err != nil {
-			a.warnf("%v; the others will see this node as failed", err)
+			a.warnf("%v; other nodes will report this node as failed", err)
 		}
 	}
 	return nil
@@ -75,11 +75,11 @@ func (m *Member) leave(ctx context.Context) error {
 		if m.awaitRemoval(ctx) {
 			return nil
 		}
-		err = errors.New("its removal may complete when the other members run; check 'holdfast member list' there")
+		err = errors.New("the removal may still complete once the other members are running; check with 'holdfast member list' on one of them")
 	}
 	m.leaving.Store(false)
 	if h := m.replica.Health(); h.State == replica.Unhealthy {
-		return fmt.Errorf("no majority has confirmed its removal (%s): %w", h.Message(), reasonOf(err))
+		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", h.Message(), reasonOf(err))
 	}
 	return reasonOf(err)
 }
@@ -145,9 +145,9 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	case len(found) == 0:
 		return fmt.Errorf("%w with name '%s'", ErrNoNode, name)
 	case len(found) > 1:
-		return fmt.Errorf("%d nodes are called %s: name one by its address: %s, %s", len(found), name, found[0].PeerAddr, found[1].PeerAddr)
+		return fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s", len(found), name, found[0].PeerAddr, found[1].PeerAddr)
 	case running:
-		return fmt.Errorf("%w: %s answers; run 'holdfast leave' there", ErrAlive, found[0].label())
+		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
 	}
 	n := found[0]
 	if m != nil && m.lists(n.Member) {

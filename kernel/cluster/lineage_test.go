@@ -52,7 +52,7 @@ func TestMajorityRecreated(t *testing.T) {
 	cfg.Log = logs.New(logs.Options{Output: logged})
 	first := start(t, cfg)
 	eventually(t, "the survivor refuses them", func() bool {
-		return logged.contain("different clusters") && logged.contain("see docs/recovery.md") && logged.contain(lineage.String()) &&
+		return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") && logged.contain(lineage.String()) &&
 			logged.contain(second.identity.Lineage.String())
 	})
 	require.False(t, first.Replica().Status().Ready)
@@ -108,7 +108,7 @@ func TestOldCopyIsNotElected(t *testing.T) {
 	}
 	for i := 2; i <= 3; i++ {
 		eventually(t, "it does not stand, and says so", func() bool {
-			return logged[i].contain("election: not standing") && logged[i].contain("start the members that have them")
+			return logged[i].contain("election: not campaigning") && logged[i].contain("start the members that have these entries")
 		})
 	}
 	first.end(t)
@@ -149,5 +149,5 @@ func TestMixedFiles(t *testing.T) {
 	fatal := make(chan error, 1)
 	cfg.Fatal = func(err error) { fatal <- err }
 	start(t, cfg)
-	require.ErrorContains(t, <-fatal, "files of two members are mixed")
+	require.ErrorContains(t, <-fatal, "mixes files from different members")
 }

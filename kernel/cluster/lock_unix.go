@@ -20,19 +20,19 @@ func lock(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, lockFile)
 	f, err := create(path, os.O_RDWR)
 	if err != nil {
-		return nil, fmt.Errorf("lock: %w; give --data-dir a directory that this user may write", err)
+		return nil, fmt.Errorf("lock: %w; set --data-dir to a directory that is writable by this user", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		pid := make([]byte, 32)
 		n, _ := f.ReadAt(pid, 0)
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory: %s: %w by the process with pid %s; stop it, or give --data-dir another directory", dir, ErrInUse, strings.TrimSpace(string(pid[:n])))
+			return nil, fmt.Errorf("data directory: %s: %w by the process with pid %s; stop that process, or use a different --data-dir", dir, ErrInUse, strings.TrimSpace(string(pid[:n])))
 		}
-		return nil, fmt.Errorf("lock: %s: %w; give --data-dir a directory on a local disk", path, err)
+		return nil, fmt.Errorf("lock: %s: %w; set --data-dir to a directory on a local disk", path, err)
 	}
 	if err := errors.Join(f.Truncate(0), writeAt(f, fmt.Appendf(nil, "%d\n", os.Getpid()))); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock: %s: %w; see that the disk has room and may be written", path, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space", path, err), f.Close())
 	}
 	return f, nil
 }

@@ -285,7 +285,7 @@ func TestUnsafeChanges(t *testing.T) {
 	for _, m := range []*running{first, second} { // on the leader, and through a follower
 		refused = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
-		require.Contains(t, refused.Cause, "with one more voter only 2 of 4 voters would respond")
+		require.Contains(t, refused.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
 		require.Contains(t, refused.Cause, "3 at n3:2380")
 		refused = change(t, m, kernel.OpMemberRemove, kernel.Member{ID: 2})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
@@ -342,7 +342,7 @@ func TestMoved(t *testing.T) {
 	cfg, logged := moved(3)
 	third = start(t, cfg)
 	at(first, 3, "n3:3380")
-	require.True(t, logged.contain("this member was at http://n3:2380, and is at http://n3:3380 now"))
+	require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
 	put(t, third.Member, "/a", "1")
 	// Those that stay must know it: the leader may end before it has told them.
 	for _, m := range []*running{second, third} {

@@ -27,10 +27,10 @@ func (m *Member) hasMoved(known string) bool {
 		return false
 	}
 	if replica.ReachedOnlyHere(m.cfg.PeerURL, known) {
-		m.warnf("peer URL: the cluster knows this member at %s, and keeps that: other hosts cannot reach %s; start it with --initial-advertise-peer-urls", known, m.cfg.PeerURL)
+		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.PeerURL)
 		return false
 	}
-	m.logf("peer URL: this member was at %s, and is at %s now, as --initial-advertise-peer-urls says; telling the cluster", known, m.cfg.PeerURL)
+	m.logf("peer URL: changed from %s to %s by --initial-advertise-peer-urls; notifying the cluster", known, m.cfg.PeerURL)
 	return true
 }
 
@@ -46,7 +46,7 @@ func (m *Member) announceMove(ctx context.Context) {
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
 			reason = err.Error()
-			m.warnf("peer URL: the cluster does not know %s yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
+			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
 		}
 		pause(ctx, movePause)
 	}
@@ -137,7 +137,7 @@ func (m *Member) learnLineage(from *status) {
 	}
 	if len(from.Members) == 0 || slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
 		if err := m.replica.AdoptLineage(from.Lineage); err != nil {
-			m.warnf("%v; trying again", err)
+			m.warnf("%v; retrying", err)
 		}
 	}
 }

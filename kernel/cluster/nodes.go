@@ -123,7 +123,7 @@ func (a *Agent) servers() []Node {
 // Lacks says why a node without a replica cannot answer.
 func (a *Agent) Lacks() string {
 	if a.cfg.Mode == Client {
-		return "no known servers; run 'holdfast join ADDRESS' with the peer address of one"
+		return "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
 	}
 	return NoCluster
 }

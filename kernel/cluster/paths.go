@@ -24,7 +24,7 @@ func (e *PathError) Error() string { return e.Path + ": " + e.Reason }
 // one may be a disk that is not mounted.
 func checkDir(path string) error {
 	if !filepath.IsAbs(path) {
-		return &PathError{path, "is not an absolute path; begin it with /"}
+		return &PathError{path, "is not an absolute path; specify a path that starts with /"}
 	}
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
@@ -42,7 +42,7 @@ func checkDir(path string) error {
 	if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
 		err = cause.Err
 	}
-	return &PathError{path, fmt.Sprintf("%v; make a directory there that the agent may write", err)}
+	return &PathError{path, fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
 }
 
 // CheckPaths returns the error that Enter would return because of the paths of an Entry, and changes nothing.
@@ -63,9 +63,9 @@ func (a *Agent) CheckPaths(persistent, ephemeral string) error {
 	case a.isRaftDir(target):
 		return nil // old data in it is set aside, or replaced, as always
 	case HasMember(persistent):
-		return &PathError{target, "has the data of a member; name another directory, or go on with that data: recover_cluster"}
+		return &PathError{target, "already contains a member's data; specify another directory, or use recover_cluster to keep the data"}
 	case !isUnused(target):
-		return &PathError{target, "is not empty; name another directory"}
+		return &PathError{target, "is not empty; specify another directory"}
 	}
 	return a.checkOwnRaftDir()
 }
@@ -73,7 +73,7 @@ func (a *Agent) CheckPaths(persistent, ephemeral string) error {
 // checkOwnRaftDir returns an error if another raft/ cannot take the place of this server's own.
 func (a *Agent) checkOwnRaftDir() error {
 	if own := filepath.Join(a.cfg.DataDir, raftDir); !isEmpty(own) {
-		return &PathError{own, "has the data of the cluster that this server has left; move it away, or leave out the path"}
+		return &PathError{own, "contains data from this server's former cluster; move the data elsewhere, or omit the path"}
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (a *Agent) link(name, target string) error {
 		err = syncDir(a.cfg.DataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
 }
@@ -188,11 +188,11 @@ func checkLinks(dir string) error {
 	_, err := os.Stat(to)
 	moved, _ := filepath.Glob(to + "[.-]*") // see setAside; the pattern is valid
 	if to != link && err != nil && len(moved) == 0 {
-		return fmt.Errorf("data directory: %s is in %s: %w; mount the disk, or put the directory back", link, to, err)
+		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
 	}
 	for _, path := range []string{to, linkTarget(filepath.Join(dir, tmpDir))} {
 		if err := makeDir(path); err != nil {
-			return fmt.Errorf("data directory: %w; see that the disk has room and may be written", err)
+			return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 	}
 	return nil

@@ -21,11 +21,11 @@ import (
 // Errors of OpenRecovery. They are wrapped in errors that say what to do.
 var (
 	// ErrNoData says that the directory contains nothing of a cluster.
-	ErrNoData = errors.New("no data of a cluster")
+	ErrNoData = errors.New("no cluster data found")
 	// ErrAlone says that the member needs no recovery, because it is the only voter.
-	ErrAlone = errors.New("already a cluster of one")
+	ErrAlone = errors.New("already a single-member cluster")
 	// ErrMajority says that a majority still exists, or may exist.
-	ErrMajority = errors.New("a majority is left")
+	ErrMajority = errors.New("the cluster may still have a quorum")
 )
 
 // placeholderAddr is the peer address of a recovered member whose address is unknown. Its next start corrects it.
@@ -73,7 +73,7 @@ func openRecovery(ctx context.Context, dir string, network transport.Network, lo
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNoData
 		}
-		return nil, fmt.Errorf("%s: %w; give --data-dir the directory of a member that has run", dir, err)
+		return nil, fmt.Errorf("%s: %w; set --data-dir to the data directory of an existing member", dir, err)
 	}
 	locked, err := lockData(dir)
 	if err != nil {
@@ -134,7 +134,7 @@ func (r *Recovery) findSelf() error {
 		return nil
 	}
 	if !left && !r.id.Recovering {
-		return fmt.Errorf("%s: member %016x: %w any more; recover another one", r.dir, r.id.Member, ErrNotMember)
+		return fmt.Errorf("%s: member %016x is %w; recover a different member", r.dir, r.id.Member, ErrNotMember)
 	}
 	r.self = replica.Server{Addr: placeholderAddr}
 	for _, former := range append(r.member.Former, r.member.Servers...) {
@@ -150,7 +150,7 @@ func (r *Recovery) findSelf() error {
 }
 
 func (r *Recovery) errNoData() error {
-	return fmt.Errorf("%s: %w: this member never heard from the others; recover another one, or start a new cluster with empty directories", r.dir, ErrNoData)
+	return fmt.Errorf("%s: %w: this member never received data from its peers; recover a different member, or start a new cluster with empty data directories", r.dir, ErrNoData)
 }
 
 // adviseDamage replaces the advice in errors about damaged files: there is no cluster that could give this
@@ -162,7 +162,7 @@ func (r *Recovery) adviseDamage(err error) error {
 	} else if !errors.Is(err, wal.ErrEntriesLost) {
 		return adviseDisk(err)
 	}
-	return fmt.Errorf("%w; recover another member if one is left, or put a copy of this directory back: see docs/recovery.md", err)
+	return fmt.Errorf("%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md", err)
 }
 
 // checkNeeded returns an error if the member can have a leader without a recovery.
@@ -172,14 +172,14 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if single := len(voters) == 1 && isSelf(voters[0]) && !r.Left; single && r.alone {
 		return nil
 	} else if r.alone = false; single {
-		return fmt.Errorf("%s: %w; start it: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
+		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
 	}
 	running, foreign, err := r.askServers(ctx, network, slices.DeleteFunc(slices.Clone(voters), isSelf))
 	if err != nil {
-		return fmt.Errorf("%s: a member runs, and cannot be asked: %w", r.dir, err)
+		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
 	if len(foreign) > 0 {
-		return fmt.Errorf("%s: %s %w of the same id: it was recovered, or made anew, without this member; add this member there with an empty directory; to go on with this directory instead, stop that cluster first",
+		return fmt.Errorf("%s: %s %w with the same ID, which was recovered or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
 			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
 	}
 	votes := len(running)
@@ -187,11 +187,11 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 		votes++
 	}
 	if r.Left && len(running) > 0 { // there may be voters by now that this server has never known
-		return fmt.Errorf("%s: %w: this server has left the cluster, and %s of it run: start this one, and join it to them; to go on without them, stop them first",
+		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and join it to them, or stop them first to recover without them",
 			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
 	if votes > len(voters)/2 {
-		return fmt.Errorf("%s: %w: %s of this cluster run, and with this member they are %d of %d; start it as before; to go on without them, stop them first",
+		return fmt.Errorf("%s: %w: the running members (%s) and this member are %d of %d voters; start this member normally, or stop the others first to recover without them",
 			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters))
 	}
 	return nil
@@ -237,7 +237,7 @@ func (r *Recovery) Run() error {
 		return err
 	}
 	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
-		return fmt.Errorf("write the snapshot: %w; see to the disk and the room on it", err)
+		return fmt.Errorf("write snapshot: %w; check that the disk is writable and has free space", err)
 	}
 	r.id.Recovering, r.id.JoinAddr = false, ""
 	if err := saveIdentity(r.dir, r.id); err != nil || r.dir == r.target {

@@ -222,18 +222,18 @@ func TestRecoveryRefused(t *testing.T) {
 		require.NotContains(t, err.Error(), "\n")
 		require.Equal(t, before, files(t, dir))
 	}
-	refused(t.TempDir(), ErrNoData, "give --data-dir the directory of a member that has run")
+	refused(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
 
 	second := c.start(2)
-	refused(c.data(2), ErrInUse, "stop it")
-	refused(c.data(1), ErrMajority, "start it as before")
+	refused(c.data(2), ErrInUse, "stop that process")
+	refused(c.data(1), ErrMajority, "start this member normally")
 	second.end(t)
 
 	fresh := newTrio(t)
 	m := fresh.start(1)
 	eventually(t, "a log", func() bool { return m.identity.LogCreated })
 	m.end(t)
-	refused(fresh.data(1), ErrNoData, "recover another one")
+	refused(fresh.data(1), ErrNoData, "recover a different member")
 
 	recoverFrom(t, c, 1)
 	first := c.start(1)
@@ -245,7 +245,7 @@ func TestRecoveryRefused(t *testing.T) {
 	require.NoError(t, err)
 	id.Member = 7
 	require.NoError(t, saveIdentity(c.data(3), id))
-	refused(c.data(3), ErrNotMember, "recover another one")
+	refused(c.data(3), ErrNotMember, "recover a different member")
 	require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
-	refused(c.data(3), wal.ErrCorrupt, "recover another member if one is left")
+	refused(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrHasData is returned by [Restore] for a data directory that a node has already used.
-var ErrHasData = errors.New("it already contains data")
+var ErrHasData = errors.New("the directory already contains data")
 
 // Restore creates a new cluster with one member in the data directory dir. The cluster has new IDs and everything in state
 // except its members; the store index continues at the [kernel.SuccessorIndex]. Restore modifies state.
@@ -44,7 +44,7 @@ func Restore(dir string, state *kernel.State) (err error) {
 		err = syncDir(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w; check the disk and its free space, then try again", dir, err)
+		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again", dir, err)
 	}
 	return nil
 }

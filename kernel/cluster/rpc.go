@@ -91,10 +91,9 @@ type Credential struct {
 
 var (
 	// ErrNoConsent means that authentication is on and root has not approved a new member.
-	ErrNoConsent = errors.New("authentication is on, so a new server needs root's consent")
+	ErrNoConsent = errors.New("authentication is enabled, so adding a server requires root credentials")
 	// ErrClearText means that a credential was not sent because the peer connection is not encrypted.
-	ErrClearText = errors.New("the credentials must not be sent in clear text, and the peer connection does not use TLS; " +
-		"start all servers with peer TLS (see docs/tls.md), or run 'holdfast join' as root on a member")
+	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS (see docs/tls.md), or run 'holdfast join' as root on a member")
 )
 
 // JoinHandler provides the parts of a join that belong to higher layers.
@@ -248,7 +247,7 @@ func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error)
 	case q.Op == opIntroduce:
 		return struct{}{}, a.acceptIntroduction(q)
 	case m == nil:
-		return nil, errors.New("this node has no cluster yet")
+		return nil, errors.New("this node is not part of a cluster yet")
 	case q.Op == opHealth:
 		return m.replica.Health(), nil
 	case q.Op != opAdmit && q.Op != opDescribe:

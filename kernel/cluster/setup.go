@@ -71,12 +71,12 @@ func pause(ctx context.Context, d time.Duration) {
 func (m *Member) propose(ctx context.Context, c *kernel.Command) error {
 	command, err := kernel.AppendCommand(nil, c)
 	if err != nil {
-		m.warnf("set up the cluster: %v", err)
+		m.warnf("initialize cluster: %v", err)
 		return err
 	}
 	answer, err := m.replica.ProposeSetup(ctx, command)
 	if err == nil && answer.Err != nil && answer.Err.Code != kernel.CodeMemberExists {
-		m.warnf("set up the cluster: %v", answer.Err)
+		m.warnf("initialize cluster: %v", answer.Err)
 		return answer.Err
 	}
 	return err
@@ -192,7 +192,7 @@ func (m *Member) isSetUp() bool {
 		return false
 	}
 	if n := m.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
-		m.warnf("settings: --history-events %d is ignored: the cluster has %d; the flag only sets it when the cluster is created", n, settings.HistoryEvents)
+		m.warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created", n, settings.HistoryEvents)
 	}
 	if n := m.cfg.QuotaBytes; n != 0 && settings.QuotaBytes != 0 && n != settings.QuotaBytes {
 		m.warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to change it, run: holdfast quota set %d", n, settings.QuotaBytes, n)

@@ -165,7 +165,7 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 	for _, addr := range cfg.ListenPeer {
 		port, err := cfg.Network.Listen(addr)
 		if err != nil {
-			err = fmt.Errorf("peer port: %w; stop what uses it, or choose another with --listen-peer-urls", err)
+			err = fmt.Errorf("peer port: %w; stop the process that is using the port, or choose another port with --listen-peer-urls", err)
 			for _, opened := range ports {
 				err = errors.Join(err, opened.Close())
 			}
@@ -200,9 +200,9 @@ func (m *Member) fatal(err error) {
 // errRemoved is the error for a member that was removed from its cluster.
 func (m *Member) errRemoved(id uint64) error {
 	if m.cfg.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to bring this server back, start it again and run 'holdfast join'", m.cfg.DataDir, id, replica.ErrRemoved)
+		return fmt.Errorf("%s: member %016x: %w; to add this server back, restart it and run 'holdfast join'", m.cfg.DataDir, id, replica.ErrRemoved)
 	}
-	return fmt.Errorf("%s: member %016x: %w; to bring this server back, run 'holdfast member add' and start it with an empty --data-dir and --initial-cluster-state existing",
+	return fmt.Errorf("%s: member %016x: %w; to add this server back, run 'holdfast member add' and start it with an empty --data-dir and --initial-cluster-state existing",
 		m.cfg.DataDir, id, replica.ErrRemoved)
 }
 
@@ -216,9 +216,9 @@ func adviseDisk(err error) error {
 		return err
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("%w; give all that is in --data-dir to the user who runs the member", err)
+		return fmt.Errorf("%w; make sure that all files in --data-dir are owned by the user that runs holdfast", err)
 	}
-	return fmt.Errorf("%w; see to the disk and the room on it, then start again: see docs/recovery.md", err)
+	return fmt.Errorf("%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md", err)
 }
 
 // identify determines the identity of this member, unless it is found already, from its data
@@ -230,7 +230,7 @@ func (m *Member) identify(ctx context.Context, found *memberIdentity) (id member
 	// After a restart, the flags of the first start no longer matter; see compareFlags.
 	if id, restart, err = loadIdentity(m.cfg.DataDir); err != nil || restart {
 		if err == nil && id.Recovering {
-			err = fmt.Errorf("start: %s: %w; run it again: holdfast recover --data-dir %s", m.cfg.DataDir, ErrRecovering, m.cfg.DataDir)
+			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", m.cfg.DataDir, ErrRecovering, m.cfg.DataDir)
 		}
 		if found != nil { // it is the data of another server
 			id.Labels = found.Labels
@@ -265,7 +265,7 @@ func (m *Member) identifyInitial(ctx context.Context) (id memberIdentity, err er
 		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: addr})
 	}
 	if !slices.Contains(ids, id.Member) {
-		return id, fmt.Errorf("start: --initial-cluster: %s, this member's peer URL, is not listed; list every member", m.cfg.PeerURL)
+		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member", m.cfg.PeerURL)
 	}
 	id.Cluster = clusterID(ids)
 	return id, m.checkNotBootstrapped(ctx, id.Member, id.Cluster, id.Voters)
@@ -273,14 +273,14 @@ func (m *Member) identifyInitial(ctx context.Context) (id memberIdentity, err er
 
 // errOtherCluster is the error for a peer that belongs to another cluster.
 func (m *Member) errOtherCluster(addr string, theirs, ours uint64) error {
-	return fmt.Errorf("start: --initial-cluster: %s: %w: its cluster id is %x, this list and --initial-cluster-token make %x; start all members with the same two, or add this one to that cluster first and start it with --initial-cluster-state existing",
+	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but this list and --initial-cluster-token produce %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
 		addr, ErrOtherCluster, theirs, ours)
 }
 
 // errBootstrapped is the error for a member without a log that the peer at addr knows. Under
 // its old id it could vote a second time in a term.
 func (m *Member) errBootstrapped(id uint64, addr string) error {
-	return fmt.Errorf("start: %s: member %016x has no log here, but %s knows it: %w; run 'holdfast member remove %016x', then add it again",
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it has run before: %w; run 'holdfast member remove %016x', then add it again",
 		m.cfg.DataDir, id, addr, ErrBootstrapped, id)
 }
 
@@ -336,15 +336,15 @@ func (m *Member) checkNotBootstrapped(ctx context.Context, id, cluster uint64, p
 		}
 		if time.Now().After(deadline) {
 			if without != "" {
-				return fmt.Errorf("start: %s: member %016x is %w at %s any more; add it to that cluster first, then start it with --initial-cluster-state existing",
+				return fmt.Errorf("start: %s: member %016x is %w at %s; add it to that cluster first, then start it with --initial-cluster-state existing",
 					m.cfg.DataDir, id, ErrNotMember, without)
 			}
-			return fmt.Errorf("start: %s: member %016x has no log here, and %s cannot tell whether it had one: %w; start the other members first, then this one",
+			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is new: %w; start the other members first",
 				m.cfg.DataDir, id, uncertain, ErrUnsure)
 		}
 		pause(ctx, retryPause)
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("start: ask the peers: %w", err)
+			return fmt.Errorf("start: query peers: %w", err)
 		}
 	}
 }
@@ -360,7 +360,7 @@ func (m *Member) identifyExisting(ctx context.Context) (memberIdentity, error) {
 		}
 		pause(ctx, retryPause)
 		if err := ctx.Err(); err != nil {
-			return id, fmt.Errorf("start: ask the peers: %w", err)
+			return id, fmt.Errorf("start: query peers: %w", err)
 		}
 	}
 }
@@ -395,12 +395,12 @@ func (m *Member) askExisting(ctx context.Context) (id memberIdentity, err error)
 		case own >= 0:
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
 		default:
-			advice = "add it first, with the peer URL it advertises"
-			failures = append(failures, fmt.Sprintf("%s does not know %s", addr, m.cfg.PeerURL))
+			advice = "add this member first with 'holdfast member add', using its advertised peer URL"
+			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, m.cfg.PeerURL))
 		}
 	}
 	if len(failures) == 0 {
-		failures = []string{"--initial-cluster names no other member to ask"}
+		failures = []string{"--initial-cluster lists no other members"}
 	}
 	if errors.Is(cause, ErrUnsure) {
 		advice = "start a majority of the other members first"

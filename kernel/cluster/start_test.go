@@ -128,7 +128,7 @@ func TestHistoryEvents(t *testing.T) {
 	cfg.HistoryEvents = 9
 	m = start(t, cfg)
 	eventually(t, "logged", func() bool {
-		return logged.contain("settings: --history-events 9 is ignored: the cluster has 7; the flag only sets it when the cluster is created")
+		return logged.contain("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
 	})
 	_, _, settings = m.Replica().Cluster()
 	require.Equal(t, 7, settings.HistoryEvents)

@@ -14,7 +14,7 @@ import (
 const auditInterval = 10 * time.Second
 
 // ErrDiverged says that this member has applied the same log as the others with a different result.
-var ErrDiverged = errors.New("the state of this member differs from that of a majority")
+var ErrDiverged = errors.New("this member's state differs from the majority")
 
 // divergence says that members have had different states at a log index.
 type divergence struct {
@@ -67,7 +67,7 @@ func (r *Replica) compareHashes(mine HistoryHash) error {
 	agreed := have[mine.Hash] > len(voters)/2
 	for history, members := range have {
 		if history != mine.Hash && members > len(voters)/2 {
-			return fmt.Errorf("log index %d: %w: history hash %016x, theirs is %016x; this member's memory, disk or build is at fault, or another has an old copy of its directory: see docs/recovery.md",
+			return fmt.Errorf("log index %d: %w: history hash is %016x, expected %016x; the cause may be faulty memory, a faulty disk or a bug on this member, or another member running from an old copy of its data directory; see docs/troubleshooting.md",
 				mine.Index, ErrDiverged, mine.Hash, history)
 		}
 	}
@@ -79,7 +79,7 @@ func (r *Replica) compareHashes(mine HistoryHash) error {
 	if before := r.diverged.Load(); before != nil {
 		since = before.since
 	} else {
-		r.warnf("audit: log index %d: members have different states, and none has a majority: see docs/recovery.md", mine.Index)
+		r.warnf("audit: log index %d: member states differ, and no state has a majority; see docs/troubleshooting.md", mine.Index)
 	}
 	r.diverged.Store(&divergence{since, mine.Index, others})
 	return nil
@@ -92,7 +92,7 @@ func requestHash(ctx context.Context, r *Replica, addr string, index kernel.LogI
 		return 0, err
 	}
 	if got.kind != frameHashIs || len(got.body) != 8 {
-		return 0, fmt.Errorf("ask %s for a hash: answer of kind %d: %w", addr, got.kind, errFrame)
+		return 0, fmt.Errorf("request hash from %s: unexpected response type %d: %w", addr, got.kind, errFrame)
 	}
 	return binary.BigEndian.Uint64(got.body), nil
 }
@@ -105,5 +105,5 @@ func (r *Replica) answerHash(f frame) frame {
 			return frame{frameHashIs, f.id, binary.BigEndian.AppendUint64(nil, h.Hash)}
 		}
 	}
-	return frame{frameRefused, f.id, []byte("the hash at that index is not known")}
+	return frame{frameRefused, f.id, []byte("no hash is available for that index")}
 }

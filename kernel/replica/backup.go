@@ -139,7 +139,7 @@ func applyLog(k *kernel.State, log *wal.Log, visit func(*raft.Log) error) (term 
 			err = visit(&l)
 		}
 		if err != nil {
-			return 0, fmt.Errorf("entry %d of the log: %w", index, err)
+			return 0, fmt.Errorf("log entry %d: %w", index, err)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func (t ClusterInfo) append(b []byte) []byte {
 
 func decodeClusterInfo(b []byte) (ClusterInfo, error) {
 	if len(b) < 9 {
-		return ClusterInfo{}, fmt.Errorf("%w: cluster info cut short", errFrame)
+		return ClusterInfo{}, fmt.Errorf("%w: truncated cluster info", errFrame)
 	}
 	t := ClusterInfo{ClusterID: binary.BigEndian.Uint64(b), Freshness: Freshness(b[8])}
 	if t.Freshness != Empty && t.Freshness != Behind && t.Freshness != UpToDate {
@@ -109,11 +109,11 @@ func AskClusterInfo(ctx context.Context, nw transport.Network, addr string) (Clu
 		return ClusterInfo{}, err
 	}
 	if got.kind != frameClusterInfo {
-		return ClusterInfo{}, fmt.Errorf("ask %s: answer of kind %d: %w", addr, got.kind, errFrame)
+		return ClusterInfo{}, fmt.Errorf("query %s: unexpected response type %d: %w", addr, got.kind, errFrame)
 	}
 	t, err := decodeClusterInfo(got.body)
 	if err != nil {
-		return ClusterInfo{}, fmt.Errorf("ask %s: %w", addr, err)
+		return ClusterInfo{}, fmt.Errorf("query %s: %w", addr, err)
 	}
 	t.Lineage = peer.Lineage
 	return t, nil
@@ -124,7 +124,7 @@ func AskClusterInfo(ctx context.Context, nw transport.Network, addr string) (Clu
 func requestOnNewConn(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, kind byte, body []byte) (frame, transport.ClusterIdentity, error) {
 	nc, peer, err := dialMember(ctx, nw, addr, self)
 	if err != nil {
-		return frame{}, peer, fmt.Errorf("ask %s: %w", addr, err)
+		return frame{}, peer, fmt.Errorf("query %s: %w", addr, err)
 	}
 	c := newPeerConn(nc, new(counters), func(kernel.LogIndex, uint64) {})
 	defer func() {
@@ -133,7 +133,7 @@ func requestOnNewConn(ctx context.Context, nw transport.Network, addr string, se
 	}()
 	got, err := c.request(ctx, kind, body)
 	if err != nil {
-		return frame{}, peer, fmt.Errorf("ask %s: %w", addr, err)
+		return frame{}, peer, fmt.Errorf("query %s: %w", addr, err)
 	}
 	return got, peer, nil
 }

@@ -99,7 +99,7 @@ func (c Config) complete() (Config, error) {
 		{"Mux", c.Mux == nil}, {"Addr", c.Addr == ""}, {"Fatal", c.Fatal == nil},
 	} {
 		if missing.is {
-			return c, fmt.Errorf("replica: config: %s is missing; set it", missing.field)
+			return c, fmt.Errorf("replica: config: %s is required", missing.field)
 		}
 	}
 	if c.ElectionTimeout <= 0 {

@@ -31,7 +31,7 @@ func (r *Replica) committedConfiguration() (*committedConfiguration, error) {
 	}
 	list, err := r.snapshots.List()
 	if err != nil {
-		return nil, fmt.Errorf("read the configuration of the snapshot: %w", err)
+		return nil, fmt.Errorf("read snapshot configuration: %w", err)
 	}
 	if len(list) == 0 || list[0].Index > r.state.appliedIndex.Load() {
 		return &committedConfiguration{}, nil

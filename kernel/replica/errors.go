@@ -7,11 +7,11 @@ import "errors"
 var (
 	// ErrNoLeader says that no leader is known, or that the member that was asked is no longer the
 	// leader. Nothing was proposed.
-	ErrNoLeader = errors.New("no leader: nothing was done")
+	ErrNoLeader = errors.New("no leader: the request was not processed")
 	// ErrBusy says that a queue is full. Nothing was proposed.
-	ErrBusy = errors.New("too many requests under way: nothing was done")
+	ErrBusy = errors.New("too many requests in progress: the request was not processed")
 	// ErrStopped says that this member is stopping. Nothing was proposed.
-	ErrStopped = errors.New("member is stopping: nothing was done")
+	ErrStopped = errors.New("member is stopping: the request was not processed")
 	// ErrNotReady says that this member does not serve clients yet, see checkServing. Its state may
 	// be older than what it has served before.
 	ErrNotReady = errors.New("member has not caught up since it started")
@@ -19,7 +19,7 @@ var (
 	ErrTooManyWatchers = errors.New("too many watchers")
 	// ErrUnreadable says that the leader cannot read the command, perhaps because it runs an older version.
 	// Nothing was proposed.
-	ErrUnreadable = errors.New("the leader cannot read the command: nothing was done; upgrade all members to one version")
+	ErrUnreadable = errors.New("the leader cannot decode the command: the request was not processed; upgrade all members to the same version")
 	// ErrForbidden says that the caller lacks permission for a watch or a privileged command.
 	ErrForbidden = errors.New("insufficient credentials")
 	// ErrTimeout says that a read could not be confirmed in time.

@@ -179,8 +179,8 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 	result, err := decodeResult(got.body)
 	result.Unlogged = got.kind == frameUnlogged
 	if err != nil || got.kind != frameResult && !result.Unlogged {
-		c.fail(fmt.Errorf("answer of kind %d: %w", got.kind, errFrame))
-		return ProposeResult{}, fmt.Errorf("%w (the leader's answer cannot be read)", ErrUnknown)
+		c.fail(fmt.Errorf("unexpected response type %d: %w", got.kind, errFrame))
+		return ProposeResult{}, fmt.Errorf("%w (cannot decode the leader's response)", ErrUnknown)
 	}
 	f.onCommitted(result.LogIndex, result.Term)
 	// A removed member never applies the command. It answers no more reads, so it can confirm the command.
@@ -214,7 +214,7 @@ func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	index, term, err := decodeIndex(got.body)
 	if err != nil || got.kind != frameIndex {
 		c.fail(errFrame)
-		return 0, fmt.Errorf("%w (the leader's answer cannot be read)", ErrNoLeader)
+		return 0, fmt.Errorf("%w (cannot decode the leader's response)", ErrNoLeader)
 	}
 	f.onCommitted(index, term)
 	return index, nil
@@ -322,7 +322,7 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	select {
 	case got, ok := <-ch:
 		if !ok {
-			return frame{}, fmt.Errorf("%w (the connection to the leader broke)", ErrUnknown)
+			return frame{}, fmt.Errorf("%w (lost the connection to the leader)", ErrUnknown)
 		}
 		return got, nil
 	case <-ctx.Done():

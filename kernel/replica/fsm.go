@@ -69,7 +69,7 @@ func (f fsm) apply(logs []*raft.Log, out []any) int {
 		level := s.kernel.ClusterFeatureLevel()
 		done, err := s.kernel.Apply(kernel.LogIndex(l.Index), l.Data)
 		if err != nil {
-			broken = fmt.Errorf("apply: entry %d of term %d cannot be read: %w", l.Index, l.Term, err)
+			broken = fmt.Errorf("apply: cannot decode entry %d (term %d): %w", l.Index, l.Term, err)
 			s.broken = broken
 			break
 		}

@@ -180,7 +180,7 @@ func (r *Replica) findHealth(fresh bool) Health {
 	case voters == 1:
 		h.add(Healthy, "the only voter is up")
 	default:
-		h.add(Healthy, "all %d voters answer and have what is committed", voters)
+		h.add(Healthy, "all %d voters are reachable and up to date", voters)
 	}
 	return h
 }
@@ -194,24 +194,23 @@ func (r *Replica) addOwnConditions(h *Health, status *Status) {
 				others = append(others, m.label())
 			}
 		}
-		h.add(HealthError, "the state of this member, %s, has differed from that of %s for %s, at log index %d, and none has a majority: see docs/recovery.md",
+		h.add(HealthError, "the state of this member (%s) has differed from %s for %s at log index %d, and no state has a majority; see docs/troubleshooting.md",
 			r.cfg.Name, strings.Join(others, " and "), span(time.Since(d.since)), d.index)
 	}
 	conflict := r.conflict.Load()
 	if conflict != nil {
-		h.add(HealthError, "the log of this member, %s, has contradicted its leader's for %s: %v", r.cfg.Name, span(time.Since(conflict.since)), conflict)
+		h.add(HealthError, "the log of this member (%s) has conflicted with the leader's log for %s: %v", r.cfg.Name, span(time.Since(conflict.since)), conflict)
 	}
 	if v := r.state.view(); v.Restoring.ID != "" {
-		h.add(Degraded, "a restore runs: %d keys and directories have arrived", v.Restoring.Nodes)
+		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)
 	} else if v.Job.Running() {
 		h.add(Degraded, "%s", h.jobCause(v.Job))
 	}
 	if u := r.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
-		h.add(Degraded, "the store uses %d%% of its quota (%d of %d bytes), and writes that would exceed it are rejected: "+
-			"delete keys (see holdfast du), or raise it with holdfast quota set", 100*u.Size/u.Quota, u.Size, u.Quota)
+		h.add(Degraded, "the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set", 100*u.Size/u.Quota, u.Size, u.Quota)
 	}
 	if !status.Ready && conflict == nil && status.LeaderID != 0 {
-		h.add(Degraded, "this member, %s, started %s ago and has not caught up yet", r.cfg.Name, span(time.Since(r.started)))
+		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet", r.cfg.Name, span(time.Since(r.started)))
 	}
 }
 
@@ -219,10 +218,10 @@ func (r *Replica) addOwnConditions(h *Health, status *Status) {
 func (h *Health) jobCause(job *kernel.RestoreJob) string {
 	for i := range h.Members {
 		if m := &h.Members[i]; m.ID == job.Member && m.State == MemberFailed && !job.Anywhere {
-			return fmt.Sprintf("a restore of tables waits for %s, which has the backup: start it, or end the restore with: holdfast restore --cancel", m.label())
+			return fmt.Sprintf("a table restore is waiting for %s, which has the backup; start that member, or cancel the restore with: holdfast restore --cancel", m.label())
 		}
 	}
-	return "a restore of tables runs"
+	return "a table restore is in progress"
 }
 
 // healthAsLeader returns what the leader knows about the members.
@@ -260,10 +259,10 @@ func (m *MemberHealth) check(silent, lag, electionTimeout time.Duration) string 
 	switch {
 	case silent >= 2*electionTimeout:
 		m.State = MemberFailed
-		return fmt.Sprintf("%s has not answered for %s", m.label(), span(silent))
+		return fmt.Sprintf("%s has not responded for %s", m.label(), span(silent))
 	case lag >= lagTime:
 		m.State = MemberLagging
-		return fmt.Sprintf("%s answers, but lags behind by %s", m.label(), span(lag))
+		return fmt.Sprintf("%s is reachable but lagging by %s", m.label(), span(lag))
 	}
 	m.State = MemberAlive
 	return ""

@@ -29,7 +29,7 @@ func TestHealth(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	for _, r := range c.live {
-		h := c.says(r, Healthy, "all 3 voters answer and have what is committed")
+		h := c.says(r, Healthy, "all 3 voters are reachable and up to date")
 		require.Equal(t, 3, h.Voters())
 	}
 	leader := c.leader()
@@ -37,13 +37,13 @@ func TestHealth(t *testing.T) {
 	silent := c.peers[last].Addr[:2]
 	c.stop(last)
 	for _, i := range []int{leader, first} {
-		h := c.says(c.live[i], Degraded, `member `+silent+`:2380 \(`+silent+`\) has not answered for \d+ s`)
+		h := c.says(c.live[i], Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
 		require.True(t, h.Serves())
 		require.Equal(t, MemberFailed, h.Members[last].State)
 		require.True(t, h.Members[leader].Leader)
 	}
 	c.stop(leader)
-	h := c.says(c.live[first], Unhealthy, `no leader for \d+ s: 2 of 3 voters must answer, and there is no answer from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
+	h := c.says(c.live[first], Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
 	require.False(t, h.Serves())
 	c.start(leader)
 	c.start(last)
@@ -60,12 +60,12 @@ func TestWorstConditionDecides(t *testing.T) {
 	c.says(r, Degraded, ".*")
 	other := c.peers[(leader+2)%3]
 	r.diverged.Store(&divergence{time.Now(), 7, []uint64{other.ID}})
-	h := c.says(r, HealthError, `the state of this member, .*, has differed from that of member `+other.Addr+` \(n\d\) for 0 s, at log index 7, and none has a majority: see docs/recovery.md; member .* has not answered for \d+ s`)
+	h := c.says(r, HealthError, `the state of this member \(.*\) has differed from member `+other.Addr+` \(n\d\) for 0 s at log index 7, and no state has a majority; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
 	require.Len(t, h.Causes, 2)
 	r.diverged.Store(nil)
 	c.says(r, Degraded, ".*")
 	r.logConflict(errors.New("planted"))
-	c.says(r, HealthError, `the log of this member, .*, has contradicted its leader's for 0 s: planted; .*`)
+	c.says(r, HealthError, `the log of this member \(.*\) has conflicted with the leader's log for 0 s: planted; .*`)
 }
 
 // While a restore runs, the cluster is degraded.
@@ -77,7 +77,7 @@ func TestHealthDuringRestore(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.Propose(t.Context(), stage)
 	require.NoError(t, err)
-	c.says(r, Degraded, "a restore runs: 0 keys and directories have arrived")
+	c.says(r, Degraded, "a restore is in progress: 0 keys and directories received")
 	require.NoError(t, r.endRestore(t.Context(), "r"))
 	c.says(r, Healthy, ".*")
 }
@@ -92,11 +92,11 @@ func TestCheckMember(t *testing.T) {
 	}{
 		{0, 0, MemberAlive, ""},
 		{999 * time.Millisecond, lagTime - 1, MemberAlive, ""},
-		{time.Second, 0, MemberFailed, "member n3 (10.0.0.13) has not answered for 1 s"},
-		{42 * time.Second, time.Hour, MemberFailed, "member n3 (10.0.0.13) has not answered for 42 s"},
-		{17 * time.Minute, 0, MemberFailed, "member n3 (10.0.0.13) has not answered for 17 min"},
-		{50 * time.Hour, 0, MemberFailed, "member n3 (10.0.0.13) has not answered for 50 h"},
-		{0, 7 * time.Second, MemberLagging, "member n3 (10.0.0.13) answers, but lags behind by 7 s"},
+		{time.Second, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 1 s"},
+		{42 * time.Second, time.Hour, MemberFailed, "member n3 (10.0.0.13) has not responded for 42 s"},
+		{17 * time.Minute, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 17 min"},
+		{50 * time.Hour, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 50 h"},
+		{0, 7 * time.Second, MemberLagging, "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
 	} {
 		m := MemberHealth{Name: "n3", Addr: "10.0.0.13:2380"}
 		require.Equal(t, tt.cause, m.check(tt.silent, tt.lag, timeout))
@@ -158,7 +158,7 @@ func TestLearnerIsNotReady(t *testing.T) {
 
 		publish("http://c:1")
 		c.eventually("promoted", learner.Votes)
-		require.ErrorContains(t, learner.CheckVoter(&h), "has not reached all voters")
+		require.ErrorContains(t, learner.CheckVoter(&h), "has not been replicated to all voters")
 		h = learner.FreshHealth()
 		require.True(t, h.Confirmed)
 		require.NoError(t, learner.CheckVoter(&h))

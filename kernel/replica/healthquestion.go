@@ -30,10 +30,10 @@ func askHealth(ctx context.Context, nw transport.Network, addr string, self tran
 		return h, answered, err
 	}
 	if err := got.refusal(); err != nil {
-		return h, answered, fmt.Errorf("ask %s: %w", addr, err)
+		return h, answered, fmt.Errorf("query %s: %w", addr, err)
 	}
 	if err = json.Unmarshal(got.body, &h); err != nil || got.kind != frameHealth || h.State != "" && severity(h.State) < 0 {
-		return Health{}, answered, fmt.Errorf("ask %s: answer of kind %d: %w", addr, got.kind, errFrame)
+		return Health{}, answered, fmt.Errorf("query %s: unexpected response type %d: %w", addr, got.kind, errFrame)
 	}
 	return h, answered, nil
 }
@@ -59,7 +59,7 @@ func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 	h := Health{Members: r.members()}
 	i := slices.IndexFunc(h.Members, func(m MemberHealth) bool { return m.ID == leader })
 	if i < 0 {
-		h.add(Degraded, "this member, %s, does not know its leader's address yet", r.cfg.Name)
+		h.add(Degraded, "this member (%s) has not received the leader's address yet", r.cfg.Name)
 		return h
 	}
 	timeout := r.cfg.ElectionTimeout
@@ -75,10 +75,10 @@ func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 		return answer
 	case answered: // it is of an earlier build, or has just lost its leadership
 		h.Members[i].Leader = true
-		h.add(Healthy, "%s leads, and does not say which members answer", h.Members[i].label())
+		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].label())
 	default:
 		h.Members[i].State = MemberFailed
-		h.add(Unhealthy, "the leader, %s, does not answer this member, %s", h.Members[i].label(), r.cfg.Name)
+		h.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", h.Members[i].label(), r.cfg.Name)
 		h.addSettingsError(&h.Members[i], err)
 	}
 	r.addWarnings(&h)
@@ -120,7 +120,7 @@ func (r *Replica) leaderlessHealth() Health {
 	}
 	cause := fmt.Sprintf("no leader for %s", span(time.Since(latest(r.leaderInfo.lastChange(), r.started))))
 	if voters := h.Voters(); len(silent) > 0 {
-		cause += fmt.Sprintf(": %d of %d voters must answer, and there is no answer from %s", voters/2+1, voters, strings.Join(silent, " and "))
+		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s", voters/2+1, voters, strings.Join(silent, " and "))
 	}
 	h.add(Unhealthy, "%s", cause)
 	for i, err := range failures {

@@ -63,7 +63,7 @@ func (r *Replica) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
 	if !r.pause(time.Duration(place)*r.candidateDelay()) || !noNewLeader() {
 		return
 	}
-	r.logf("election: the leader %s at %s has ended; standing for election", leader, addr)
+	r.logf("election: leader %s at %s has exited; starting an election", leader, addr)
 	if err := r.transport.StartElection(noNewLeader); err != nil {
 		r.warnf("election: %v; waiting for the election timeout instead", err)
 	}

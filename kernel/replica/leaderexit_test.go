@@ -39,7 +39,7 @@ func (s *said) has(text string) bool {
 }
 
 const (
-	stands   = "standing for election"
+	stands   = "starting an election"
 	timedOut = "heartbeat timeout reached"
 )
 

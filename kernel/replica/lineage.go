@@ -31,11 +31,11 @@ func (r *Replica) AdoptLineage(l kernel.Lineage) error {
 	case l == self.Lineage || l == kernel.Lineage{}:
 		return nil
 	case self.Lineage != kernel.Lineage{}:
-		return fmt.Errorf("lineage: the log belongs to the cluster with lineage id %v, raft/id to the one with %x: files of two members are mixed; put back those that belong together: see docs/recovery.md",
+		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory mixes files from different members; restore a matching set of files; see docs/troubleshooting.md",
 			l, self.Lineage)
 	}
 	if err := r.cfg.SaveLineage(l); err != nil {
-		return fmt.Errorf("save the lineage id: %w", err)
+		return fmt.Errorf("save lineage ID: %w", err)
 	}
 	self.Lineage = l
 	r.cfg.Mux.SetIdentity(self)
@@ -47,14 +47,14 @@ func (r *Replica) AdoptLineage(l kernel.Lineage) error {
 func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
 	c, peer, err := transport.DialProto(ctx, r.cfg.Network, addr, proto, r.cfg.Mux.Identity())
 	if errors.Is(err, transport.ErrForeign) {
-		logForeign(r.cfg.Log, fmt.Sprintf("peer %s refuses this member (%v)", addr, proto), err)
+		logForeign(r.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
 	}
 	if err != nil || proto != transport.ProtoRaft {
 		return c, err
 	}
 	if err := r.checkPeerLog(addr, peer); err != nil {
 		if errors.Is(err, errLostLog) {
-			logForeign(r.cfg.Log, "peer "+addr+" left out", err)
+			logForeign(r.cfg.Log, "not replicating to peer "+addr, err)
 		}
 		return nil, errors.Join(err, c.Close())
 	}
@@ -70,7 +70,7 @@ func (r *Replica) isMember(c net.Conn) bool {
 
 // logRefusedPeer logs that a peer was refused.
 func (r *Replica) logRefusedPeer(peer net.Addr, cause error) {
-	logForeign(r.cfg.Log, fmt.Sprintf("peer %s refused, nothing was taken from it", hostOf(peer)), cause)
+	logForeign(r.cfg.Log, fmt.Sprintf("rejected peer %s without accepting any data", hostOf(peer)), cause)
 }
 
 // admit refuses raft's requests from members of other clusters. It also refuses to vote for a copy of a
@@ -85,7 +85,7 @@ func (r *Replica) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) 
 	}
 	err := r.checkAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
 	if err != nil {
-		logForeign(r.cfg.Log, fmt.Sprintf("vote for %s refused", hostOf(c.RemoteAddr())), err)
+		logForeign(r.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
 	}
 	return err
 }
@@ -104,7 +104,7 @@ func (r *Replica) checkAddress(id raft.ServerID, addr raft.ServerAddress) error 
 	return nil
 }
 
-var errOtherAddress = errors.New("the candidate runs at another address than the cluster knows; if it is a copy of a member's directory, stop it; if the member has moved, it votes again when the others have confirmed its new address: see docs/members.md")
+var errOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/members.md")
 
 // logForeign logs a problem between this member and a member of another cluster. Nothing is logged about
 // members without a lineage, which is the cluster's random id: while a cluster is being created, some
@@ -115,7 +115,7 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	}
 	advice := ""
 	if errors.Is(cause, transport.ErrForeign) {
-		advice = "; if they are to be one, keep the members whose data you want, and add the others anew without their raft/; if not, one has an address that was the other's: see docs/recovery.md"
+		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their raft/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
 	}
 	log.Warnf("%s: %v%s", what, cause, advice)
 }

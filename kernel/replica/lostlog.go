@@ -49,7 +49,7 @@ func (r *Replica) noteMembers(k *kernel.State) error {
 		return nil
 	}
 	if err := r.cfg.SaveHadLog(ids); err != nil {
-		return fmt.Errorf("save which members have had a log: %w", err)
+		return fmt.Errorf("record which members have a log: %w", err)
 	}
 	h.members.Store(&ids)
 	return nil
@@ -78,6 +78,6 @@ func (r *Replica) checkPeerLog(addr string, peer transport.ClusterIdentity) erro
 }
 
 var (
-	errLostLog    = errors.New("it has run before, and has no log now; start it with its own --data-dir, or remove it and add it again: see docs/recovery.md")
-	errRaftStarts = errors.New("raft is being started")
+	errLostLog    = errors.New("the member has run before, but its log is now empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
+	errRaftStarts = errors.New("raft is starting")
 )

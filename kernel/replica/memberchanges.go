@@ -173,7 +173,7 @@ func (r *Replica) alignConfiguration() (possible, settled bool) {
 		}
 		if err := r.changeConfiguration(rf, step, current); err != nil {
 			if rf.State() == raft.Leader {
-				r.warnf("members: %s: %v; trying again", step, err)
+				r.warnf("members: %s: %v; retrying", step, err)
 			}
 			return false, false
 		}
@@ -206,17 +206,17 @@ func (r *Replica) changeConfiguration(rf *raftInstance, step configurationStep, 
 	return rf.await(rf.AddNonvoter(s.ID, s.Address, current.index, timeout))
 }
 
-var errNoSuccessor = errors.New("no other voter answers")
+var errNoSuccessor = errors.New("no other voter is reachable")
 
 // String describes the step for the log.
 func (s configurationStep) String() string {
 	format := map[stepKind]string{
-		stepTransfer: "this member, %s at %s, was removed and hands over the leadership",
-		stepRemove:   "%s at %s is removed",
-		stepDemote:   "%s, so far at %s, has moved, and votes again when it has caught up at its new address",
-		stepAddress:  "%s is at %s now",
-		stepAdd:      "%s at %s is added, and votes when it has caught up",
-		stepPromote:  "%s at %s has caught up and votes",
+		stepTransfer: "transferring leadership because this member (%s at %s) was removed",
+		stepRemove:   "removing %s at %s",
+		stepDemote:   "demoting %s (previously at %s) to learner until it catches up at its new address",
+		stepAddress:  "changing the address of %s to %s",
+		stepAdd:      "adding %s at %s as a learner until it catches up",
+		stepPromote:  "promoting %s at %s to voter",
 	}[s.kind]
 	return fmt.Sprintf(format, s.server.ID, s.server.Address)
 }

@@ -227,7 +227,7 @@ func TestChangesNeedFreshResponses(t *testing.T) {
 					result, err := r.ProposeAs(t.Context(), &kernel.Command{Op: op, Member: change})
 					require.NoError(t, err)
 					require.NotNil(t, result.Err)
-					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would respond")
+					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would be reachable")
 				}
 				require.ElementsMatch(t, c.peers, r.Voters())
 				c.put(r, "/k", "v")

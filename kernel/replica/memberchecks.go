@@ -30,7 +30,7 @@ func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
 	}
 	deadline, responded := time.Now().Add(2*r.cfg.ElectionTimeout), r.pollVoters()
 	for {
-		reason := "an earlier change of members is not complete; try again when its member answers"
+		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
 		if possible, _ := r.alignConfiguration(); possible {
 			current, err := r.committedConfiguration()
 			if err != nil {
@@ -123,10 +123,10 @@ func unsafeChange(c *kernel.Command, servers []raft.Server, at func(raft.Server)
 		return whyNeeded(id, servers, responded)
 	case len(voters) == 1:
 	case c.Op == kernel.OpMemberAdd:
-		return missingQuorum("with one more voter", voters, len(voters)+1, responded)
+		return missingQuorum("after adding a voter,", voters, len(voters)+1, responded)
 	case c.Op == kernel.OpMemberUpdate && slices.ContainsFunc(voters, moves):
 		if reason := whyNeeded(id, servers, responded); reason != "" {
-			return "a member cannot vote while it moves, and " + reason
+			return "a member cannot vote while its address is changing, and " + reason
 		}
 	}
 	return ""
@@ -136,9 +136,9 @@ func unsafeChange(c *kernel.Command, servers []raft.Server, at func(raft.Server)
 func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.ServerID) bool) string {
 	others := slices.DeleteFunc(votersOf(raft.Configuration{Servers: servers}), func(s raft.Server) bool { return s.ID == id })
 	if len(others) == 0 {
-		return "it is the only voter, and a cluster needs one; stop the member to stop the cluster"
+		return "it is the only voter in the cluster; to shut down the cluster, stop the member instead"
 	}
-	return missingQuorum("without it", others, len(others), responded)
+	return missingQuorum("without this member,", others, len(others), responded)
 }
 
 // missingQuorum is the quorum check of all membership changes. It returns "" if the voters that have responded are a
@@ -151,7 +151,7 @@ func missingQuorum(change string, voters []raft.Server, size int, responded func
 		}
 	}
 	if responding := len(voters) - len(silent); responding <= size/2 {
-		return fmt.Sprintf("%s only %d of %d voters would respond, which is no majority; first start or remove the unreachable members: %s",
+		return fmt.Sprintf("%s only %d of %d voters would be reachable, which is not a quorum; first start or remove the unreachable members: %s",
 			change, responding, size, strings.Join(silent, ", "))
 	}
 	return ""

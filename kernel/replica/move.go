@@ -16,7 +16,7 @@ import (
 )
 
 // ErrStillThere says that a member answers at the address that another copy of it says it has left.
-var ErrStillThere = errors.New("a member with this id still answers at its old address; if this directory is a copy of its own, stop this process")
+var ErrStillThere = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
 
 // AnnounceMove tells the leader that this member has new peer URLs. The leader cannot reach it at its old address, so
 // this member does not know the leader, and sends the request to all others. The error is the leader's, if it responds.
@@ -87,10 +87,10 @@ func (r *Replica) reclaimAddress() {
 			return
 		}
 		if err := r.AnnounceMove(ctx, []string{own.String()}); err != nil {
-			r.cfg.Log.Fault(fmt.Sprintf("peer URL: the cluster has this member at %v, not at %v", known, &own), err)
+			r.cfg.Log.Fault(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
 			return
 		}
-		r.logf("peer URL: the cluster had this member at %v, where nothing answers; it is at %v", known, &own)
+		r.logf("peer URL: changed this member's registered URL from %v, which is unreachable, to %v", known, &own)
 		return
 	}
 }

@@ -139,7 +139,7 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 				w.write(answer)
 				continue
 			}
-			s.logf("forward: a member sent a request of kind %d; closing: is it a newer version?", f.kind)
+			s.logf("forward: closing connection after unknown request type %d; the peer may be running a newer version", f.kind)
 			return
 		}
 	}

@@ -77,7 +77,7 @@ func readFrame(r io.Reader) (frame, error) {
 		at := len(f.body)
 		f.body = append(f.body, make([]byte, k)...)
 		if _, err := io.ReadFull(r, f.body[at:]); err != nil {
-			return frame{}, fmt.Errorf("frame cut short: %w", err)
+			return frame{}, fmt.Errorf("truncated frame: %w", err)
 		}
 		left -= k
 	}
@@ -106,7 +106,7 @@ func decodeResult(b []byte) (ProposeResult, error) {
 	fields := [2]uint64{}
 	b, err := uvarints(b, fields[:])
 	if err != nil || len(b) == 0 {
-		return result, fmt.Errorf("%w: answer cut short", errFrame)
+		return result, fmt.Errorf("%w: truncated response", errFrame)
 	}
 	result.LogIndex, result.Term = kernel.LogIndex(fields[0]), fields[1]
 	switch b[0] {
@@ -122,10 +122,10 @@ func decodeResult(b []byte) (ProposeResult, error) {
 		}
 	case '-':
 		if len(b) != 1 {
-			return result, fmt.Errorf("%w: bytes after an empty answer", errFrame)
+			return result, fmt.Errorf("%w: trailing data after an empty response", errFrame)
 		}
 	default:
-		return result, fmt.Errorf("%w: answer of kind %q", errFrame, b[0])
+		return result, fmt.Errorf("%w: unexpected response type %q", errFrame, b[0])
 	}
 	return result, nil
 }
@@ -151,7 +151,7 @@ func decodeIndex(b []byte) (index kernel.LogIndex, term uint64, err error) {
 	fields := [2]uint64{}
 	rest, err := uvarints(b, fields[:])
 	if err == nil && len(rest) != 0 {
-		err = fmt.Errorf("%w: bytes after an index", errFrame)
+		err = fmt.Errorf("%w: trailing data after an index", errFrame)
 	}
 	return kernel.LogIndex(fields[0]), fields[1], err
 }

@@ -62,7 +62,7 @@ func (r *Replica) previewLog(end, maxBytes uint64) (_ *kernel.LogPreview, comple
 			break
 		}
 		if err != nil {
-			r.warnf("cannot read entry %d: %v; members and permissions are unknown beyond it until this member has caught up", next, err)
+			r.warnf("cannot read entry %d: %v; later membership and permission changes are unavailable until this member has caught up", next, err)
 			return preview, false
 		}
 	}

@@ -198,7 +198,7 @@ func (r *Replica) logConflict(err error) {
 		}
 		return
 	}
-	err = fmt.Errorf("%w; nothing was deleted: stop the leader, it may have an old copy of its directory, and see docs/recovery.md", err)
+	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/troubleshooting.md", err)
 	since := time.Now()
 	if before := r.conflict.Load(); before != nil {
 		since = before.since

@@ -27,9 +27,9 @@ func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
 func (l raftLog) Warn(text string, args ...any) {
 	switch text {
 	case "Election timeout reached, restarting election":
-		l.log.Trouble("no member wins an election", "a majority does not answer, or is not up to date")
+		l.log.Trouble("cannot elect a leader", "a majority of voters is unreachable or not up to date")
 	case "failed to contact quorum of nodes, stepping down":
-		l.log.Warnf("a majority does not answer; this member does not lead any more")
+		l.log.Warnf("stepping down as leader because a majority of voters is unreachable")
 	default:
 		l.Debug(text, args...)
 	}
@@ -73,14 +73,14 @@ func askedMember(text string, args []any) (addr raft.ServerAddress, asked bool) 
 
 // silent is the fault of a member that does not answer.
 func silent(addr raft.ServerAddress) string {
-	return fmt.Sprintf("the member at %s does not answer", addr)
+	return fmt.Sprintf("peer %s is unreachable", addr)
 }
 
 // answersAgain ends the fault of a member that did not answer.
 func (r *Replica) answersAgain(rf *raft.Raft, id raft.ServerID) {
 	for _, s := range rf.GetConfiguration().Configuration().Servers {
 		if s.ID == id {
-			r.raftLog.log.Over(silent(s.Address))
+			r.raftLog.log.Recovered(silent(s.Address), fmt.Sprintf("peer %s is reachable again", s.Address))
 		}
 	}
 }

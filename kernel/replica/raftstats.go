@@ -52,7 +52,7 @@ func (r *Replica) TransferLeadership(id uint64) error {
 		return errNoSuccessor
 	}
 	if err := rf.await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
-		return fmt.Errorf("transfer the leadership to %s: %w", to.ID, err)
+		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (r *Replica) CheckVoter(h *Health) error {
 	case h.Replicated >= current.index:
 		r.voteReplicated.Store(true) // later changes concern other members
 	case !r.voteReplicated.Load():
-		return errors.New("the configuration in which this member votes has not reached all voters yet")
+		return errors.New("this member's promotion to voter has not been replicated to all voters yet")
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func (r *Replica) confirmMembers() (missing []string) {
 	r.awaitCondition(func() bool {
 		current, err := r.committedConfiguration()
 		if err != nil || rf.State() != raft.Leader || r.state.lastCommandTerm.Load() != term {
-			missing = []string{"the leader is changing"}
+			missing = []string{"a leader change is in progress"}
 			return false
 		}
 		missing = nil
@@ -56,7 +56,7 @@ func (r *Replica) confirmMembers() (missing []string) {
 				missing = append(missing, m.label()+" is not a voter yet")
 			case m.ID == r.cfg.ID:
 			case !responded(serverID(m.ID)) || p.Term != term:
-				missing = append(missing, m.label()+" did not respond to a new heartbeat")
+				missing = append(missing, m.label()+" did not respond to the latest heartbeat")
 			case p.Match < max(commit, current.index):
 				missing = append(missing, m.label()+" has not caught up")
 			}

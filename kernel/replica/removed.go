@@ -74,7 +74,7 @@ func AskRemoved(ctx context.Context, nw transport.Network, addr string, self tra
 		return NotRemoved, err
 	}
 	if got.kind != frameRemoved || len(got.body) != 1 {
-		return NotRemoved, fmt.Errorf("ask %s: answer of kind %d: %w", addr, got.kind, errFrame)
+		return NotRemoved, fmt.Errorf("query %s: unexpected response type %d: %w", addr, got.kind, errFrame)
 	}
 	return Removal(got.body[0]), nil
 }

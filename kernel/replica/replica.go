@@ -121,7 +121,7 @@ func (r *Replica) openStores() (err error) {
 	if r.log, err = wal.Open(filepath.Join(dir, "log"), wal.Options{
 		SegmentBytes: r.cfg.SegmentBytes, Fatal: r.fatal, ObserveSync: r.observeSync, Logf: logf,
 	}); err != nil {
-		return fmt.Errorf("open log: %w", err)
+		return err
 	}
 	if !r.log.HadWatermark() {
 		r.notifyReached(ProbeNoWatermark)
@@ -130,7 +130,7 @@ func (r *Replica) openStores() (err error) {
 		return errors.Join(fmt.Errorf("open term and vote: %w", err), r.log.Close())
 	}
 	if r.snapshots, err = wal.OpenSnapshots(filepath.Join(dir, "snapshots"), keptSnapshots); err != nil {
-		return errors.Join(fmt.Errorf("open snapshots: %w", err), r.log.Close())
+		return errors.Join(err, r.log.Close())
 	}
 	r.snapshots.LogTo(logf)
 	if err = wal.Reconcile(r.log, r.snapshots); err == nil {
@@ -174,7 +174,7 @@ func (r *Replica) initCatchUpTo() error {
 
 func (r *Replica) checkStable(end uint64) error {
 	if _, err := r.stable.GetUint64([]byte("CurrentTerm")); err != nil {
-		return fmt.Errorf("%s: term and vote are missing beside a log that reaches entry %d: %w; remove raft/ and add the member anew; an old copy of the directory must not come back",
+		return fmt.Errorf("%s: term and vote are missing, but the log has entries up to %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
 			filepath.Join(r.cfg.Dir, "stable"), end, err)
 	}
 	return nil

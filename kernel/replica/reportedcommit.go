@@ -131,7 +131,7 @@ func (r *Replica) lastCommitted() logPosition {
 	return known
 }
 
-var errLacksCommitted = errors.New("the log of this member lacks committed entries")
+var errLacksCommitted = errors.New("this member's log is missing committed entries")
 
 // checkCampaign is called before this member asks for votes, with the end of its log. It returns an error if
 // committed entries are missing there.
@@ -143,7 +143,7 @@ func (r *Replica) checkCampaign(index, term uint64) error {
 	if r.checkAddress(serverID(r.cfg.ID), raft.ServerAddress(r.cfg.Addr)) != nil {
 		return nil // the other members will refuse the vote, and both sides log the reason
 	}
-	r.cfg.Log.Fault("election: not standing", fmt.Errorf("%w: it ends with entry %d, and those up to %d are committed; start the members that have them; if an old copy of a data directory was put back, see docs/recovery.md",
+	r.cfg.Log.Fault("election: not campaigning", fmt.Errorf("%w: the last entry is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
 		errLacksCommitted, index, at.index))
 	return errLacksCommitted
 }

@@ -23,7 +23,7 @@ func (r *Replica) restartRaftWhenAsked() {
 		select {
 		case <-r.raftRestartRequests:
 			if err := r.restartRaftIfStuck(); err != nil {
-				r.fatal(fmt.Errorf("restart raft after an install: %w", err))
+				r.fatal(fmt.Errorf("restart raft after installing a snapshot: %w", err))
 				return
 			}
 		case <-r.stop:
@@ -42,14 +42,14 @@ func (r *Replica) restartRaftIfStuck() error {
 	if stuck, err := r.isStuck(rf.Raft); err != nil || !stuck {
 		return err
 	}
-	r.warnf("restart raft: it expects a log up to index %d, which an install removed", rf.LastIndex())
+	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references", rf.LastIndex())
 	// The new instance restores the snapshot once more. Until this member has caught up again,
 	// local reads would go back in time.
 	r.catchUpTo.Store(&logPosition{term: r.state.lastCommandTerm.Load(), index: r.state.appliedIndex.Load()})
 	r.serving.Store(false)
 	r.transport.Retire()
 	if err := rf.shutDown(); err != nil {
-		return fmt.Errorf("stop the old raft: %w", err)
+		return fmt.Errorf("stop previous raft instance: %w", err)
 	}
 	r.leaderInfo.wg.Wait()
 	select {
@@ -79,7 +79,7 @@ func (r *Replica) isStuck(rf *raft.Raft) (bool, error) {
 	stats := rf.Stats()
 	last, err := r.log.LastIndex()
 	if err != nil {
-		return false, fmt.Errorf("end of the log: %w", err)
+		return false, fmt.Errorf("read last log index: %w", err)
 	}
 	list, err := r.snapshots.List()
 	switch {

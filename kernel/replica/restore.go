@@ -10,7 +10,7 @@ import (
 )
 
 // ErrOldMembers says that a member runs a version that cannot read the commands of a restore.
-var ErrOldMembers = errors.New("some members run a version without restores; upgrade all members, then restart one")
+var ErrOldMembers = errors.New("some members run a version that does not support restores; upgrade all members, then restart any one of them")
 
 const (
 	// restoreLevel is the first feature level with the operations of a restore.
@@ -52,7 +52,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 		case view.FeatureLevel >= kernel.RecoveryLevel:
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
 		default:
-			r.warnf("restore: the data may be from another cluster, whose indices can repeat here; upgrade all members and restore again to prevent that")
+			r.warnf("restore: the data may come from another cluster, so clients may see repeated indexes; to prevent this, upgrade all members and restore again")
 		}
 		err = s.Swap(w)
 	}
@@ -127,7 +127,7 @@ func stepError(op kernel.Op, refusal *kernel.Error, unknown bool) error {
 	case refusal == nil:
 		return nil
 	case unknown && (op == kernel.OpSwap && refusal.Code == kernel.CodeRestoreEnded || op == kernel.OpRestoreStep && refusal.Code == kernel.CodeRestoreRunning):
-		return fmt.Errorf("restore: another one may have followed it: %w", ErrUnknown)
+		return fmt.Errorf("restore: another restore may have run in the meantime: %w", ErrUnknown)
 	}
 	return refusal
 }
@@ -168,6 +168,6 @@ func (r *Replica) superviseRestore() {
 		}})
 	}
 	if err != nil {
-		r.warnf("restore: %v; the next check tries again", err)
+		r.warnf("restore: %v; will retry", err)
 	}
 }

@@ -41,11 +41,11 @@ func (r *Replica) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 	if err == nil {
 		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
 			if err == nil && result.Err == nil {
-				r.warnf("restore: member %s does not answer; this one carries on its restore", serverID(job.Member))
+				r.warnf("restore: member %s is unreachable; taking over its restore", serverID(job.Member))
 			}
 		}})
 	}
 	if err != nil {
-		r.warnf("restore: %v; the next check tries again", err)
+		r.warnf("restore: %v; will retry", err)
 	}
 }

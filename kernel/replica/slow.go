@@ -28,7 +28,7 @@ func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, too
 			m.Name = table[i].Name
 		}
 	}
-	r.cfg.Log.Trouble("slow replication to "+m.label(), fmt.Sprintf("a round trip took %v; check its disk, CPU and network", took.Round(time.Millisecond)))
+	r.cfg.Log.Trouble("slow replication to "+m.label(), fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
 }
 
 // FollowerMetrics describes the replication from a leader to one other member.

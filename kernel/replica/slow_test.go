@@ -18,5 +18,5 @@ func TestSlowOperationsAreLoggedOnce(t *testing.T) {
 		r.observeAppend(serverID(2), "10.0.0.2:2380", took)
 	}
 	require.Equal(t, "[INFO]  slow fsync: writing the log took 190ms; check the load on the disk\n"+
-		"[INFO]  slow replication to member 2 (10.0.0.2): a round trip took 190ms; check its disk, CPU and network\n", out.String())
+		"[INFO]  slow replication to member 2 (10.0.0.2): a round trip took 190ms; check that member's disk, CPU and network\n", out.String())
 }

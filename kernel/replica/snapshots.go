@@ -60,14 +60,14 @@ func (r *Replica) snapshotIfDue(last uint64) {
 	rc := rf.ReloadableConfig()
 	rc.TrailingLogs = keep
 	if err := rf.ReloadConfig(rc); err != nil {
-		r.warnf("snapshot: trailing logs %d: %v", keep, err)
+		r.warnf("snapshot: set trailing logs to %d: %v", keep, err)
 		return
 	}
-	const failed = "snapshot: not taken, the next check tries again"
+	const failed = "snapshot failed and will be retried"
 	switch err := rf.Snapshot().Error(); {
 	case err == nil:
 		r.counters.snapshotsTaken.Add(1)
-		r.cfg.Log.Over(failed)
+		r.cfg.Log.Recovered(failed, "snapshots are succeeding again")
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown):
 		r.cfg.Log.Fault(failed, err)
 	}

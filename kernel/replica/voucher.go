@@ -17,7 +17,7 @@ import (
 // client can make a voucher, and it is worth nothing after the request.
 
 // errNoVoucher refuses a voucher. Its request may be sent again.
-var errNoVoucher = errors.New("it is not known whose request this is: nothing was done; try again")
+var errNoVoucher = errors.New("cannot verify the origin of the request: the request was not processed; try again")
 
 // vouchers are those of the requests that other members answer now.
 type vouchers struct {
@@ -81,5 +81,5 @@ func (r *Replica) answerVoucher(f frame) frame {
 	if user, ok := v.users[string(f.body)]; ok {
 		return frame{frameVouched, f.id, []byte(user)}
 	}
-	return frame{frameRefused, f.id, []byte("this member has not sent such a request")}
+	return frame{frameRefused, f.id, []byte("this member did not send that request")}
 }

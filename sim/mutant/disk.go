@@ -24,11 +24,11 @@ var disk = []Mutant{
 			{
 				File: "wal/scan.go",
 				Old: `	case int64(width+n) > left:
-		cause = "record goes on beyond the end of the file"
+		cause = "record extends beyond the end of the file"
 `,
 				New: `	case int64(width+n) > left:
 		if left < int64(width+frameHeaderBytes) {
-			cause = "record goes on beyond the end of the file"
+			cause = "record extends beyond the end of the file"
 			break
 		}
 		name := segmentPath(s.dir, s.first)
@@ -79,7 +79,7 @@ var disk = []Mutant{
 			{
 				File: "wal/frame.go",
 				Old: `	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)], frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
-		return frameHeader{}, "checksum of the record's data does not match"
+		return frameHeader{}, "record data checksum mismatch"
 `,
 				New: "",
 			},
@@ -93,7 +93,7 @@ var disk = []Mutant{
 			{
 				File: "wal/frame.go",
 				Old: `	if le.Uint32(b[4:]) != k.headerSum(b, segment, pos) {
-		return frameHeader{}, "checksum of the record's header does not match"
+		return frameHeader{}, "record header checksum mismatch"
 	}
 `,
 				New: "",
@@ -101,7 +101,7 @@ var disk = []Mutant{
 			{
 				File: "wal/frame.go",
 				Old: `	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)], frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
-		return frameHeader{}, "checksum of the record's data does not match"
+		return frameHeader{}, "record data checksum mismatch"
 `,
 				New: "",
 			},

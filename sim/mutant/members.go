@@ -69,7 +69,7 @@ var members = []Mutant{
 		Known: "our own, against the check before a change of members",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/memberchecks.go",
-			Old:  "	return missingQuorum(\"without it\", others, len(others), responded)\n",
+			Old:  "	return missingQuorum(\"without this member,\", others, len(others), responded)\n",
 			New:  "	return \"\"\n",
 		}},
 	},

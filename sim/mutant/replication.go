@@ -72,9 +72,9 @@ var replication = []Mutant{
 		Known: "RedisLabs/redisraft#52, Raft dissertation section 6.3",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/forwarder.go",
-			Old:  "			return frame{}, fmt.Errorf(\"%w (the connection to the leader broke)\", ErrUnknown)\n",
+			Old:  "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrUnknown)\n",
 			// After ErrNoLeader the caller tries again, because it means that nothing was done.
-			New: "			return frame{}, fmt.Errorf(\"%w (the connection to the leader broke)\", ErrNoLeader)\n",
+			New: "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrNoLeader)\n",
 		}},
 	},
 	{

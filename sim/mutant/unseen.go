@@ -61,8 +61,8 @@ var unseen = []Mutant{
 		Known: "our own, against promises in texts",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/forwarder.go",
-			Old:  "(the connection to the leader broke)\", ErrUnknown)",
-			New:  "(the connection to the leader broke)\", ErrNoLeader)",
+			Old:  "(lost the connection to the leader)\", ErrUnknown)",
+			New:  "(lost the connection to the leader)\", ErrNoLeader)",
 		}},
 	},
 	{

@@ -55,7 +55,7 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%s: not the certificate of an authority; make one with \"holdfast cert init\"", certFile)
+		return nil, fmt.Errorf(`%s: not a CA certificate; create a CA with "holdfast cert init"`, certFile)
 	}
 	return &Authority{pair.Leaf, key}, nil
 }
@@ -155,7 +155,7 @@ func (t *template) addHosts(hosts []string) {
 func issue(t *template, parent *x509.Certificate, signer crypto.Signer) (Issued, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return Issued{}, fmt.Errorf("make a key: %w", err)
+		return Issued{}, fmt.Errorf("generate key: %w", err)
 	}
 	if parent == nil {
 		parent, signer = &t.Certificate, key
@@ -190,10 +190,10 @@ func (i Issued) Save(certFile, keyFile string) error {
 func writeNew(name string, content []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s: there is such a file already; remove it first, or choose another directory", name)
+		return fmt.Errorf("%s: file already exists; remove it first, or choose another directory", name)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; choose a directory that you can write", err)
+		return fmt.Errorf("%w; choose a writable directory", err)
 	}
 	_, err = f.Write(content)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {

@@ -56,7 +56,7 @@ func (s *Store) Check() error {
 	var expired error
 	for _, e := range s.Expiries() {
 		if time.Now().After(e.NotAfter) {
-			expired = errors.Join(expired, fmt.Errorf("%s: the certificate of %q expired at %s; replace it", e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
+			expired = errors.Join(expired, fmt.Errorf("%s: the certificate for %q expired at %s; replace it", e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
 		}
 	}
 	if err := errors.Join(expired, l.checkPurpose(o)); err != nil || !o.Members || l.chain == nil {
@@ -67,7 +67,7 @@ func (s *Store) Check() error {
 		err = l.checkPeer(o, tls.ConnectionState{PeerCertificates: l.chain})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: members that trust %s would reject it: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
+		return fmt.Errorf("%s: members that trust %s would reject this certificate: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
 	}
 	return nil
 }
@@ -78,12 +78,12 @@ func (l *loaded) checkPurpose(o *Options) error {
 		return nil
 	}
 	leaf := l.chain[0]
-	const advice = `issue one with "holdfast cert issue NAME HOST..."`
+	const advice = `issue a new certificate with "holdfast cert issue NAME HOST..."`
 	switch {
 	case len(o.Hosts) > 0 && !allows(leaf, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("%s: the certificate is not valid for servers (its extended key usage lacks serverAuth); %s", o.CertFile, advice)
 	case o.Dials && !allows(leaf, x509.ExtKeyUsageClientAuth):
-		return fmt.Errorf("%s: the certificate is not valid for clients (its extended key usage lacks clientAuth), but this node connects to members with it; %s", o.CertFile, advice)
+		return fmt.Errorf("%s: the certificate is not valid for clients (its extended key usage lacks clientAuth), but this node uses it to connect to members; %s", o.CertFile, advice)
 	}
 	for _, host := range o.Hosts {
 		if host, _, _ = strings.Cut(host, "%"); leaf.VerifyHostname(host) != nil {

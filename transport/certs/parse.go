@@ -55,7 +55,7 @@ func parseCertificates(name string, content []byte) (list []*x509.Certificate, e
 			continue
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("%s: a PEM block of type %q would be ignored; remove it from this file", name, block.Type)
+			return nil, fmt.Errorf("%s: unexpected PEM block of type %q; remove it from this file", name, block.Type)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -65,9 +65,9 @@ func parseCertificates(name string, content []byte) (list []*x509.Certificate, e
 	}
 	switch {
 	case list == nil:
-		return nil, fmt.Errorf("%s: there is no certificate in it; name a PEM file with BEGIN CERTIFICATE", name)
+		return nil, fmt.Errorf("%s: no certificate found; specify a PEM file that contains BEGIN CERTIFICATE", name)
 	case !isText(outside):
-		return nil, fmt.Errorf("%s: there is binary data outside the PEM blocks; convert all certificates to PEM", name)
+		return nil, fmt.Errorf("%s: found binary data outside the PEM blocks; convert all certificates to PEM", name)
 	}
 	return list, nil
 }
@@ -87,7 +87,7 @@ func readRevocations(name string, authorities []*x509.Certificate) (revocationLi
 	}
 	for _, list := range lists {
 		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
-			return nil, fmt.Errorf("%s: none of the trusted authorities has signed the list of %q; remove it, or add its issuer to the CA file", name, list.Issuer)
+			return nil, fmt.Errorf("%s: the CRL issued by %q is not signed by a trusted CA; remove it, or add its issuer to the CA file", name, list.Issuer)
 		}
 	}
 	return revokedIn(lists), nil
@@ -116,7 +116,7 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 			return nil, err
 		}
 		if len(bytes.TrimSpace(outside)) > 0 {
-			return nil, fmt.Errorf("%s: there is text outside the PEM blocks; name a file with only lists of revoked certificates (CRL)", name)
+			return nil, fmt.Errorf("%s: found text outside the PEM blocks; specify a file that contains only certificate revocation lists (CRLs)", name)
 		}
 		der = nil
 		for _, block := range blocks {
@@ -126,7 +126,7 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 	for len(der) > 0 || lists == nil {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return nil, fmt.Errorf("%s: list %d: %w; name a file with only lists of revoked certificates (CRL), all PEM or all DER", name, len(lists)+1, err)
+			return nil, fmt.Errorf("%s: CRL %d: %w; specify a file that contains only certificate revocation lists (CRLs), either all PEM or all DER", name, len(lists)+1, err)
 		}
 		lists, der = append(lists, list), der[len(list.Raw):]
 	}

@@ -67,7 +67,7 @@ func TestFilesWithSeveralItems(t *testing.T) {
 		assert.ErrorContains(t, err, "crl: ", name)
 	}
 	_, err := Open(Options{CAFile: filepath.Join(dir, "ca.crt"), CRLFile: write("crl", a, b)})
-	assert.ErrorContains(t, err, "none of the trusted authorities")
+	assert.ErrorContains(t, err, "is not signed by a trusted CA")
 
 	leaf, ca := read("n1.crt"), read("ca.crt")
 	for name, rest := range map[string][]byte{"damaged": damaged(ca), "truncated": ca[:len(ca)/2], "DER": der(ca), "a CRL": a} {

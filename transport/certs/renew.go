@@ -49,7 +49,7 @@ func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
 		return err
 	}
 	if err := revokedIn(lists).check(tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}); err != nil {
-		return fmt.Errorf("%s: %w; remove its files and issue a new one, which has a new key", certFile, err)
+		return fmt.Errorf("%s: %w; remove the certificate and key files, and issue a new certificate", certFile, err)
 	}
 	replaced, err := readReplaced(certFile, old)
 	if err != nil {
@@ -80,7 +80,7 @@ func (a *Authority) readIssued(certFile string) ([]*x509.Certificate, error) {
 		return nil, err
 	}
 	if err := chain[0].CheckSignatureFrom(a.certificate); err != nil {
-		return nil, fmt.Errorf("%s: not a certificate of this authority: %w; use the CA that issued it", certFile, err)
+		return nil, fmt.Errorf("%s: the certificate was not issued by this CA: %w; use the CA that issued it", certFile, err)
 	}
 	return chain, nil
 }

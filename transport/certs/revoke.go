@@ -46,7 +46,7 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 	}
 	content, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
 	if err != nil {
-		return fmt.Errorf("sign the list of revoked certificates: %w", err)
+		return fmt.Errorf("sign the certificate revocation list: %w", err)
 	}
 	return replace(listFile, append(encodeList(content), others...))
 }

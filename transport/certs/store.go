@@ -193,7 +193,7 @@ func (l *loaded) configure(o *Options) {
 	check := func(state tls.ConnectionState) error { return l.checkPeer(o, state) }
 	l.client.VerifyConnection = func(state tls.ConnectionState) error {
 		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {
-			return fmt.Errorf("the certificate of %q is for a client agent, not for a member", peer.Subject.CommonName)
+			return fmt.Errorf("the certificate for %q was issued to a client agent, not a member", peer.Subject.CommonName)
 		}
 		return check(state)
 	}
@@ -228,9 +228,9 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	switch name := peer.Subject.CommonName; {
 	case o.AllowedName != "" && name != o.AllowedName:
-		return fmt.Errorf("the certificate is for %q, and only %q is allowed", name, o.AllowedName)
+		return fmt.Errorf("the certificate is for %q, but only %q is allowed", name, o.AllowedName)
 	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
-		return fmt.Errorf("the certificate of %q is only for clients, and a member needs one for servers, too", name)
+		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication", name)
 	}
 	return l.revoked.check(state)
 }
@@ -238,7 +238,7 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 // verifyClient does what package tls does for tls.RequireAndVerifyClientCert.
 func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
-		return errors.New("the client has no certificate")
+		return errors.New("the client did not provide a certificate")
 	}
 	o := x509.VerifyOptions{Roots: l.authorities, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	for _, c := range chain[1:] {
@@ -274,7 +274,7 @@ func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certif
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s and %s: %w; name a certificate and its own key, in PEM", certFile, keyFile, err)
+		return nil, nil, fmt.Errorf("%s and %s: %w; specify a PEM certificate and its matching private key", certFile, keyFile, err)
 	}
 	return &pair, chain, nil
 }
@@ -296,7 +296,7 @@ const maxFileBytes = 4 << 20
 func readFile(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	if err == nil && info.Size() > maxFileBytes {
-		return nil, fmt.Errorf("%s: longer than %d bytes; name a PEM file", name, maxFileBytes)
+		return nil, fmt.Errorf("%s: file is larger than %d bytes; specify a PEM file", name, maxFileBytes)
 	}
 	var content []byte
 	if err == nil {
@@ -304,7 +304,7 @@ func readFile(name string) ([]byte, error) {
 	}
 	var at *os.PathError
 	if errors.As(err, &at) {
-		return nil, fmt.Errorf("%s: %w; name a file that this process can read", name, at.Err)
+		return nil, fmt.Errorf("%s: %w; specify a file that this process can read", name, at.Err)
 	}
 	return content, err
 }

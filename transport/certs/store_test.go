@@ -111,10 +111,10 @@ func TestForeignCertificates(t *testing.T) {
 		{"no certificate", port, anonymous, "client didn't provide a certificate", "certificate required"},
 		{"wrong authority", port, with(foreign, same), "certificate signed by unknown authority", "unknown certificate authority"},
 		{"revoked", port, with(mallory, same), "revoked", "bad certificate"},
-		{"another name", named, with(client, same), `the certificate is for "client", and only "n2" is allowed`, "bad certificate"},
+		{"another name", named, with(client, same), `the certificate is for "client", but only "n2" is allowed`, "bad certificate"},
 		{"a user", port, with(user, same), "", ""},
 		{"a member among members", members, with(client, same), "", ""},
-		{"a user among members", members, with(user, same), `the certificate of "user" is only for clients`, "bad certificate"},
+		{"a user among members", members, with(user, same), `the certificate for "user" is valid only for client authentication`, "bad certificate"},
 		{"a port of another authority", port, with(client, func(o *Options) { o.CAFile = filepath.Join(dir, "other-ca.crt") }), "bad certificate", "certificate signed by unknown authority"},
 		{"a revoked port", mallory, with(client, func(o *Options) { o.CRLFile = crl }), "bad certificate", "revoked"},
 	} {
@@ -138,7 +138,7 @@ func TestWrongFiles(t *testing.T) {
 	path := func(name string) string { return filepath.Join(dir, name) }
 	require.NoError(t, os.WriteFile(path("text"), []byte("text\n"), 0o600))
 	require.NoError(t, other.Revoke(path("other-crl"), other.issueFiles(t, dir, "theirs").CertFile))
-	require.ErrorContains(t, ours.Revoke(path("crl"), path("theirs.crt")), "not a certificate of this authority")
+	require.ErrorContains(t, ours.Revoke(path("crl"), path("theirs.crt")), "the certificate was not issued by this CA")
 	for name, life := range map[string]time.Duration{"expired": -time.Minute, "future": time.Hour} {
 		template := newTemplate(name, life)
 		if name == "future" {
@@ -152,24 +152,24 @@ func TestWrongFiles(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{Options{CertFile: path("none"), KeyFile: good.KeyFile}, "none: no such file or directory; name a file"},
-		{Options{CertFile: good.CertFile, KeyFile: dir}, "is a directory; name a file"},
-		{Options{CertFile: path("text"), KeyFile: good.KeyFile}, "text: there is no certificate in it"},
-		{Options{CertFile: good.CertFile, KeyFile: second.KeyFile}, "private key does not match public key; name a certificate and its own key"},
+		{Options{CertFile: path("none"), KeyFile: good.KeyFile}, "none: no such file or directory; specify a file"},
+		{Options{CertFile: good.CertFile, KeyFile: dir}, "is a directory; specify a file"},
+		{Options{CertFile: path("text"), KeyFile: good.KeyFile}, "text: no certificate found"},
+		{Options{CertFile: good.CertFile, KeyFile: second.KeyFile}, "private key does not match public key; specify a PEM certificate and its matching private key"},
 		{Options{CertFile: path("expired.crt"), KeyFile: path("expired.key")}, "expired.crt: the certificate expired at"},
 		{Options{CertFile: path("future.crt"), KeyFile: path("future.key")}, "check this machine's clock"},
-		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("text")}, "text: there is no certificate in it"},
+		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("text")}, "text: no certificate found"},
 		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("text")}, "text: "},
-		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")}, "none of the trusted authorities has signed the list of"},
+		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")}, "is not signed by a trusted CA"},
 	} {
 		_, err := Open(row.o)
 		require.ErrorContains(t, err, row.want)
 	}
 	_, err := OpenAuthority(good.CertFile, good.KeyFile)
-	require.ErrorContains(t, err, "not the certificate of an authority")
+	require.ErrorContains(t, err, "not a CA certificate")
 	issued, err := NewAuthority("ca", AuthorityLife)
 	require.NoError(t, err)
-	require.ErrorContains(t, issued.Save(path("ca.crt"), path("ca.key")), "there is such a file already")
+	require.ErrorContains(t, issued.Save(path("ca.crt"), path("ca.key")), "file already exists")
 }
 
 // Changed files are in use from the next connection on. While they do not fit together, those from before are.

@@ -104,7 +104,7 @@ func (d *decoder) version(field string) int {
 // done returns the first error. Unread bytes are an error, too.
 func (d *decoder) done() error {
 	if len(d.b) > 0 {
-		d.fail("%d bytes too many", len(d.b))
+		d.fail("%d trailing bytes", len(d.b))
 	}
 	return d.err
 }

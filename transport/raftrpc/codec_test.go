@@ -153,7 +153,7 @@ func TestAppendRequestsRefused(t *testing.T) {
 			r.Entries[0].Type, r.Entries[0].Data = raft.LogConfiguration, []byte("\xff\xff")
 		}), "configuration"},
 		{"leader's address too long", change(func(r *raft.AppendEntriesRequest) { r.Leader = make([]byte, maxNameBytes+1) }), "leader"},
-		{"trailing byte", append(change(func(*raft.AppendEntriesRequest) {}), 0), "1 bytes too many"},
+		{"trailing byte", append(change(func(*raft.AppendEntriesRequest) {}), 0), "1 trailing bytes"},
 		{"count beyond the bytes", claimEntries(1000), "1000 entries in 0 bytes"},
 		{"count beyond the limit", append(claimEntries(1025), make([]byte, 100000)...), "1025 entries"},
 		{"count beyond everything", claimEntries(math.MaxUint64), "entries in"},

@@ -108,9 +108,9 @@ type Config struct {
 func (c Config) complete() (Config, error) {
 	switch {
 	case c.LocalID == "" || len(c.LocalID) > maxNameBytes:
-		return c, errors.New("raftrpc: config: LocalID is empty or too long; give the server its ID of at most 512 bytes")
+		return c, errors.New("raftrpc: config: LocalID is empty or too long; set it to the server's ID, at most 512 bytes")
 	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
-		return c, errors.New("raftrpc: config: LocalAddr is empty or too long; give the address peers dial, at most 512 bytes")
+		return c, errors.New("raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
 	case c.Listener == nil:
 		return c, errors.New("raftrpc: config: Listener is missing; pass the mux's listener for raft")
 	case c.Dial == nil:

@@ -122,7 +122,7 @@ func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
 	}
 	r, ok := resp.(*raft.AppendEntriesResponse)
 	if !ok {
-		return fmt.Errorf("raftrpc: handle locally: raft answered with a %T", resp)
+		return fmt.Errorf("raftrpc: handle locally: unexpected response type %T from raft", resp)
 	}
 	if !r.Success {
 		return fmt.Errorf("raftrpc: handle locally: term %d, last index %d: %w", r.Term, r.LastLog, ErrRejected)

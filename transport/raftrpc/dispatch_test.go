@@ -210,6 +210,6 @@ func TestUnexpectedAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return 42, nil })
 		_, err := p.append(heartbeat(1))
-		require.ErrorContains(t, err, "raft answered with a int")
+		require.ErrorContains(t, err, "unexpected response type int")
 	})
 }

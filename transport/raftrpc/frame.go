@@ -88,7 +88,7 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 	limit, known := h.kind.maxPayload()
 	switch {
 	case b[0] != frameVersion:
-		return h, fmt.Errorf("header: version %d: %w; this build speaks version %d", b[0], ErrFrame, frameVersion)
+		return h, fmt.Errorf("header: version %d: %w; this build supports version %d", b[0], ErrFrame, frameVersion)
 	case !known:
 		return h, fmt.Errorf("header: kind %d: %w", b[1], ErrFrame)
 	case b[2] != 0 || b[3] != 0:
@@ -103,7 +103,7 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 // checkSum verifies the frame's checksum.
 func checkSum(b *[headerBytes]byte, h header, payload []byte) error {
 	if crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, payload) != h.sum {
-		return fmt.Errorf("kind %d with %d bytes: checksum differs: %w", h.kind, h.length, ErrFrame)
+		return fmt.Errorf("kind %d with %d bytes: checksum mismatch: %w", h.kind, h.length, ErrFrame)
 	}
 	return nil
 }

@@ -193,7 +193,7 @@ func (it *instanceTransport) answerStale(req *raft.InstallSnapshotRequest, body 
 	}
 	r, ok := resp.(*raft.AppendEntriesResponse)
 	if !ok {
-		return nil, fmt.Errorf("raft answered with a %T", resp)
+		return nil, fmt.Errorf("unexpected response type %T from raft", resp)
 	}
 	return &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success}, nil
 }
@@ -242,7 +242,7 @@ func (r *bodyReader) nextChunk() error {
 	}
 	want := int(min(r.left, chunkBytes))
 	if h.kind != kindChunk || h.request != r.request || h.length != want {
-		return fmt.Errorf("kind %d, %d bytes, of request %d, instead of a chunk of %d bytes of request %d: %w",
+		return fmt.Errorf("got kind %d with %d bytes for request %d, expected a chunk of %d bytes for request %d: %w",
 			h.kind, h.length, h.request, want, r.request, ErrFrame)
 	}
 	if r.buf == nil {

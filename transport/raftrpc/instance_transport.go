@@ -126,7 +126,7 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 // before it changes any of these, so a request that passes has nothing of them.
 func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 	if it.t.cfg.CurrentTerm() > term {
-		return fmt.Errorf("raftrpc: request to %s: term %d is over: %w", id, term, raft.ErrNotLeader)
+		return fmt.Errorf("raftrpc: request to %s: term %d has ended: %w", id, term, raft.ErrNotLeader)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (f frame) bytes() int { return headerBytes + len(f.payload) }
 func (rc *rpcConn) readHeader(raw *[headerBytes]byte) (header, error) {
 	if n, err := io.ReadFull(rc.br, raw[:]); err != nil {
 		if n > 0 {
-			err = fmt.Errorf("header cut short after %d bytes: %w", n, unexpected(err))
+			err = fmt.Errorf("header truncated after %d bytes: %w", n, unexpected(err))
 		}
 		return header{}, err
 	}
@@ -67,15 +67,15 @@ func (rc *rpcConn) readAnswer(k kind) ([]byte, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
 	if err != nil {
-		return nil, fmt.Errorf("wait for the answer: %w", unexpected(err))
+		return nil, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
 	if h.request != rc.lastRequest || h.kind != k|answerBit && h.kind != kindError {
-		return nil, fmt.Errorf("answer of kind %d to request %d came for request %d of kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
+		return nil, fmt.Errorf("got a response of kind %d for request %d, expected request %d of kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}
 	// Answers are small, so no memory needs to be reserved.
 	f, err := rc.readRest(&raw, h, func(int) error { return nil })
 	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	if f.kind == kindError {
 		return nil, fmt.Errorf("%w: %q", ErrRemote, f.payload)

@@ -64,7 +64,7 @@ func (t *Transport) serve(c net.Conn) {
 
 // errCloseConn closes a connection after its last answer. It wraps io.EOF, because this is no fault
 // of the peer.
-var errCloseConn = fmt.Errorf("connection is closed after this answer: %w", io.EOF)
+var errCloseConn = fmt.Errorf("connection closes after this response: %w", io.EOF)
 
 // serveRequest reads, handles and answers one request. After an error the connection is closed. The
 // error io.EOF means that the connection ended properly.
@@ -259,7 +259,7 @@ func (t *Transport) reject(rc *rpcConn, f frame, cause error) error {
 
 func (t *Transport) wrongServer(to envelope) error {
 	t.counters.add(&t.counters.RejectedWrongServer)
-	return fmt.Errorf("%w: for %s, but this is %s", ErrWrongServer, to.target, t.cfg.LocalID)
+	return fmt.Errorf("%w: addressed to %s, but this is %s", ErrWrongServer, to.target, t.cfg.LocalID)
 }
 
 // answer sends raft's answer, or its error.
@@ -280,7 +280,7 @@ func (t *Transport) answer(rc *rpcConn, f frame, resp any, err error) error {
 	case *raft.TimeoutNowResponse:
 		b = appendTimeoutNowResponse(b, r)
 	default:
-		return t.answerError(rc, f, fmt.Errorf("raft answered with a %T", resp))
+		return t.answerError(rc, f, fmt.Errorf("unexpected response type %T from raft", resp))
 	}
 	return t.send(rc, b)
 }
@@ -299,7 +299,7 @@ func (t *Transport) send(rc *rpcConn, b []byte) error {
 		return err
 	}
 	if _, err := rc.conn.Write(b); err != nil {
-		return fmt.Errorf("send the answer: %w", err)
+		return fmt.Errorf("send response: %w", err)
 	}
 	return nil
 }

@@ -72,18 +72,18 @@ func parsePlan(text string) (p Plan, err error) {
 	decoder := json.NewDecoder(bytes.NewReader([]byte(text)))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&p); err != nil {
-		return p, fmt.Errorf("%s: %w; it takes a plan in JSON, see wal/faults", Environment, err)
+		return p, fmt.Errorf("%s: %w; expected a JSON plan, see wal/faults", Environment, err)
 	}
 	if !path.IsAbs(p.Root) || p.Record != "" && !path.IsAbs(p.Record) {
-		return p, fmt.Errorf("%s: root %q, record %q: not absolute; name whole paths", Environment, p.Root, p.Record)
+		return p, fmt.Errorf("%s: root %q and record %q must be absolute paths", Environment, p.Root, p.Record)
 	}
 	if len(p.Rules) > MaxRules {
-		return p, fmt.Errorf("%s: %d rules; at most %d are taken", Environment, len(p.Rules), MaxRules)
+		return p, fmt.Errorf("%s: %d rules exceed the limit of %d", Environment, len(p.Rules), MaxRules)
 	}
 	for i, r := range p.Rules {
 		_, badPattern := path.Match(r.Path, "")
 		if !slices.Contains(actions, r.Do) || !slices.Contains(operations, r.Op) || r.Nth < 0 || badPattern != nil {
-			return p, fmt.Errorf("%s: rule %d: %+v: no such operation, action, count or pattern; see wal/faults", Environment, i, r)
+			return p, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults", Environment, i, r)
 		}
 	}
 	return p, nil

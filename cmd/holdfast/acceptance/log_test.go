@@ -62,7 +62,8 @@ func TestMemberAway(t *testing.T) {
 		}
 		return lines
 	}
-	silent := "the member at " + strings.TrimPrefix(away.PeerURL, "http://") + " does not answer"
+	peer := "peer " + strings.TrimPrefix(away.PeerURL, "http://") + " is "
+	silent := peer + "unreachable"
 	eventually := func(part string) {
 		t.Helper()
 		require.Eventually(t, func() bool { return len(about(part)) > 0 }, time.Minute, 10*time.Millisecond, part)
@@ -71,9 +72,9 @@ func TestMemberAway(t *testing.T) {
 	eventually("[WARN]  raft: " + silent + ": ")
 	require.Regexp(t, `connection refused \(\d\d+ times in 10(\.\d)?s\)$`, about("[WARN]")[0])
 	require.NoError(t, away.Start())
-	eventually("[INFO]  raft: over: " + silent + " (")
+	eventually("[INFO]  raft: " + peer + "reachable again after ")
 	for _, m := range c.Members[:2] { // one of them may only have asked for a vote
-		require.LessOrEqual(t, len(logged(t, m, silent)), 3)
+		require.LessOrEqual(t, len(logged(t, m, silent, peer+"reachable")), 3)
 	}
 	require.Len(t, about("[WARN]"), 1)
 }

@@ -55,9 +55,9 @@ func TestChangeOfSecret(t *testing.T) {
 			told    error
 			logged  string
 		}{
-			{transport.TCP(), transport.ErrNeedsTLS, "it does not use TLS; start it with"},
-			{overTLS, transport.ErrNeedsSecret, "it has no --encrypt key, and this node has one"},
-			{knowing(first), transport.ErrOtherSecret, "it has another --encrypt key than this node"},
+			{transport.TCP(), transport.ErrNeedsTLS, "the peer does not use TLS; start it with"},
+			{overTLS, transport.ErrNeedsSecret, "this node has an --encrypt key, but the peer has none"},
+			{knowing(first), transport.ErrOtherSecret, "the peer uses a different --encrypt key"},
 			{knowing(second), nil, ""},
 		} {
 			_, err := replica.AskClusterInfo(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
@@ -97,10 +97,10 @@ func TestForeignPeers(t *testing.T) {
 		network      transport.Network
 		told, logged string
 	}{
-		{"no key", at, transport.TCP(), "it has an --encrypt key, and this node has none", "it has no --encrypt key, and this node has one"},
-		{"another key", at, transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}), "it has another --encrypt key", "it has another --encrypt key"},
-		{"TLS", at, transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}), "it does not use TLS, and this node does", ""},
-		{"somebody in the middle", relay(t, at), friend, "somebody passes on what the two nodes say", "somebody passes on what the two nodes say"},
+		{"no key", at, transport.TCP(), "the peer requires an --encrypt key, but this node has none", "this node has an --encrypt key, but the peer has none"},
+		{"another key", at, transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}), "the peer uses a different --encrypt key", "the peer uses a different --encrypt key"},
+		{"TLS", at, transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}), "this node uses TLS, but the peer does not", ""},
+		{"somebody in the middle", relay(t, at), friend, "the connection between the two nodes is being relayed or intercepted", "the connection between the two nodes is being relayed or intercepted"},
 	} {
 		_, err := replica.AskClusterInfo(t.Context(), row.network, row.at)
 		require.ErrorContains(t, err, row.told, row.who)

@@ -40,7 +40,7 @@ func TestChangeToPeerTLS(t *testing.T) {
 	for _, m := range c.Members {
 		_, err := replica.AskClusterInfo(ctx, transport.TCP(), strings.TrimPrefix(m.PeerURL, "http://"))
 		require.Error(t, err)
-		require.Contains(t, m.LogTail(), "it does not use TLS; start it with --peer-cert-file")
+		require.Contains(t, m.LogTail(), "the peer does not use TLS; start it with --peer-cert-file")
 	}
 	// A recovery must not take the others for lost because they refuse to answer.
 	stopped := c.Members[0]

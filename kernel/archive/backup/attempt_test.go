@@ -94,7 +94,7 @@ func TestRepeatedAfterAKill(t *testing.T) {
 			left := f.files()
 			assert.Equal(t, "precious", left[filepath.Base(foreign)])
 			assert.Len(t, left, viewFiles+1, "%d files: %v", files, slices.Sorted(maps.Keys(left)))
-			assert.ErrorContains(t, f.createAs(member, v), "n-cluster-metadata.json: it exists already")
+			assert.ErrorContains(t, f.createAs(member, v), "n-cluster-metadata.json already exists")
 			assert.Equal(t, left, f.files())
 		}
 	}
@@ -117,7 +117,7 @@ func TestTwoWriters(t *testing.T) {
 		})
 		var refusal *Refusal
 		require.ErrorAs(t, err, &refusal)
-		assert.ErrorContains(t, err, "n-cluster-metadata.json: it exists already")
+		assert.ErrorContains(t, err, "n-cluster-metadata.json already exists")
 		assert.Equal(t, complete, f.files())
 		nodes, err := f.read("n")
 		require.NoError(t, err)
@@ -136,7 +136,7 @@ func TestKilledAfterTheManifest(t *testing.T) {
 	writer, err := writerOf(t.Context(), s, "shard-1-users-n.tar.zst")
 	require.NoError(t, errors.Join(err, s.Close()))
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", 1)), []byte(`{"backup_id":"n","writer":"`+writer+`"}`), 0o600))
-	assert.ErrorContains(t, f.createAs("b", someView(t)), "it exists already")
+	assert.ErrorContains(t, f.createAs("b", someView(t)), "already exists")
 	assert.Equal(t, files, f.files())
 }
 
@@ -146,7 +146,7 @@ func TestTooManyAttempts(t *testing.T) {
 	for number := 1; number <= maxAttempts; number++ {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", number)), []byte("?"), 0o600))
 	}
-	assert.ErrorContains(t, f.createAs("a", someView(t)), "9 attempts at it were broken off; delete the files in "+f.location)
+	assert.ErrorContains(t, f.createAs("a", someView(t)), "9 previous attempts were interrupted; delete the files in "+f.location)
 	assert.Len(t, f.files(), maxAttempts)
 }
 
@@ -207,9 +207,9 @@ func TestUnknownOutcome(t *testing.T) {
 			case files == viewFiles && !gone:
 				require.NoError(t, err)
 			case files == viewFiles:
-				require.ErrorContains(t, err, "nobody knows whether the backup is complete")
+				require.ErrorContains(t, err, "cannot determine whether the backup is complete")
 			case gone:
-				require.ErrorContains(t, err, "nobody knows whether")
+				require.ErrorContains(t, err, "cannot determine whether")
 				require.NoError(t, f.createAs("m", v))
 			default:
 				require.ErrorIs(t, err, errDeaf)
@@ -219,7 +219,7 @@ func TestUnknownOutcome(t *testing.T) {
 			nodes, err := f.read("n")
 			require.NoError(t, err)
 			assert.ElementsMatch(t, allNodes(v), nodes)
-			assert.ErrorContains(t, f.createAs("m", v), "it exists already")
+			assert.ErrorContains(t, f.createAs("m", v), "already exists")
 			assert.Len(t, f.files(), viewFiles)
 		}
 	}

@@ -180,11 +180,11 @@ func TestNamedTables(t *testing.T) {
 	f := newFixture(t)
 	result, err := f.create("n", someView(t), "users", "none", "_root", "none")
 	require.NoError(t, err)
-	assert.Equal(t, &Result{"n", someView(t).Index, []TableResult{{"_root", Completed, ""}, {"users", Completed, ""}, {"none", Failed, "there is no such table"}}, Partial, []string{omitted}}, result)
+	assert.Equal(t, &Result{"n", someView(t).Index, []TableResult{{"_root", Completed, ""}, {"users", Completed, ""}, {"none", Failed, "table not found"}}, Partial, []string{omitted}}, result)
 	assert.Len(t, f.files(), 5)
 
 	_, err = f.create("m", someView(t), "none")
-	assert.ErrorContains(t, err, "none of these tables exists")
+	assert.ErrorContains(t, err, "none of the specified tables exists")
 	assert.Len(t, f.files(), 5)
 	assert.Equal(t, "n", f.Progress().BackupID, "a refused backup is none")
 }
@@ -198,7 +198,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 			_, err := f.create("b-c", someView(t))
 			var refusal *Refusal
 			require.ErrorAs(t, err, &refusal)
-			assert.ErrorContains(t, err, taken+": it exists already in "+f.location)
+			assert.ErrorContains(t, err, taken+" already exists in "+f.location)
 			assert.Equal(t, map[string]string{taken: "precious"}, f.files())
 		})
 	}
@@ -207,7 +207,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 	require.NoError(t, err)
 	before := f.files()
 	_, err = f.create("b-c", someView(t), "a")
-	require.ErrorContains(t, err, "a-b-c-metadata.json: it exists already")
+	require.ErrorContains(t, err, "a-b-c-metadata.json already exists")
 	assert.Equal(t, before, f.files())
 }
 
@@ -399,17 +399,17 @@ func TestLocations(t *testing.T) {
 		{f.location + "/a%20b%25", ""},
 		{f.location + "/link/x", ""},
 		{"file://localhost" + f.dir + "/y", ""},
-		{"file://" + alias + "/z", "may only be in"},
+		{"file://" + alias + "/z", "outside the allowed backup directories"},
 		{f.location + "/out/x", "escapes"},
-		{f.location + "/../x", "may only be in"},
+		{f.location + "/../x", "outside the allowed backup directories"},
 		{f.location + "/file", "not a directory"},
-		{"file://" + outside, "may only be in"},
-		{"file://host" + f.dir, "not a place for backups"},
-		{"file:relative", "not a place for backups"},
-		{"s3://bucket/x", "not a place for backups"},
-		{"http://h/x", "not a place for backups"},
-		{"", "not a place for backups"},
-		{"file://%zz", "not a location"},
+		{"file://" + outside, "outside the allowed backup directories"},
+		{"file://host" + f.dir, "unsupported backup location"},
+		{"file:relative", "unsupported backup location"},
+		{"s3://bucket/x", "unsupported backup location"},
+		{"http://h/x", "unsupported backup location"},
+		{"", "unsupported backup location"},
+		{"file://%zz", "invalid URL"},
 	} {
 		s, err := f.Locations.open(t.Context(), c.location, "w")
 		if c.refused == "" {
@@ -534,5 +534,5 @@ func TestBomb(t *testing.T) {
 	require.NoError(t, err)
 	defer from.Close()
 	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}}, func(*kernel.Node) error { return nil })
-	assert.ErrorContains(t, err, "in its place")
+	assert.ErrorContains(t, err, "unexpected entry")
 }

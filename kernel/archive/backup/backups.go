@@ -10,7 +10,7 @@ import (
 )
 
 // ErrBusy says that this member is making another backup.
-var ErrBusy = errors.New("this member is making another backup")
+var ErrBusy = errors.New("another backup is in progress on this member")
 
 // The states of a backup and of its tables.
 const (

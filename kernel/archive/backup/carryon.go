@@ -20,7 +20,7 @@ func (r *Restores) CarryOn(ctx context.Context, store Store) error {
 	job := newRecorder(view, *view.Job)
 	p, err := progressOf(view)
 	if err != nil {
-		r.Logf("restore: ended, because %v", err)
+		r.Logf("restore: aborted: %v", err)
 		return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{}, 0)
 	}
 	// This step ends what an earlier process has begun, here or at another member. If the swap of a table was
@@ -44,7 +44,7 @@ func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder
 	if failure == nil {
 		defer func() {
 			if err := s.Close(); err != nil {
-				r.Logf("restore %q: close the location: %v", p.BackupID, err)
+				r.Logf("restore %q: close backup location: %v", p.BackupID, err)
 			}
 		}()
 	}

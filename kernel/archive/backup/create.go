@@ -39,8 +39,7 @@ type Result struct {
 }
 
 // omitted is the warning of every backup and restore of tables.
-const omitted = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is on; ` +
-	`"holdfast snapshot save" includes them`
+const omitted = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is enabled; "holdfast snapshot save" includes them`
 
 // TableResult says what became of a table.
 type TableResult struct {
@@ -85,7 +84,7 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	if len(tables) == 0 {
-		return nil, refuse("table_names: none of these tables exists; leave it out to back up all tables")
+		return nil, refuse("table_names: none of the specified tables exists; omit the list to back up all tables")
 	}
 	b.update(func(p *Progress) { p.Tables, p.NodesTotal = len(tables), uint64(v.Len()) })
 	w := &creation{
@@ -114,14 +113,14 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 func newResult(m *Manifest, tables []table, missing []string) *Result {
 	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omitted}}
 	if m.AuthEnabled {
-		result.Warnings = append(result.Warnings, "authentication is on here, but a new cluster that is restored from this backup is open to all clients")
+		result.Warnings = append(result.Warnings, "authentication is enabled on this cluster, but a new cluster restored from this backup will be open to all clients")
 	}
 	for _, t := range tables {
 		result.Tables = append(result.Tables, TableResult{Name: t.name, Status: Completed})
 	}
 	for _, name := range missing {
 		result.Status = Partial
-		result.Tables = append(result.Tables, TableResult{Name: name, Status: Failed, Error: "there is no such table"})
+		result.Tables = append(result.Tables, TableResult{Name: name, Status: Failed, Error: "table not found"})
 	}
 	return result
 }
@@ -196,7 +195,7 @@ func (w *creation) complete() error {
 		return failed
 	}
 	w.created = nil
-	return fmt.Errorf("%w; nobody knows whether the backup is complete: %w", failed, err)
+	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
 }
 
 // checkNew refuses a backup that exists. The member that completed it may have been killed before it had removed
@@ -225,7 +224,7 @@ func (w *creation) tidy(writer string) {
 	ctx, cancel := w.cleanup()
 	defer cancel()
 	if err := tidy(ctx, w, w.BackupID, writer); err != nil {
-		w.logf("backup %q: complete, but files of other attempts at it are left in %.200s: %v", w.BackupID, w.location, err)
+		w.logf("backup %q is complete, but files from earlier attempts could not be removed from %.200s: %v", w.BackupID, w.location, err)
 	}
 }
 
@@ -236,7 +235,7 @@ func (w *creation) cleanup() (context.Context, context.CancelFunc) {
 
 func (w *creation) taken(name string) error {
 	return &Refusal{
-		fmt.Sprintf("%s: it exists already in %s, and no file of a backup is ever replaced; choose another backup_id or location", name, w.location), fs.ErrExist,
+		fmt.Sprintf("%s already exists in %s, and backup files are never overwritten; choose another backup_id or location", name, w.location), fs.ErrExist,
 	}
 }
 
@@ -316,7 +315,7 @@ func (w *creation) undo(err error) error {
 			w.created = append(w.created, w.unsure)
 		case failed != nil && !errors.Is(failed, fs.ErrNotExist) && !errors.Is(failed, errDamaged):
 			left = true
-			err = fmt.Errorf("%w; nobody knows whether %s was written: %w", err, w.unsure, failed)
+			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.unsure, failed)
 		}
 	}
 	for i, name := range slices.Backward(w.created) {
@@ -325,7 +324,7 @@ func (w *creation) undo(err error) error {
 		}
 		if failed := w.Remove(ctx, name); failed != nil && !errors.Is(failed, fs.ErrNotExist) {
 			left = true
-			err = fmt.Errorf("%w; %s was written, and cannot be removed: %w", err, name, failed)
+			err = fmt.Errorf("%w; %s was written and cannot be removed: %w", err, name, failed)
 		}
 	}
 	return err

@@ -24,7 +24,7 @@ type directory struct {
 func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	name = filepath.Clean(name)
 	if len(allowed) == 0 {
-		return nil, refuse("location %.200s: this member has no directory for backups; start it with --backup-dirs %.200s", name, name)
+		return nil, refuse("location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s", name, name)
 	}
 	var unknown error // where a directory leads to
 	for _, dir := range allowed {
@@ -35,7 +35,7 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		root, err := os.OpenRoot(dir)
 		if err != nil {
-			return nil, fmt.Errorf("location %s: %w; see to the directory that --backup-dirs names", name, err)
+			return nil, fmt.Errorf("location %s: %w; check that the directory in --backup-dirs exists and is accessible", name, err)
 		}
 		info, err := root.Stat(relative)
 		switch {
@@ -46,7 +46,7 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		if err != nil {
 			if nameIsWrong(err) {
-				err = refuse("location %.200s: %v; name a directory in one of --backup-dirs: %s", name, plain(err), strings.Join(allowed, ", "))
+				err = refuse("location %.200s: %v; specify a directory under one of the --backup-dirs: %s", name, plain(err), strings.Join(allowed, ", "))
 			} else {
 				err = fmt.Errorf("location %s: %w", name, plain(err))
 			}
@@ -61,9 +61,9 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		return d, nil
 	}
 	if unknown != nil {
-		return nil, fmt.Errorf("location %s: %w; see to the directories that --backup-dirs names", name, unknown)
+		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible", name, unknown)
 	}
-	return nil, refuse("location %.200s: backups of this member may only be in %s; choose a directory there, or start it with other --backup-dirs",
+	return nil, refuse("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
 		name, strings.Join(allowed, ", "))
 }
 

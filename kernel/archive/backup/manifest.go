@@ -128,13 +128,13 @@ func shardName(number int, table, part string) string {
 // checkID refuses an id that makes no file name.
 func checkID(id string) error {
 	if id == "" || len(url.PathEscape(id)) > MaxIDBytes {
-		return refuse("backup_id %.200q: it must have 1 to %d bytes, and more count for each character that is percent-encoded; choose a short name", id, MaxIDBytes)
+		return refuse("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID", id, MaxIDBytes)
 	}
 	return nil
 }
 
 // errDamaged says that a file is not what Create wrote.
-var errDamaged = errors.New("damaged, or not of a backup")
+var errDamaged = errors.New("corrupt or invalid backup file")
 
 // readSmall reads a file that is no shard.
 func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
@@ -165,10 +165,10 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 		return nil, fmt.Errorf("format %d: %w", m.Format, kernel.ErrNewerVersion)
 	}
 	if m == nil || m.Format != version || m.BackupID == "" || m.ClusterTime < 0 {
-		return nil, fmt.Errorf("%w: a field is missing or impossible", errDamaged)
+		return nil, fmt.Errorf("%w: a field is missing or invalid", errDamaged)
 	}
 	if sum, err := m.sum(); err != nil || sum != m.SHA256 {
-		return nil, fmt.Errorf("%w: its checksum is not the one in it", errDamaged)
+		return nil, fmt.Errorf("%w: checksum mismatch", errDamaged)
 	}
 	return m, nil
 }

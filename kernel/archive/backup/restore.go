@@ -50,7 +50,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		request.Mode = FailIfExists
 	case FailIfExists, SkipIfExists, Overwrite:
 	default:
-		return nil, refuse("restore_mode %.100q: unknown; use %s, %s or %s", request.Mode, FailIfExists, SkipIfExists, Overwrite)
+		return nil, refuse("restore_mode %.100q: unknown mode; use %s, %s or %s", request.Mode, FailIfExists, SkipIfExists, Overwrite)
 	}
 	if !r.checking.TryLock() {
 		return nil, ErrRestoring
@@ -79,7 +79,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		// The step had been made, but this was unknown, so it was repeated. The job has gone on meanwhile.
 		return result, nil
 	case errors.Is(err, kernel.ErrLimit) || refusal != nil:
-		return nil, refuse("%d tables are too many for one restore: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
+		return nil, refuse("cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
 	case err != nil:
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 	switch need := len(next.Text) + later*minStepBytes; {
 	case need <= j.free:
 	case s.Begun != nil:
-		return fmt.Errorf("their progress record needs %d bytes: %w of %d", need, kernel.ErrLimit, j.free)
+		return fmt.Errorf("the progress record needs %d bytes, which is %w of %d", need, kernel.ErrLimit, j.free)
 	case next.Ended:
 		next.Text = "" // a job that an older build started may have no space left, and must still end
 	}
@@ -158,7 +158,7 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	}
 	p.Warnings = []string{omitted}
 	if s.manifest.AuthEnabled && !view.Access.Enabled {
-		p.Warnings = append(p.Warnings, `authentication was on when this backup was created, but it is off here, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
+		p.Warnings = append(p.Warnings, `authentication was enabled when this backup was created, but is disabled on this cluster, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
 	}
 	if err := p.checkTargets(view, tables); err != nil {
 		return nil, err
@@ -205,7 +205,7 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
 		exists := t.part().exists(v)
 		if exists && p.Mode == FailIfExists {
-			return refuse("table %s: it exists, and nothing was changed; choose other tables, or restore_mode %s or %s", t.Name, SkipIfExists, Overwrite)
+			return refuse("table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s", t.Name, SkipIfExists, Overwrite)
 		}
 		one := TableProgress{Name: t.Name, State: Waiting}
 		if exists && p.Mode == SkipIfExists {
@@ -235,7 +235,7 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 				return nil
 			}
 			if present, err := v.Get(n.Path); err == nil && present.Dir != n.Dir {
-				return refuse("table %s: %s is a %s in the store, and a %s in the backup; nothing was changed; remove it, or choose other tables",
+				return refuse("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
 					t.Name, n.Path, kindOf(present), kindOf(n))
 			}
 			return nil
@@ -255,7 +255,7 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 		}
 		usage.Size += growth
 		if r.MaxBytes > 0 && size > r.MaxBytes {
-			return refuse("the tables have more than %d MiB, which is what this member has memory for; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
+			return refuse("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
 		}
 	}
 	return nil

@@ -134,7 +134,7 @@ func TestRestoreModes(t *testing.T) {
 	assert.Equal(t, 100*kernel.Second, short.Deadline-s.state.Now(), "what is left of it")
 
 	_, err = f.restore(s, FailIfExists)
-	assert.ErrorContains(t, err, "table _root: it exists, and nothing was changed")
+	assert.ErrorContains(t, err, "table _root already exists; nothing was changed")
 	_, err = f.restore(s, "replace")
 	assert.ErrorContains(t, err, "restore_mode")
 
@@ -180,10 +180,10 @@ func TestRestoreRefused(t *testing.T) {
 		table string
 		cause string
 	}{
-		{"no backup", newStore(t), "m", "", `backup "m": there is none`},
-		{"no table", newStore(t), "n", "none", `table "none": backup "n" does not have it`},
-		{"a key in place of a directory", newStore(t, set("/users", "")), "n", "users", "/users is a key in the store, and a directory in the backup"},
-		{"a directory in place of a key", newStore(t, set("/top/x", "")), "n", "_root", "/top is a directory in the store, and a key in the backup"},
+		{"no backup", newStore(t), "m", "", `backup "m" not found`},
+		{"no table", newStore(t), "n", "none", `table "none" not found in backup "n"`},
+		{"a key in place of a directory", newStore(t, set("/users", "")), "n", "users", "/users is a key in the store but a directory in the backup"},
+		{"a directory in place of a key", newStore(t, set("/top/x", "")), "n", "_root", "/top is a directory in the store but a key in the backup"},
 		{"another restore", newStore(t, kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1}), "n", "", ErrRestoring.Error()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestRestoreRefused(t *testing.T) {
 	s := newStore(t)
 	r := &Restores{Locations: f.Locations, MaxBytes: 5, Logf: t.Logf}
 	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
-	assert.ErrorContains(t, err, "which is what this member has memory for")
+	assert.ErrorContains(t, err, "exceed this member's restore memory limit")
 
 	// The last file is damaged, and not even the first table was touched.
 	path := filepath.Join(f.dir, "shard-1-users-n.tar.zst")
@@ -210,7 +210,7 @@ func TestRestoreRefused(t *testing.T) {
 	content[len(content)/2] ^= 1
 	require.NoError(t, os.WriteFile(path, content, 0o600))
 	_, err = f.restore(s, Overwrite)
-	assert.ErrorContains(t, err, "shard-1-users-n.tar.zst: damaged")
+	assert.ErrorContains(t, err, "shard-1-users-n.tar.zst: corrupt")
 	require.NoError(t, os.Remove(path))
 	_, err = f.restore(s, Overwrite)
 	var refusal *Refusal

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrRestoring says that a restore is under way, here or at another member.
-var ErrRestoring = errors.New("another restore is under way")
+var ErrRestoring = errors.New("another restore is in progress")
 
 // ErrNoResult means that Cancel ended the restore, but could not read its result.
 var ErrNoResult = errors.New("the restore was canceled, but its result could not be read")
@@ -118,13 +118,13 @@ func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 	for steps := json.NewDecoder(strings.NewReader(job.Text)); steps.More(); {
 		var s step
 		if err := steps.Decode(&s); err != nil {
-			return nil, fmt.Errorf("the record of the restore: %w", err)
+			return nil, fmt.Errorf("decode restore progress: %w", err)
 		}
 		switch {
 		case s.Begun != nil:
 			p = s.Begun
 		case p == nil || s.Table < 0 || s.Table >= len(p.Tables):
-			return nil, errors.New("the record of the restore is of another version")
+			return nil, errors.New("the restore progress record was written by a different version")
 		case s.Ended != nil:
 			end = s
 		default:
@@ -132,7 +132,7 @@ func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 		}
 	}
 	if p == nil {
-		return nil, errors.New("the record of the restore is empty")
+		return nil, errors.New("the restore progress record is empty")
 	}
 	if job.Ended {
 		if end.Ended == nil { // the text had no space for the last step

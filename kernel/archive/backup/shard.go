@@ -167,7 +167,7 @@ func readShard(ctx context.Context, st Storage, s Shard, of table, want about, v
 			return err
 		}
 		if in.n != s.Bytes || hex.EncodeToString(in.hash.Sum(nil)) != s.SHA256 {
-			return fmt.Errorf("%w: its checksum is not the one in the manifest", errDamaged)
+			return fmt.Errorf("%w: checksum does not match the manifest", errDamaged)
 		}
 		return nil
 	})
@@ -202,7 +202,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 	}
 	if a.BackupID != r.want.BackupID || a.Table != r.want.Table || !bytes.Equal(a.Directory, r.want.Directory) || a.Number != r.want.Number ||
 		a.Index != r.want.Index || a.ClusterTime != r.want.ClusterTime {
-		return fmt.Errorf("%w: it is shard %d of table %.100q of backup %.200q, or of another moment", errDamaged, a.Number, a.Table, a.BackupID)
+		return fmt.Errorf("%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)", errDamaged, a.Number, a.Table, a.BackupID)
 	}
 	for files := 1; r.nodes > 0; files++ {
 		if err := context.Cause(ctx); err != nil {
@@ -213,7 +213,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 			return err
 		}
 		if len(content) == 0 {
-			return fmt.Errorf("%w: an empty file", errDamaged)
+			return fmt.Errorf("%w: the file is empty", errDamaged)
 		}
 		var visited error
 		err = kernel.DecodeNodes(content, func(n *kernel.Node) error {
@@ -231,7 +231,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 		}
 	}
 	if _, err := r.tar.Next(); !errors.Is(err, io.EOF) || r.keys != 0 {
-		return fmt.Errorf("%w: it has other nodes than the manifest says", errDamaged)
+		return fmt.Errorf("%w: the shard contents do not match the manifest", errDamaged)
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 // check checks a node before it is used.
 func (r *shardReader) check(n *kernel.Node) error {
 	if r.nodes == 0 || !n.Dir && r.keys == 0 || n.Path <= r.path || n.Modified > r.want.Index {
-		return errors.New("a node too many, or out of place")
+		return errors.New("unexpected or out-of-order node")
 	}
 	r.nodes--
 	if !n.Dir {
@@ -256,7 +256,7 @@ func (r *shardReader) file(name string, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %s: %w", errDamaged, name, err)
 	}
 	if h.Name != name || h.Size > limit {
-		return nil, fmt.Errorf("%w: %s: there is %.100q of %d bytes in its place", errDamaged, name, h.Name, h.Size)
+		return nil, fmt.Errorf("%w: %s: unexpected entry %.100q of %d bytes", errDamaged, name, h.Name, h.Size)
 	}
 	if int64(cap(r.chunk)) < h.Size {
 		r.chunk = make([]byte, h.Size)

@@ -27,13 +27,13 @@ func (l *Locations) openSource(ctx context.Context, location, id string) (*sourc
 	}
 	m, err := readManifest(ctx, s, manifestName(id))
 	if err == nil && m.BackupID != id {
-		err = fmt.Errorf("%w: it is of backup %.200q", errDamaged, m.BackupID)
+		err = fmt.Errorf("%w: the manifest belongs to backup %.200q", errDamaged, m.BackupID)
 	}
 	switch {
 	case err == nil:
 		return &source{s, m}, nil
 	case errors.Is(err, fs.ErrNotExist):
-		err = refuse("backup %q: there is none in %s; see what there is with: holdfast backup list --location %s", id, location, location)
+		err = refuse("backup %q not found in %s; list the available backups with: holdfast backup list --location %s", id, location, location)
 	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		err = refuse("%s: %v; choose another backup", manifestName(id), err)
 	}
@@ -57,7 +57,7 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	}
 	for _, name := range names {
 		if missing[name] {
-			return nil, refuse("table %.200q: backup %q does not have it; choose others, or leave them out to restore all", name, s.manifest.BackupID)
+			return nil, refuse("table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables", name, s.manifest.BackupID)
 		}
 	}
 	return tables, nil
@@ -67,20 +67,20 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 // Errors wrap errDamaged if the files are not those that were written.
 func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) error) error {
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
-		return fmt.Errorf("table %s: %w: the manifest lacks shards", t.Name, errDamaged)
+		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
 	of, last := t.part(), ""
 	if of.name != t.Name {
-		return fmt.Errorf("table %s: %w: its directory is that of table %s", t.Name, errDamaged, of.name)
+		return fmt.Errorf("table %s: %w: its directory belongs to table %s", t.Name, errDamaged, of.name)
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {
-			return fmt.Errorf("table %s: %w: shard %d has an impossible name", t.Name, errDamaged, i+1)
+			return fmt.Errorf("table %s: %w: shard %d has an invalid name", t.Name, errDamaged, i+1)
 		}
 		want := about{BackupID: s.manifest.BackupID, Table: t.Name, Directory: t.Directory, Number: i + 1, Index: s.manifest.Index, ClusterTime: s.manifest.ClusterTime}
 		err := readShard(ctx, s, shard, of, want, func(n *kernel.Node) error {
 			if n.Path <= last {
-				return fmt.Errorf("%w: it begins before the last shard ends", errDamaged)
+				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)
 			}
 			last = n.Path
 			return visit(n)

@@ -41,7 +41,7 @@ type File struct {
 const MaxFound = 100_000
 
 // ErrTooMany is returned in place of a listing that is too large.
-var ErrTooMany = refuse("the location contains too many files to list; specify a directory below it, or delete old backups")
+var ErrTooMany = refuse("the location contains too many files to list; specify a subdirectory, or delete old backups")
 
 // Locations opens the storage of a location, which is a URL.
 type Locations struct {
@@ -63,11 +63,11 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	case u.Scheme == "s3" && u.Host != "" && l.S3 != nil:
 		s, err := l.S3(ctx, u.Host, strings.Trim(u.Path, "/"))
 		if err != nil {
-			return nil, refuse("location %.200s: %v; correct it", location, err)
+			return nil, refuse("location %.200s: %v; check the URL", location, err)
 		}
 		return s, nil
 	}
-	return nil, refuse("location %.200q: not a place for backups; write it like file:///srv/backup or s3://bucket/path", location)
+	return nil, refuse("location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path", location)
 }
 
 // parseLocation refuses what cannot be a location. It may have credentials, which the error does not show.
@@ -75,10 +75,10 @@ func parseLocation(location string) (*url.URL, error) {
 	u, err := url.Parse(location)
 	switch {
 	case strings.Contains(location, "@") && (err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""):
-		return nil, refuse("location %.200q: it has a user or credentials; leave them out, and store those of a bucket with: holdfast secrets set aws.secret_access_key",
+		return nil, refuse("location %.200q: the URL must not contain credentials; store the bucket's credentials with: holdfast secrets set aws.secret_access_key",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":
-		return nil, refuse("location %.200q: not a location; write it like file:///srv/backup or s3://bucket/path", withoutUser(location))
+		return nil, refuse("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path", withoutUser(location))
 	}
 	return u, nil
 }

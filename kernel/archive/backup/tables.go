@@ -49,7 +49,7 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 	add(table{name: kernel.RootTable})
 	v.Children("/", func(n *kernel.Node) bool { return !n.Dir || add(tableOf(n.Path)) })
 	if len(tables) > MaxTables {
-		return nil, nil, refuse("more than %d tables; name some, or save everything with: holdfast snapshot save FILE", MaxTables)
+		return nil, nil, refuse("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE", MaxTables)
 	}
 	for _, name := range names {
 		if wanted[name] && !slices.Contains(missing, name) {
@@ -112,5 +112,5 @@ func (t table) check(n *kernel.Node) error {
 	if t.dir == "" && !below && !n.Dir || t.dir == top && (below || n.Dir) {
 		return nil
 	}
-	return fmt.Errorf("%w: a node of another table", errDamaged)
+	return fmt.Errorf("%w: found a node from another table", errDamaged)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrMounted says that a file cannot be replaced, because it is mounted itself.
-var ErrMounted = errors.New("it is a mount point, and a new file cannot take its place; mount the directory that contains it instead")
+var ErrMounted = errors.New("the file is a mount point and cannot be replaced; mount its parent directory instead")
 
 // maxLinks is how many links Target follows.
 const maxLinks = 40

@@ -21,20 +21,20 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	variable := EnvironmentName(name)
 	switch {
 	case !kernel.ValidSecretName(name):
-		return Entry{}, refuse(Invalid, `the name of a secret has letters, digits, ".", "_" and "-", at most %d of them`, kernel.MaxNameBytes)
+		return Entry{}, refuse(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`, kernel.MaxNameBytes)
 	case value == "":
-		return Entry{}, refuse(Invalid, `secret %s: the value is empty; give one, or delete the secret`, name)
+		return Entry{}, refuse(Invalid, "secret %s: the value is empty; provide a value, or delete the secret", name)
 	case len(value) > MaxValueBytes:
-		return Entry{}, refuse(Invalid, "secret %s: the value has %d bytes, and the limit is %d; shorten it", name, len(value), MaxValueBytes)
+		return Entry{}, refuse(Invalid, "secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value", name, len(value), MaxValueBytes)
 	}
-	c, err := k.begin(ctx, "set "+variable+" in the environment of each member instead, and restart them one after the other")
+	c, err := k.begin(ctx, "set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
 		return Entry{}, err
 	}
 	defer k.changes.Unlock()
 	old, exists := c.view.Secret(name)
 	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
-		return Entry{}, refuse(Unavailable, "there are %d secrets already, which is the limit; delete one first", kernel.MaxSecrets)
+		return Entry{}, refuse(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
 	}
 	// A new key would hide that the old one is missing.
 	if err := k.readable(c); err != nil {
@@ -61,15 +61,15 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 // Delete removes a stored secret. It needs a cluster with one voter, but not the key.
 func (k *Keystore) Delete(ctx context.Context, name string) error {
 	if !kernel.ValidSecretName(name) {
-		return refuse(Invalid, `the name of a secret has letters, digits, ".", "_" and "-"`)
+		return refuse(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
 	}
-	c, err := k.begin(ctx, "the secret stays stored, encrypted, until the cluster has one voter again")
+	c, err := k.begin(ctx, "the encrypted secret can be deleted only when the cluster has a single voter")
 	if err != nil {
 		return err
 	}
 	defer k.changes.Unlock()
 	if _, exists := c.view.Secret(name); !exists {
-		return refuse(NotFound, "secret %s: it is not stored; see what is with: holdfast secrets list", name)
+		return refuse(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
 	}
 	return c.propose(ctx, kernel.Command{Op: kernel.OpSecretDelete, Path: name})
 }
@@ -77,7 +77,7 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 // Rotate makes a new key and encrypts all secrets again. It returns their number. The old key stays in the key file
 // until no secret needs it. If Rotate is interrupted at any moment, all secrets stay readable, and it can be repeated.
 func (k *Keystore) Rotate(ctx context.Context) (int, error) {
-	c, err := k.begin(ctx, "replace the key when the cluster has one voter again")
+	c, err := k.begin(ctx, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
 		return 0, err
 	}
@@ -124,7 +124,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 	}
 	for _, s := range v.Secrets {
 		if h, err := headerOf(s); err != nil || h.key != c.keys[0].id {
-			return refuse(Unavailable, "secret %s was changed meanwhile; run the command again", s.Name)
+			return refuse(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
 		}
 	}
 	c.view, c.keys = v, c.keys[:1]
@@ -143,14 +143,14 @@ type change struct {
 func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
-		return nil, refuse(Unavailable, "this node has no cluster yet; see docs/bootstrap.md")
+		return nil, refuse(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
 	}
 	voters := r.Voters()
 	switch {
 	case len(voters) > 1:
-		return nil, refuse(Unavailable, "this cluster has %d voters, and only one of them would have the key: %s", len(voters), instead)
+		return nil, refuse(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s", len(voters), instead)
 	case len(voters) == 1 && voters[0].ID != r.Status().ID:
-		return nil, refuse(Unavailable, "this member does not vote; send the request to the one with the peer address %s", voters[0].Addr)
+		return nil, refuse(Unavailable, "this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
 	}
 	k.changes.Lock()
 	defer func() {
@@ -164,7 +164,7 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 		return nil, err
 	}
 	if r.FeatureLevel() < featureLevel {
-		return nil, refuse(Unavailable, "members of this cluster run an earlier version, which cannot store secrets; upgrade them")
+		return nil, refuse(Unavailable, "some members run an earlier version that does not support secrets; upgrade all members")
 	}
 	return c, nil
 }
@@ -173,7 +173,7 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 func (k *Keystore) readable(c *change) error {
 	for _, s := range c.view.Secrets {
 		if _, err := k.decrypt(s, c.keys); err != nil {
-			return refuse(Unavailable, "nothing was changed, since the stored secret %s cannot be read: %v; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
+			return refuse(Unavailable, "cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func newKey() key {
 // keyOf returns the key with these KeyBytes bytes.
 func keyOf(raw []byte) (key, error) {
 	if len(raw) != KeyBytes {
-		return key{}, errors.New("wrong length")
+		return key{}, errors.New("invalid key length")
 	}
 	block, err := aes.NewCipher(raw)
 	if err != nil {
@@ -72,7 +72,7 @@ func (h header) append(b []byte) []byte {
 }
 
 // errForm says that an encrypted value does not have the form of this version.
-var errForm = errors.New("written by another version of holdfast, or damaged")
+var errForm = errors.New("corrupt, or written by a different version of holdfast")
 
 func headerOf(s kernel.Secret) (h header, err error) {
 	if len(s.Sealed) < headerBytes || s.Sealed[0] != sealedVersion {

@@ -109,9 +109,9 @@ func (k *Keystore) decrypt(s kernel.Secret, list keys) (string, error) {
 	case found:
 		return used.open(s)
 	case len(list) == 0:
-		return "", fmt.Errorf("this member has no key: copy the key file of the member where the secret was stored to %s", k.file)
+		return "", fmt.Errorf("this member has no encryption key; copy the key file from the member that stored the secret to %s", k.file)
 	}
-	return "", fmt.Errorf("it was encrypted with another key than those in %s: add the right key there, on a line of its own", k.file)
+	return "", fmt.Errorf("the secret was encrypted with a key that is not in %s; add that key to the file on a separate line", k.file)
 }
 
 // Check returns an error if there are stored secrets that this member can neither decrypt nor take from the
@@ -127,7 +127,7 @@ func (k *Keystore) Check() error {
 	if cause == nil {
 		return nil
 	}
-	return fmt.Errorf("%d of the stored secrets cannot be read here (%s): %w", len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
+	return fmt.Errorf("this member cannot decrypt %d of the stored secrets (%s): %w", len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
 }
 
 // CheckAtStart waits until this member has caught up with its cluster, and logs the error of Check.

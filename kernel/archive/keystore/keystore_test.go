@@ -93,8 +93,8 @@ func TestExpand(t *testing.T) {
 		assert.Equal(t, want, got)
 	}
 	for text, want := range map[string]string{
-		"hidden ${secret:a.key": `has no "}"`, "hidden ${secret:}": "not the name", "hidden ${secret:a b}": "not the name",
-		"hidden ${secret:none}": "NONE is not set in the environment",
+		"hidden ${secret:a.key": `has no "}"`, "hidden ${secret:}": "invalid secret name", "hidden ${secret:a b}": "invalid secret name",
+		"hidden ${secret:none}": "environment variable NONE is not set",
 	} {
 		got, err := k.Expand(text)
 		require.ErrorContains(t, err, want)
@@ -112,9 +112,9 @@ func TestWrongKey(t *testing.T) {
 	require.NoError(t, err)
 	wrong := keys{newKey()}
 	for name, change := range map[string]func() error{
-		"this member has no key":          func() error { return os.Remove(k.file) },
-		"not 32 bytes in base64":          func() error { return os.WriteFile(k.file, []byte("damaged"), 0o600) },
-		"encrypted with another key than": func() error { return wrong.write(k.file) },
+		"this member has no encryption key":   func() error { return os.Remove(k.file) },
+		"not a base64-encoded 32-byte key":    func() error { return os.WriteFile(k.file, []byte("damaged"), 0o600) },
+		"encrypted with a key that is not in": func() error { return wrong.write(k.file) },
 	} {
 		require.NoError(t, change())
 		list := k.List()
@@ -168,7 +168,7 @@ func TestAuthenticated(t *testing.T) {
 func TestSeveralVoters(t *testing.T) {
 	for _, k := range start(t, 3) {
 		_, err := k.Set(background, "db.key", "value")
-		require.ErrorContains(t, err, "set DB_KEY in the environment of each member")
+		require.ErrorContains(t, err, "set DB_KEY in each member's environment")
 		require.Equal(t, Unavailable, causeOf(t, err))
 		require.Equal(t, Unavailable, causeOf(t, k.Delete(background, "db.key")))
 		_, err = k.Rotate(background)

@@ -28,7 +28,7 @@ func EnvironmentName(name string) string {
 // value is used, because it can change.
 func (k *Keystore) Resolve(name string) (string, error) {
 	if !kernel.ValidSecretName(name) {
-		return "", refuse(Invalid, `%.64q is not the name of a secret; use letters, digits, ".", "_" and "-"`, name)
+		return "", refuse(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
 	}
 	value, problem := k.stored(name)
 	if problem == nil {
@@ -40,19 +40,19 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	}
 	switch {
 	case errors.Is(problem, errNoState):
-		return "", refuse(Unavailable, "secret %s: %s is not set in the environment of this process, and a value that is needed for its start cannot be a stored secret; set it, and start the process again",
+		return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
 	case errors.Is(problem, errNotStored):
-		return "", refuse(NotFound, "secret %s: it is neither stored nor in the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
+		return "", refuse(NotFound, "secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
 	}
-	return "", refuse(Unavailable, "secret %s: %s is not set in the environment of this process, and the stored secret cannot be used: %v", name, variable, problem)
+	return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
 }
 
 var (
 	errNotStored = errors.New("not stored")
 	// errNoState says that this keystore has no replica. That of the flags never has one, also when a member reads
 	// them again.
-	errNoState = errors.New("there is no replicated state")
+	errNoState = errors.New("the replicated state is not available")
 )
 
 func (k *Keystore) stored(name string) (string, error) {
@@ -86,7 +86,7 @@ func (k *Keystore) Expand(text string) (string, error) {
 		}
 		name, after, closed := strings.Cut(rest, referenceEnd)
 		if !closed {
-			return "", refuse(Invalid, `a reference to a secret has no "}" at its end; write ${secret:NAME}`)
+			return "", refuse(Invalid, `secret reference is missing the closing "}"; use ${secret:NAME}`)
 		}
 		value, err := k.Resolve(name)
 		if err != nil {

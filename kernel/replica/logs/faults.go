@@ -83,14 +83,19 @@ func (s *faults) seen(out hclog.Logger, from source, first hclog.Level, what, de
 	out.Warn(line + f.until(f.last))
 }
 
-func (s *faults) over(module, what string) {
+// over ends a fault and logs the recovery message, or a generic message if that is empty.
+func (s *faults) over(module, what, recovery string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := module + "\n" + what[:min(len(what), maxWhatBytes)]
 	if f := s.known[key]; f != nil {
 		delete(s.known, key)
 		s.counts[f.source]--
-		f.out.Info("over: " + f.what + f.until(time.Now()))
+		if recovery == "" {
+			f.out.Info("resolved: " + f.what + f.until(time.Now()))
+		} else {
+			f.out.Info(fmt.Sprintf("%s after %v", recovery, time.Since(f.began).Round(100*time.Millisecond)))
+		}
 	}
 }
 
@@ -104,7 +109,7 @@ func (s *faults) endQuiet() {
 		delete(s.known, key)
 		s.counts[f.source]--
 		if f.times > 1 || f.first < hclog.Warn {
-			f.out.Info("not seen any more: " + f.what + f.until(f.last))
+			f.out.Info("no longer occurring: " + f.what + f.until(f.last))
 		}
 	}
 }

@@ -104,7 +104,14 @@ func (l *Logger) Trouble(what string, detail any) {
 // seen for some time; see EndQuiet.
 func (l *Logger) Over(what string) {
 	if l != nil {
-		l.faults.over(l.out.Name(), what)
+		l.faults.over(l.out.Name(), what, "")
+	}
+}
+
+// Recovered is like Over, but logs "MESSAGE after DURATION" instead of repeating the text of the fault.
+func (l *Logger) Recovered(what, message string) {
+	if l != nil {
+		l.faults.over(l.out.Name(), what, message)
 	}
 }
 

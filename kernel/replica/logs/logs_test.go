@@ -67,9 +67,9 @@ func TestLastingFault(t *testing.T) {
 		l.EndQuiet()
 		l.EndQuiet()
 	}
-	require.Equal(t, "[WARN]  away: refused\n"+later+"[INFO]  over: away (14401 times in 1h0m1.3s)\n",
+	require.Equal(t, "[WARN]  away: refused\n"+later+"[INFO]  resolved: away (14401 times in 1h0m1.3s)\n",
 		lasts(func(l *Logger) { l.Fault("away", errors.New("refused")) }, exact))
-	require.Equal(t, "[INFO]  away: refused\n"+later+"[INFO]  not seen any more: away (14401 times in 1h0m0s)\n",
+	require.Equal(t, "[INFO]  away: refused\n"+later+"[INFO]  no longer occurring: away (14401 times in 1h0m0s)\n",
 		lasts(func(l *Logger) { l.Trouble("away", "refused") }, silence))
 }
 
@@ -88,7 +88,7 @@ func TestSingleFault(t *testing.T) {
 		l.Trouble("away", "refused")
 		time.Sleep(quiet)
 		l.EndQuiet()
-		require.Equal(t, "[INFO]  away: refused\n[INFO]  not seen any more: away (once)\n", out.String())
+		require.Equal(t, "[INFO]  away: refused\n[INFO]  no longer occurring: away (once)\n", out.String())
 		require.Empty(t, l.faults.known)
 	})
 }

@@ -303,7 +303,7 @@ func TestBackup(t *testing.T) {
 		}
 		return fails
 	})
-	require.ErrorContains(t, create("n"), "shard-1-_root-n.tar.zst was written, and cannot be removed")
+	require.ErrorContains(t, create("n"), "shard-1-_root-n.tar.zst was written and cannot be removed")
 	s.setFault(nil)
 	require.NoError(t, create("m"))
 	listing, err := b.List(t.Context(), "s3://backups/")

@@ -42,7 +42,7 @@ func beginning(then func(r *http.Request)) http.HandlerFunc {
 func TestSnapshotTriesNextEndpoint(t *testing.T) {
 	silent := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	refusing := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "503 no leader: nothing was done; try again", http.StatusServiceUnavailable)
+		http.Error(w, "503 no leader: the request was not processed; try again", http.StatusServiceUnavailable)
 	})
 	good := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) })
 	c := snapshotClient(t, 100*time.Millisecond, "http://127.0.0.1:1", silent, refusing, good)
@@ -58,7 +58,7 @@ func TestSnapshotTriesNextEndpoint(t *testing.T) {
 	_, err := snapshotClient(t, time.Second, refusing, "http://127.0.0.1:1").Snapshot(t.Context(), false)
 	var refusal *StoreError
 	require.ErrorAs(t, err, &refusal)
-	assert.Equal(t, "no leader: nothing was done (status 503)", refusal.Error())
+	assert.Equal(t, "no leader: the request was not processed (status 503)", refusal.Error())
 	_, err = snapshotClient(t, 50*time.Millisecond, silent).Snapshot(t.Context(), false)
 	var unreachable *UnreachableError
 	require.ErrorAs(t, err, &unreachable)
