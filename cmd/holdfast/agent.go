@@ -36,15 +36,13 @@ const agentName = "agent"
 func agentCommand() *cli.Command {
 	return &cli.Command{
 		Name: agentName, Category: categoryServer,
-		Usage: "run a member of a cluster",
-		Description: "Without flags, this starts a complete single-member store that only this machine\n" +
-			"can reach, with its data in ./holdfast.data. With --initial-cluster it starts a\n" +
-			"member of a static cluster. With --server it starts a server that gets its cluster\n" +
-			"from others (see \"holdfast join\"), and the first one needs --bootstrap. With --client\n" +
-			"it stores nothing, and passes all requests on to the servers.\n\n" +
-			"Every flag can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir)\n" +
-			"or in a YAML file (data-dir: ...) that --config names. etcd's flags, ETCD_* variables\n" +
-			"and configuration files work, too: see docs/etcd-flags.md.",
+		Usage: "run a node",
+		Description: "Without flags, the agent runs a single-member cluster that listens on localhost and stores\n" +
+			"its data in ./holdfast.data. To form a production cluster, start three nodes with --server,\n" +
+			"--bootstrap-expect 3 and --retry-join; see docs/production.md.\n\n" +
+			"Flags can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir) or in the YAML\n" +
+			"file given by --config; see docs/configuration.md. etcd's flags, ETCD_* variables and\n" +
+			"configuration files are also accepted; see docs/etcd.md.",
 		Flags: agentFlags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			options, ignored, err := readAgentOptions(cmd)
@@ -100,46 +98,46 @@ func agentFlags() []cli.Flag {
 	}
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{
-			Name: "config", Usage: "YAML `FILE` that sets any of these flags",
+			Name: "config", Usage: "read settings from this YAML `FILE`",
 			Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 		},
-		&cli.BoolFlag{Name: checkConfig, Usage: "check what a start would read, say what is wrong, and start nothing", Local: true},
-		text("name", defaultName, "`NAME` of this member, unique in the cluster; with --server and --client by default its address"),
-		text("data-dir", defaultDataDir, "`DIRECTORY` for the data of this member"),
-		text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for clients"),
-		text("advertise-client-urls", "", "comma-separated `URLS` that clients are told to use; default: listen-client-urls"),
-		text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for the other members"),
-		text("initial-advertise-peer-urls", "", "`URL` that the other members use; default: the first of listen-peer-urls"),
+		&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
+		text("name", defaultName, "unique `NAME` of this node; with --server or --client, the default is its peer host"),
+		text("data-dir", defaultDataDir, "`DIRECTORY` that stores this node's data"),
+		text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
+		text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
+		text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
+		text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
 		text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
-		flag("metrics-on-client-port", "answer /metrics at listen-client-urls, too, where etcd has it"),
-		text("cors", "", "comma-separated `ORIGINS` of web pages that may use the client port, or * for all; default: none"),
-		text("host-whitelist", "", "comma-separated host `NAMES` that clients without TLS may use, or * for all; default: local names on a loopback address, otherwise all"),
-		text("initial-cluster", "", "all `MEMBERS` of a static cluster, including this one: name=peer-url,name=peer-url"),
-		text("discovery", "", "`URL` of a token at a discovery service, where the members of a new cluster find each other"),
-		text("initial-cluster-state", stateNew, "`STATE` of the cluster: new, or existing if this member was added to it"),
-		text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters with the same addresses"),
-		flag("server", "start a server that gets its cluster from the nodes it joins, or that join it"),
-		flag("client", "start a client agent: it stores nothing, and passes requests on to the servers"),
-		flag("bootstrap", "make a new server a cluster of one; only for the first server"),
-		number("bootstrap-expect", 0, "create the cluster when this `NUMBER` of servers with this flag know each other"),
-		text("datacenter", cluster.DefaultDatacenter, "`NAME` of the cluster; nodes with different names never join each other"),
-		list("join", "comma-separated peer `ADDRESSES` of other nodes to join at the start; fails if none answers"),
-		list("retry-join", "the same, but try until one answers; a host name may stand for several `ADDRESSES`"),
-		text("join-credential-file", "", "`FILE` with USER:PASSWORD or a token with the role root, which admits this server to a cluster with authentication"),
-		text("dead-server-after", "", "remove a member that has not answered for this `TIME`, such as 72h; default: never"),
-		list("backup-dirs", "comma-separated `DIRECTORIES` where backups may be kept; default: only S3"),
+		flag("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
+		text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
+		text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+		text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
+		text("discovery", "", "etcd v2 discovery `URL` used to form a new cluster"),
+		text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
+		text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
+		flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
+		flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
+		flag("bootstrap", "create a single-member cluster; use on the first node only"),
+		number("bootstrap-expect", 0, "create the cluster once this `NUMBER` of nodes with this flag have discovered each other"),
+		text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
+		list("join", "comma-separated peer `ADDRESSES` to join at startup; exit if none responds"),
+		list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
+		text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
+		text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
+		list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
 		encryptFlag(text),
-		text("secrets-key-file", "", "`FILE` with the key of the stored secrets, from \"holdfast keygen\"; default: made when it is needed, in data-dir"),
-		text("socket-dir", "", "`DIRECTORY` of the sockets of this machine; a node only joins over HTTP if that of the cluster is the same"),
-		text("license-public-key", "", "PEM `FILE` with an Ed25519 key; licences that are sent over HTTP must be signed with it"),
-		text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "`TIME` by which the clock of a node may differ from that of the cluster which it joins over HTTP"),
-		millis("heartbeat-interval", defaultHeartbeatMillis, "longest interval between heartbeats of the leader in `MILLISECONDS`"),
-		millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` without a leader before a member starts an election"),
-		number("snapshot-count", defaultSnapshotCount, "log `ENTRIES` between snapshots; if not set, large snapshots are written less often"),
+		text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets, from \"holdfast keygen\" (default: generated in --data-dir)"),
+		text("socket-dir", "", "socket `DIRECTORY`, which must match the cluster's when joining through the bootstrap API"),
+		text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
+		text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
+		millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
+		millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` to wait for a heartbeat before starting an election"),
+		number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
 		number("history-events", kernel.DefaultHistoryEvents,
-			"`EVENTS` kept for watches with an earlier index; only used when the cluster is created"),
-		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; only used when the cluster is created; default: 2GiB, or an eighth of the memory if that is less"),
-		flag("enable-pprof", "serve Go's profiles at /debug/pprof/ on listen-ops-urls, without authentication"),
+			"number of `EVENTS` retained for watches; applies only to a new cluster"),
+		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
+		flag("enable-pprof", "serve unauthenticated Go profiles at /debug/pprof/ on the operations port"),
 	}, tlsFlags(text, flag), peerTLSFlags(text, flag), scheduleFlags(text, number), logFlags(text))
 }
 

@@ -26,10 +26,10 @@ type certificates struct {
 func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*certs.Store, error) {
 	o.Changed = func(err error) {
 		if err != nil {
-			log.Warnf("TLS for %s: the changed files are not used, and will be retried: %v", of, err)
+			log.Warnf("cannot reload the TLS files for %s, will retry: %v", of, err)
 			return
 		}
-		log.Infof("TLS for %s: the changed files are in use", of)
+		log.Infof("reloaded the TLS files for %s", of)
 	}
 	store, err := certs.Open(o)
 	if err == nil {

@@ -72,7 +72,7 @@ func applySettings(cmd *cli.Command) (notes []string, err error) {
 		r.notes = append(r.notes, "using etcd's variables "+strings.Join(r.etcdVariables, ", "))
 	}
 	if len(r.ignored) > 0 {
-		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd-flags.md")
+		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
 	}
 	if len(r.problems) > 0 {
 		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+cmd.String("data-dir"))
@@ -118,7 +118,7 @@ func (r *settingsReader) set(s setting, flag, where string) {
 	if onCommandLine(r.cmd, flag) || r.cmd.IsSet(flag) && s.from != fromCommandLine {
 		// Overriding the file is routine. In the other cases there are two names for one setting.
 		if (s.from != fromFile || flag != s.name) && s.value != formatValue(r.cmd.Value(flag)) {
-			r.notes = append(r.notes, fmt.Sprintf("%s is ignored, because --%s is set", s.label(), flag))
+			r.notes = append(r.notes, fmt.Sprintf("%s is ignored because --%s is set", s.label(), flag))
 		}
 		return
 	}
@@ -167,7 +167,7 @@ func (r *settingsReader) file(path string) []setting {
 	}
 	top, err := readConfigFile(path)
 	if err != nil {
-		r.problem("--config %s: %v; correct the file or leave the flag out", path, err)
+		r.problem("--config %s: %v; fix the file or omit the flag", path, err)
 		return nil
 	}
 	return r.section(path, top, "", true)
@@ -186,11 +186,11 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		values := []string{value.Value}
 		switch {
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
-			r.problem("%s: %s takes a value or a list of values; write it like the value of the flag", where, name)
+			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
 		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1): // etcd's sample lists all keys that way
 		case value.Tag == "!!null":
-			r.problem("%s: %s has no value; give one or leave the line out", where, name)
+			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
 			settings = append(settings, setting{name, strings.Join(values, ","), fromFile, where})
 		}
@@ -210,7 +210,7 @@ func readConfigFile(path string) (*yaml.Node, error) {
 		return nil, fmt.Errorf("read: %w", err)
 	}
 	if len(content) > maxConfigBytes {
-		return nil, fmt.Errorf("longer than %d bytes", maxConfigBytes)
+		return nil, fmt.Errorf("file exceeds %d bytes", maxConfigBytes)
 	}
 	var document yaml.Node
 	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
@@ -224,7 +224,7 @@ func readConfigFile(path string) (*yaml.Node, error) {
 			continue
 		}
 		if document.Kind != 0 {
-			return nil, fmt.Errorf("line %d begins a second YAML document", next.Line)
+			return nil, fmt.Errorf("unexpected second YAML document at line %d", next.Line)
 		}
 		document = next
 	}
@@ -233,7 +233,7 @@ func readConfigFile(path string) (*yaml.Node, error) {
 	}
 	top := document.Content[0]
 	if top.Kind != yaml.MappingNode {
-		return nil, errors.New("not a list of \"name: value\" lines")
+		return nil, errors.New(`expected a YAML mapping of "name: value" lines`)
 	}
 	// Decode finds errors that Unmarshal into a node does not, mainly duplicate names.
 	if err := document.Decode(&map[string]any{}); err != nil {

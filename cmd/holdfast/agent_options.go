@@ -163,7 +163,7 @@ func (p *optionParser) fail(flag, cause, advice string) {
 func (p *optionParser) required(flag string) string {
 	text := p.cmd.String(flag)
 	if text == "" {
-		p.fail(flag, "is empty", "set a value or leave the flag out")
+		p.fail(flag, "must not be empty", "set a value or omit the flag")
 	}
 	return text
 }
@@ -181,7 +181,7 @@ func (p *optionParser) optional(flag string) string {
 func (p *optionParser) list(flag string) []string {
 	list := splitList(formatValue(p.cmd.Value(flag)))
 	if len(list) == 0 && p.cmd.IsSet(flag) {
-		p.fail(flag, "is empty", "set a value or leave the flag out")
+		p.fail(flag, "must not be empty", "set a value or omit the flag")
 	}
 	return list
 }
@@ -189,7 +189,7 @@ func (p *optionParser) list(flag string) []string {
 func (p *optionParser) name() string {
 	name := p.required("name")
 	if cause := badName(name); cause != "" {
-		p.fail("name", cause, "choose a plain name like node1")
+		p.fail("name", cause, "use a name such as node1")
 	}
 	return name
 }
@@ -199,9 +199,9 @@ func badName(name string) string {
 	case name == "":
 		return "the name is empty"
 	case len(name) > kernel.MaxNameBytes:
-		return fmt.Sprintf("longer than %d bytes", kernel.MaxNameBytes)
+		return fmt.Sprintf("exceeds %d bytes", kernel.MaxNameBytes)
 	case strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '=' || r == ',' || r == 0x7f || r == 0xfffd }):
-		return `contains a blank, a control character, "=" or ","`
+		return `must not contain spaces, control characters, "=" or ","`
 	}
 	return ""
 }
@@ -209,7 +209,7 @@ func badName(name string) string {
 func (p *optionParser) token() string {
 	token := p.required("initial-cluster-token")
 	if len(token) > maxTokenBytes {
-		p.fail("initial-cluster-token", fmt.Sprintf("longer than %d bytes", maxTokenBytes), "shorten it")
+		p.fail("initial-cluster-token", fmt.Sprintf("exceeds %d bytes", maxTokenBytes), "use a shorter token")
 	}
 	return token
 }
@@ -220,7 +220,7 @@ func (p *optionParser) state() string {
 		p.fail("initial-cluster-state", "unknown state", "use new or existing")
 	}
 	if state == stateExisting && p.cmd.String("initial-cluster") == "" {
-		p.fail("initial-cluster-state", "no cluster is named", "name its members with --initial-cluster")
+		p.fail("initial-cluster-state", "requires --initial-cluster", "list the cluster's members in that flag")
 	}
 	return state
 }
@@ -228,7 +228,7 @@ func (p *optionParser) state() string {
 func (p *optionParser) millis(flag string) time.Duration {
 	ms := p.cmd.Uint64(flag)
 	if ms > uint64(maxElection/time.Millisecond) {
-		p.fail(flag, fmt.Sprintf("above %d milliseconds", maxElection/time.Millisecond), "decrease it")
+		p.fail(flag, fmt.Sprintf("must be at most %d milliseconds", maxElection/time.Millisecond), "use a smaller value")
 		return maxElection
 	}
 	return time.Duration(ms) * time.Millisecond
@@ -236,11 +236,11 @@ func (p *optionParser) millis(flag string) time.Duration {
 
 func (p *optionParser) checkTimes(heartbeat, election time.Duration) {
 	if heartbeat < minHeartbeat {
-		p.fail("heartbeat-interval", fmt.Sprintf("below %d milliseconds", minHeartbeat/time.Millisecond), "increase it")
+		p.fail("heartbeat-interval", fmt.Sprintf("must be at least %d milliseconds", minHeartbeat/time.Millisecond), "use a larger value")
 	}
 	if election < minElectionHeartbeats*heartbeat {
 		p.fail("election-timeout",
-			fmt.Sprintf("below %d heartbeat intervals (%d ms)", minElectionHeartbeats, heartbeat/time.Millisecond),
+			fmt.Sprintf("must be at least %d heartbeat intervals (%d ms each)", minElectionHeartbeats, heartbeat/time.Millisecond),
 			fmt.Sprintf("set it to at least %d", minElectionHeartbeats*heartbeat/time.Millisecond))
 	}
 }
@@ -254,9 +254,9 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	d, err := parseDuration(text, 0)
 	switch {
 	case err != nil:
-		p.fail(flag, "not a time", "write it like 72h or 30m")
+		p.fail(flag, "invalid duration", "use a value such as 72h or 30m")
 	case d < minDeadServerAfter:
-		p.fail(flag, fmt.Sprintf("below %v, a restart could cost the membership", minDeadServerAfter), "increase it or leave it out")
+		p.fail(flag, fmt.Sprintf("must be at least %v, or a member could be removed while it restarts", minDeadServerAfter), "use a larger value or omit the flag")
 	}
 	return d
 }
@@ -269,7 +269,7 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		p.fail(flag, err.Error(), "name a file that this user can read")
+		p.fail(flag, err.Error(), "specify a readable file")
 		return nil
 	}
 	block, _ := pem.Decode(text)
@@ -279,7 +279,7 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
 	public, ok := key.(ed25519.PublicKey)
 	if err != nil || !ok {
-		p.fail(flag, "the file has no Ed25519 public key in PEM", "make one with: openssl pkey -in PRIVATE -pubout")
+		p.fail(flag, "the file does not contain a PEM-encoded Ed25519 public key", "create one with: openssl pkey -in PRIVATE -pubout")
 	}
 	return public
 }
@@ -288,7 +288,7 @@ func (p *optionParser) maxClockOffset() time.Duration {
 	const flag = "max-clock-offset"
 	d, err := parseDuration(p.required(flag), time.Second)
 	if err != nil || d <= 0 {
-		p.fail(flag, "not a time above 0", "write it like 10s")
+		p.fail(flag, "must be a positive duration", "use a value such as 10s")
 	}
 	return d
 }
@@ -301,8 +301,8 @@ func (p *optionParser) snapshotCount() uint64 {
 	}
 	entries := p.cmd.Uint64("snapshot-count")
 	if entries < minSnapshotCount {
-		p.fail("snapshot-count", fmt.Sprintf("below %d, a snapshot would cost more than the log", minSnapshotCount),
-			"increase it or leave it out")
+		p.fail("snapshot-count", fmt.Sprintf("must be at least %d", minSnapshotCount),
+			"use a larger value or omit the flag")
 	}
 	return entries
 }
@@ -314,7 +314,7 @@ func (p *optionParser) historyEvents() int {
 	}
 	events := p.cmd.Uint64("history-events")
 	if events < kernel.MinHistoryEvents || events > kernel.MaxHistoryEvents {
-		p.fail("history-events", fmt.Sprintf("outside %d..%d", kernel.MinHistoryEvents, kernel.MaxHistoryEvents), "use a number in this range")
+		p.fail("history-events", fmt.Sprintf("must be between %d and %d", kernel.MinHistoryEvents, kernel.MaxHistoryEvents), "use a number in this range")
 		return kernel.MinHistoryEvents
 	}
 	return int(events)
@@ -330,7 +330,7 @@ func (p *optionParser) urls(flag string) []string {
 		}
 		u, err := parse(text)
 		if err != nil {
-			p.fail(flag, err.Error(), "write it as http://HOST:PORT")
+			p.fail(flag, err.Error(), "use the form http://HOST:PORT")
 			return nil
 		}
 		if !slices.Contains(list, u) {
@@ -338,7 +338,7 @@ func (p *optionParser) urls(flag string) []string {
 		}
 	}
 	if len(list) > maxURLs {
-		p.fail(flag, fmt.Sprintf("more than %d addresses", maxURLs), "list fewer")
+		p.fail(flag, fmt.Sprintf("more than %d addresses", maxURLs), "shorten the list")
 	}
 	return list
 }
@@ -365,8 +365,8 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 	}
 	for _, text := range list {
 		if ip := net.ParseIP(urlHost(text)); ip != nil && ip.IsUnspecified() {
-			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, others need a specific address", listenFlag),
-				"set --"+flag+" to an address they can reach")
+			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag),
+				"set --"+flag+" to an address that is reachable from other machines")
 		}
 	}
 	return list
@@ -378,7 +378,7 @@ func (p *optionParser) only(flag string, list []string) string {
 		return "" // an error is already recorded
 	}
 	if len(list) > 1 {
-		p.fail(flag, "a member has only one peer URL", "give a single URL")
+		p.fail(flag, "a member can have only one peer URL", "specify a single URL")
 	}
 	return list[0]
 }
@@ -400,10 +400,10 @@ func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.I
 	self := slices.IndexFunc(members, func(m cluster.InitialMember) bool { return m.Name == name })
 	switch {
 	case self < 0:
-		p.fail(flag, fmt.Sprintf("this member, --name %s, is not in it", name), "add it or correct --name")
+		p.fail(flag, fmt.Sprintf("does not include this member (--name %s)", name), "add the member or check --name")
 	case members[self].PeerURL != peerURL && !cluster.HasMember(dataDir): // one that has moved may keep its flags
-		p.fail(flag, fmt.Sprintf("it has %s=%s, but this member advertises %s", name, members[self].PeerURL, peerURL),
-			"make it equal to --initial-advertise-peer-urls")
+		p.fail(flag, fmt.Sprintf("lists %s=%s, but this member advertises %s", name, members[self].PeerURL, peerURL),
+			"use the same URL in --initial-advertise-peer-urls")
 	}
 	return members
 }
@@ -417,11 +417,11 @@ func (p *optionParser) discovery() *url.URL {
 	}
 	u, err := client.ParseURL(strings.TrimRight(text, "/"))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Path == "" || u.RawQuery != "" {
-		p.fail(flag, "not the URL of a token", "write it as http://HOST:PORT/v2/keys/discovery/TOKEN")
+		p.fail(flag, "invalid discovery URL", "use the form http://HOST:PORT/v2/keys/discovery/TOKEN")
 		return nil
 	}
 	if p.cmd.IsSet("initial-cluster") {
-		p.fail(flag, "--initial-cluster is given, too", "choose one of the two")
+		p.fail(flag, "cannot be combined with --initial-cluster", "remove one of the flags")
 	}
 	return u
 }
@@ -431,15 +431,15 @@ func parseInitialCluster(text string) (members []cluster.InitialMember, advice s
 	for _, entry := range splitList(text) {
 		m, err := parseInitialMember(entry)
 		if err != nil {
-			return nil, "write NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
+			return nil, "use the form NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
 		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.Name == m.Name || o.PeerURL == m.PeerURL }) {
-			return nil, "list each member once", fmt.Errorf("%s=%s repeats a name or an address", m.Name, m.PeerURL)
+			return nil, "list each member once", fmt.Errorf("%s=%s has a duplicate name or address", m.Name, m.PeerURL)
 		}
 		members = append(members, m)
 	}
 	if len(members) > maxInitialMembers {
-		return nil, "list fewer", fmt.Errorf("%d members, the limit is %d", len(members), maxInitialMembers)
+		return nil, "shorten the list", fmt.Errorf("%d members exceed the limit of %d", len(members), maxInitialMembers)
 	}
 	return members, "", nil
 }
@@ -458,7 +458,7 @@ func parseInitialMember(entry string) (cluster.InitialMember, error) {
 	}
 	peerURL = plainPeerURL(peerURL)
 	if ip := net.ParseIP(urlHost(peerURL)); ip != nil && ip.IsUnspecified() {
-		return cluster.InitialMember{}, fmt.Errorf("%q is not an address that others can reach", entry)
+		return cluster.InitialMember{}, fmt.Errorf("%q is not a routable address", entry)
 	}
 	return cluster.InitialMember{Name: name, PeerURL: peerURL}, nil
 }
@@ -492,7 +492,7 @@ func parseAddress(text string) (string, error) {
 		return "", fmt.Errorf("%q is not an http URL", text)
 	}
 	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return "", fmt.Errorf("%q has more than host and port", text)
+		return "", fmt.Errorf("%q must contain only a scheme, host and port", text)
 	}
 	if err := checkPort(u); err != nil {
 		return "", fmt.Errorf("%q: %w", text, err)
@@ -508,7 +508,7 @@ func checkPort(u *url.URL) error {
 		return errors.New("the port is missing")
 	}
 	if _, err := strconv.ParseUint(u.Port(), 10, 16); err != nil {
-		return fmt.Errorf("%s is not a port", u.Port())
+		return fmt.Errorf("invalid port %s", u.Port())
 	}
 	return nil
 }

@@ -39,12 +39,12 @@ func (s *service) reload() {
 	const what = "configuration"
 	file := s.settings["config"]
 	if file == "" {
-		s.log.Infof("%s: nothing to read again: no file is in use; start with --config FILE", what)
+		s.log.Infof("%s: nothing to reload because the node was started without --config", what)
 		return
 	}
 	found, err := rereadOptions()
 	if err != nil {
-		s.log.Warnf("%s: nothing has changed: %v", what, err)
+		s.log.Warnf("%s: reload failed, keeping the current settings: %v", what, err)
 		return
 	}
 	// The lines about the changes are written if the old or the new level lets them through.
@@ -62,21 +62,21 @@ func (s *service) reload() {
 			values = ""
 		}
 		if !s.change(name, &found) {
-			advice := "restart this node to use it"
+			advice := "restart this node to apply the change"
 			switch name {
 			case kernel.SettingQuota:
-				advice = "it only applies to a new cluster; run: holdfast quota set SIZE"
+				advice = "this setting only applies to a new cluster; run: holdfast quota set SIZE"
 			case kernel.SettingHistoryEvents:
-				advice = "it only applies to a new cluster"
+				advice = "this setting only applies to a new cluster"
 			}
-			s.log.Warnf("%s: --%s has changed%s in %s; %s", what, name, values, file, advice)
+			s.log.Warnf("%s: --%s changed%s in %s; %s", what, name, values, file, advice)
 			continue
 		}
 		s.settings[name] = now
-		s.log.Infof("%s: --%s changes%s", what, name, values)
+		s.log.Infof("%s: changed --%s%s", what, name, values)
 	}
 	if changes == 0 {
-		s.log.Infof("%s: read %s again: nothing has changed", what, file)
+		s.log.Infof("%s: reloaded %s with no changes", what, file)
 	}
 }
 

@@ -116,15 +116,15 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	}
 	waiting := func(a *cluster.Agent) {
 		service.waiting.Store(a)
-		log.Infof("holdfast %s: %q: no cluster yet: %s", program.Version, o.Name, ports)
+		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
 		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) {
-			log.Warnf("until it has a cluster, this server obeys whoever reaches it first: see docs/bootstrap-http.md")
+			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
 	}
 	// The deferred call comes before that of stop, which would look like a signal.
 	defer context.AfterFunc(ctx, func() {
 		if service.member.Load() != nil {
-			log.Infof("stopping: received a signal; the member stays in its cluster")
+			log.Infof("stopping: received a signal; this node remains a member of the cluster")
 		} else {
 			log.Infof("stopping: received a signal")
 		}
@@ -208,7 +208,7 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 		Fatal: func(err error) {
 			// The log cannot be written or read. A write that hangs may still reach the disk later.
 			// So the member must stop answering its peers at once, without draining.
-			log.Errorf("fatal: %v; the process ends: see docs/recovery.md", err)
+			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
 			os.Exit(1)
 		},
 	}
@@ -242,7 +242,7 @@ func listenAll(network, secured transport.Network, urls []string, flag string) (
 		}
 		l, err := at.Listen(listenAddr(u))
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("%s %s: %w; stop what uses the port, or choose another", flag, u, err), closeAll(list))
+			return nil, errors.Join(fmt.Errorf("%s %s: %w; stop the process that is using the port, or choose another port", flag, u, err), closeAll(list))
 		}
 		list = append(list, l)
 	}

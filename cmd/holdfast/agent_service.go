@@ -58,7 +58,7 @@ func startService(ctx context.Context, log *logs.Logger, settings map[string]str
 	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
 	go s.run(ctx, hangups)
 	if interval, err := daemon.SdWatchdogEnabled(false); err != nil {
-		log.Warnf("watchdog: WATCHDOG_USEC or WATCHDOG_PID in the environment: %v; correct the unit", err)
+		log.Warnf("watchdog: invalid WATCHDOG_USEC or WATCHDOG_PID: %v; check the systemd unit", err)
 	} else if interval > 0 {
 		go s.feedWatchdog(ctx, interval/3)
 	}
@@ -76,7 +76,7 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 		case <-hangups:
 			s.tell(daemon.SdNotifyReloading, strings.TrimSpace(daemon.SdNotifyMonotonicUsec()))
 			if err := s.audit.reopen(); err != nil {
-				s.log.Warnf("audit log: it goes on in the file from before: %v", err)
+				s.log.Warnf("cannot reopen the audit log, still writing to the previous file: %v", err)
 			}
 			for _, store := range s.files.stores {
 				store.Reload()
@@ -115,8 +115,8 @@ func (s *service) look(tick *time.Ticker) {
 		s.logUsage(m.Replica().Usage())
 		if s.openPeerPort && m.Replica().Applied().Access.Enabled {
 			s.openPeerPort = false
-			s.log.Warnf("authentication is on, but the peer port requires no credential, so anyone who can reach it has root's permissions; " +
-				"use --encrypt or peer certificates: see docs/tls.md")
+			s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
+				"use --encrypt or peer certificates (see docs/tls.md)")
 		}
 	}
 	ready, status := s.describe()
@@ -144,12 +144,12 @@ func (s *service) logUsage(u kernel.Usage) {
 		s.quota = u.Quota
 		s.log.Infof("quota: the store uses %s of %s", formatSize(u.Size), formatSize(u.Quota))
 		if u.Quota > s.memory.MaxQuota() {
-			s.log.Warnf("quota: %s does not fit in this node's %s of memory, so clients can make it run out of memory; add memory, or run: holdfast quota set %dMiB",
+			s.log.Warnf("quota: %s is too large for this node's %s of memory, so the node can run out of memory; add memory, or run: holdfast quota set %dMiB",
 				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
 		}
 	}
 	if 100*u.Size/u.Quota >= replica.QuotaWarnPercent {
-		s.log.Fault("quota: the store is nearly full", fmt.Sprintf("it uses %s of %s; see holdfast du", formatSize(u.Size), formatSize(u.Quota)))
+		s.log.Fault("quota: the store is nearly full", fmt.Sprintf(`%s of %s used; run "holdfast du" to find the largest keys`, formatSize(u.Size), formatSize(u.Quota)))
 	} else {
 		s.log.Over("quota: the store is nearly full")
 	}
@@ -162,24 +162,24 @@ func (s *service) describe() (ready bool, status string) {
 		a := s.waiting.Load()
 		switch {
 		case a == nil:
-			return false, "reading the log and snapshot"
+			return false, "loading the snapshot and log"
 		case len(a.ServerURLs()) > 0:
-			return true, "passing requests on to the servers"
+			return true, "forwarding requests to the members"
 		}
 		return true, a.Lacks()
 	}
 	state := m.Replica().Status()
 	switch {
 	case state.Diverged:
-		return true, "members have different states: see docs/recovery.md"
+		return true, "member states have diverged; see docs/troubleshooting.md"
 	case !state.Ready:
-		return false, "waiting for a leader, to catch up with it"
+		return false, "waiting to catch up with a leader"
 	case !m.Replica().Votes():
 		return false, "waiting to become a voter"
 	case state.LeaderID == 0:
-		return true, "no leader is known: only reads are served"
+		return true, "no leader; serving reads only"
 	}
-	return true, fmt.Sprintf("serving clients as %s of term %d", state.State, state.Term)
+	return true, fmt.Sprintf("serving clients as %s in term %d", state.State, state.Term)
 }
 
 // feedWatchdog tells the service manager again and again that this process makes progress. If a part of the
@@ -202,6 +202,6 @@ func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 
 func (s *service) tell(lines ...string) {
 	if _, err := daemon.SdNotify(false, strings.Join(lines, "\n")); err != nil {
-		s.log.Fault("service manager: not reached", err)
+		s.log.Fault("cannot notify the service manager", err)
 	}
 }

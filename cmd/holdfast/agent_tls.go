@@ -25,15 +25,15 @@ var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.Ve
 // tlsFlags are those of etcd for TLS between clients and this node. text and flag make a flag.
 func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("cert-file", "", "PEM `FILE` with the certificate of this node, for https:// in listen-client-urls and listen-ops-urls"),
-		text("key-file", "", "PEM `FILE` with the key of cert-file"),
-		text("trusted-ca-file", "", "PEM `FILE` with the authorities of clients and of the other members; clients then need a certificate"),
-		flag("client-cert-auth", "the common name of a client's certificate is the name of its user"),
-		text("client-crl-file", "", "`FILE` with the revoked certificates of clients (CRL)"),
-		flag("auto-tls", "make a self-signed certificate in data-dir, if there is no cert-file"),
-		text("cipher-suites", "", "comma-separated `NAMES` of cipher suites for TLS 1.2; default: all that are secure"),
-		text("cert-expiry-warning", defaultExpiryWarning.String(), "warn and report degraded this `TIME` before a certificate expires; lower it for short-lived certificates"),
-		text("tls-min-version", "TLS1.2", "least `VERSION` of TLS: TLS1.2 or TLS1.3"),
+		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
+		text("key-file", "", "PEM private key `FILE` for --cert-file"),
+		text("trusted-ca-file", "", "PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
+		flag("client-cert-auth", "authenticate clients as the user in their certificate's common name"),
+		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
+		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
+		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
+		text("cert-expiry-warning", defaultExpiryWarning.String(), "log a warning and report degraded health this `DURATION` before a certificate expires"),
+		text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
 	}
 }
 
@@ -55,18 +55,18 @@ func (p *optionParser) tlsOptions(o *agentOptions) {
 	}
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
-		p.fail("cert-file", "--key-file is missing", "name the key of this certificate, too")
+		p.fail("cert-file", "--key-file is missing", "specify the certificate's private key")
 	case t.KeyFile != "" && t.CertFile == "":
-		p.fail("key-file", "--cert-file is missing", "name the certificate of this key, too")
+		p.fail("key-file", "--cert-file is missing", "specify the matching certificate")
 	case p.cmd.Bool("client-cert-auth") && t.CAFile == "":
-		p.fail("client-cert-auth", "no authority is trusted, so no client could connect", "name one with --trusted-ca-file")
+		p.fail("client-cert-auth", "requires a trusted CA", "set --trusted-ca-file")
 	case t.CRLFile != "" && t.CAFile == "":
-		p.fail("client-crl-file", "clients need no certificate", "name their authority with --trusted-ca-file")
+		p.fail("client-crl-file", "has no effect unless client certificates are required", "set --trusted-ca-file")
 	case usesTLS && t.CertFile == "" && !o.AutoTLS:
-		p.fail("listen-client-urls", "https:// needs a certificate",
-			`name one with --cert-file and --key-file, or let this node make one with --auto-tls; "holdfast cert" makes them, too`)
+		p.fail("listen-client-urls", "https:// requires a certificate",
+			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
 	case o.AutoTLS && !usesTLS:
-		p.fail("auto-tls", "nothing listens with TLS", "write https:// in --listen-client-urls")
+		p.fail("auto-tls", "no listener uses TLS", "use https:// in --listen-client-urls")
 	}
 }
 
@@ -74,7 +74,7 @@ func (p *optionParser) tlsOptions(o *agentOptions) {
 func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
 	d, err := parseDuration(p.cmd.String(flag), 0)
 	if err != nil || d < minimum {
-		p.fail(flag, fmt.Sprintf("not a duration of at least %v", minimum), "write it like 72h or 30m")
+		p.fail(flag, fmt.Sprintf("must be a duration of at least %v", minimum), "use a value such as 72h or 30m")
 	}
 	return d
 }
@@ -94,7 +94,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 	const flag = "cipher-suites"
 	names := p.list(flag)
 	if len(names) > 0 && p.tlsVersion() == tls.VersionTLS13 {
-		p.fail(flag, "TLS 1.3 has no choice", "leave it out, or lower --tls-min-version")
+		p.fail(flag, "TLS 1.3 cipher suites are not configurable", "omit the flag or lower --tls-min-version")
 	}
 	suites := tls.CipherSuites()
 	for _, name := range names {
@@ -105,7 +105,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 			for _, s := range suites {
 				known = append(known, s.Name)
 			}
-			p.fail(flag, name+" is unknown or insecure", "choose of "+strings.Join(known, ","))
+			p.fail(flag, name+" is unknown or insecure", "choose from "+strings.Join(known, ","))
 			return nil
 		}
 		ids = append(ids, suites[i].ID) // those of TLS 1.3 are always enabled
@@ -132,7 +132,7 @@ func (c *certificates) clientTLS(o *agentOptions, network transport.Network, log
 		Server: store.Server, Client: store.Client,
 		Refused: func(peer net.Addr, cause error) {
 			host, _, _ := net.SplitHostPort(peer.String())
-			log.Warnf("a client at %s is refused: %v", host, cause)
+			log.Warnf("rejected a client connection from %s: %v", host, cause)
 		},
 	}), nil
 }
@@ -171,7 +171,7 @@ func selfSigned(o *agentOptions, to *certs.Options) error {
 // warnPlain says how to protect what others in the network can read.
 func warnPlain(o *agentOptions, log *logs.Logger) {
 	if o.TLS.CertFile != "" && !slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), isHTTPS) {
-		log.Warnf("--cert-file is set, but clients connect without TLS; write https:// in --listen-client-urls")
+		log.Warnf("--cert-file is set, but no client URL uses TLS; use https:// in --listen-client-urls")
 	}
 	urls := o.ListenClientURLs
 	if o.PeerTLSUse == "" {
@@ -179,16 +179,15 @@ func warnPlain(o *agentOptions, log *logs.Logger) {
 	}
 	if o.PeerTLSUse != peerTLSRequire && o.Mode != cluster.Client && slices.ContainsFunc(o.ListenClientURLs, isHTTPS) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values can be replicated in clear text; " +
-			"use --peer-auto-tls with --encrypt, or peer certificates: see docs/tls.md")
+			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
 	}
 	for _, u := range urls {
 		ip := net.ParseIP(urlHost(u))
 		if isHTTPS(u) || ip == nil || ip.IsLoopback() {
 			continue
 		}
-		log.Warnf("%s is open to the network without TLS: others can read and change what it carries; make certificates with "+
-			"\"holdfast cert\", write https:// in --listen-client-urls and --listen-peer-urls, and add "+
-			"--cert-file FILE --key-file FILE --trusted-ca-file FILE --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE: see docs/tls.md", u)
+		log.Warnf("%s is exposed to the network without TLS, so its traffic can be read and modified; "+
+			`create certificates with "holdfast cert", use https:// in --listen-client-urls and --listen-peer-urls, and add --cert-file FILE --key-file FILE --trusted-ca-file FILE --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE (see docs/tls.md)`, u)
 		return
 	}
 }

@@ -48,7 +48,7 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 func parseFile(name string) (place, error) {
 	p, err := parsePlace(name)
 	if p.bucket != "" && (p.path == "" || strings.HasSuffix(p.path, "/")) {
-		err = errors.New("the URL has no file name; write it like s3://bucket/path/store.snap")
+		err = errors.New("the URL has no file name; use the form s3://bucket/path/store.snap")
 	}
 	return p, err
 }
@@ -92,7 +92,7 @@ func download(ctx context.Context, from place) (*os.File, error) {
 // fileAdvice returns advice for a local archive, or what to check for one in a bucket.
 func fileAdvice(name, advice string) string {
 	if p, _ := parsePlace(name); p.bucket != "" {
-		return "check the URL and the AWS settings of this shell: see docs/s3.md"
+		return "check the URL and your AWS settings (see docs/backup.md)"
 	}
 	return advice
 }
@@ -141,7 +141,7 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 	}
 	file, err := copyToTemporary(from)
 	if err != nil {
-		return nil, fmt.Errorf("copy it to %s: %v", os.TempDir(), plainPath(err)) // the callers keep only the cause of a PathError
+		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err)) // the callers keep only the cause of a PathError
 	}
 	return file, nil
 }

@@ -21,7 +21,7 @@ type atomicFile struct {
 // createAtomicFile creates a file that is to be called name. If that is a link, the file is to be what it leads to.
 func createAtomicFile(name string) (*atomicFile, error) {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, errors.New("it exists and is not a regular file")
+		return nil, errors.New("not a regular file")
 	}
 	name, err := files.Target(name)
 	if err != nil {

@@ -47,7 +47,7 @@ func (a *auditLog) reopen() error {
 	}
 	file, err := os.OpenFile(a.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("agent: --audit-log: %w; name a file that the agent can write", err)
+		return fmt.Errorf("agent: --audit-log: %w; specify a writable file", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

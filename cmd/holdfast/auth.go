@@ -16,11 +16,11 @@ import (
 func authCommand() *cli.Command {
 	return &cli.Command{
 		Name: "auth", Category: categoryCluster,
-		Usage: "enable, disable and show authentication",
+		Usage: "manage authentication",
 		Commands: []*cli.Command{
-			{Name: "enable", Usage: "check the permissions of all requests; the user root must exist", Action: authAction(http.MethodPut)},
-			{Name: "disable", Usage: "allow all requests again", Action: authAction(http.MethodDelete)},
-			{Name: "status", Usage: "show whether authentication is enabled, and what guests can access", Action: authAction(http.MethodGet)},
+			{Name: "enable", Usage: "enable authentication; the root user must exist", Action: authAction(http.MethodPut)},
+			{Name: "disable", Usage: "disable authentication", Action: authAction(http.MethodDelete)},
+			{Name: "status", Usage: "show the authentication status and guest access", Action: authAction(http.MethodGet)},
 		},
 	}
 }

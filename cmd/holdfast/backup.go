@@ -35,13 +35,13 @@ const listTimeout = 5 * time.Minute
 func backupCommand() *cli.Command {
 	return &cli.Command{
 		Name: "backup", Category: categoryCluster,
-		Usage: "save tables (top-level directories) in a directory or bucket",
+		Usage: "back up tables (top-level directories)",
 		Commands: []*cli.Command{{
-			Name: "create", Usage: "save all tables, or some", Action: backupCreate,
-			Description: "The first of --endpoints that responds writes the files, so file:// is on its\n" +
-				"machine, in one of its --backup-dirs. All tables are saved as they are at one\n" +
-				"moment. Nothing is ever overwritten. The exit code is 0 only if all tables are saved.\n\n" +
-				"Users, roles, tokens, secrets and whether authentication is on are not saved.\n" +
+			Name: "create", Usage: "back up all or selected tables", Action: backupCreate,
+			Description: "The first endpoint that responds writes the backup, so a file:// location refers to that\n" +
+				"machine and must be inside its --backup-dirs. All tables are saved from the same point in\n" +
+				"time. Existing backups are never overwritten. The exit code is 0 only if every table is saved.\n\n" +
+				"Table backups do not include users, roles, tokens, secrets or the authentication setting.\n" +
 				"For a complete backup, use \"holdfast snapshot save\".",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the new backup", Required: true, Local: true},
@@ -49,20 +49,20 @@ func backupCommand() *cli.Command {
 				tablesFlag("save"),
 			},
 		}, {
-			Name: "list", Usage: "list the backups at a location and below it, the newest last", Action: backupList,
+			Name: "list", Usage: "list the backups under a location, oldest first", Action: backupList,
 			Flags: []cli.Flag{locationFlag()},
 		}, {
-			Name: "status", Usage: "show the running backup of a member, or its last one", Action: backupStatus,
+			Name: "status", Usage: "show a member's current or most recent backup", Action: backupStatus,
 		}},
 	}
 }
 
 func locationFlag() *cli.StringFlag {
-	return &cli.StringFlag{Name: "location", Usage: "`URL` of the place: file:///srv/backup or s3://bucket/path", Required: true, Local: true}
+	return &cli.StringFlag{Name: "location", Usage: "file:// or s3:// `URL` of the backups", Required: true, Local: true}
 }
 
 func tablesFlag(verb string) cli.Flag {
-	return &listFlag{Name: "tables", Config: parseList, Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " has the keys directly below /", Local: true}
+	return &listFlag{Name: "tables", Config: parseList, Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " holds the top-level keys", Local: true}
 }
 
 func backupCreate(ctx context.Context, cmd *cli.Command) error {
@@ -87,7 +87,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 			missing = append(missing, t.Name+": "+t.Error)
 		}
 	}
-	return fail("backup create", request.BackupID, errors.New("saved without "+strings.Join(missing, ", ")), "correct --tables, and choose another --backup-id")
+	return fail("backup create", request.BackupID, errors.New("some tables were not saved: "+strings.Join(missing, ", ")), "check --tables and retry with a new --backup-id")
 }
 
 // printWarnings prints a member's warnings to the standard error. With --json they are part of the result.
@@ -239,9 +239,9 @@ func backupStatus(ctx context.Context, cmd *cli.Command) error {
 		return printRaw(cmd.Root().Writer, body)
 	}
 	if p.Status == "" {
-		return write(cmd.Root().Writer, []byte("This member has made no backup since its start\n"))
+		return write(cmd.Root().Writer, []byte("This member has not created a backup since it started\n"))
 	}
-	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, begun %s\n", p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
+	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n", p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
 	if p.Error != "" {
 		text = fmt.Appendf(text, "%s\n", p.Error)
 	}

@@ -21,21 +21,22 @@ func restoreCommand() *cli.Command {
 	location.Required = false // --cancel has none
 	return &cli.Command{
 		Name: "restore", Category: categoryCluster, Action: restore,
-		Usage: "restore tables from a backup that \"holdfast backup create\" made",
-		Description: "The backup is checked to its end first. Then each table changes at one moment, on all\n" +
-			"members. Watches end: their clients have to read again. The exit code is 0 only if all\n" +
-			"tables are restored or skipped. If the member that restores is killed, it goes on after\n" +
-			"its restart, and from a bucket the leader goes on in its place. To replace the whole store, see: holdfast snapshot restore",
+		Usage: "restore tables from a table backup",
+		Description: "The whole backup is verified first. Each table is then replaced atomically on all members.\n" +
+			"Watches are closed, and their clients must read the keys again. The exit code is 0 only if\n" +
+			"every table is restored or skipped. If the restoring member crashes, it resumes when it\n" +
+			"restarts; a restore from S3 is resumed by the leader.\n\n" +
+			"To replace the entire store, use \"holdfast snapshot restore\".",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the backup", Local: true},
 			location,
 			tablesFlag("restore"),
 			&cli.StringFlag{
 				Name: "mode", Value: backup.FailIfExists, Local: true,
-				Usage: "what to do with tables that exist, a `MODE`: " + strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
+				Usage: "`MODE` for existing tables: " + strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
 			},
-			&cli.BoolFlag{Name: "no-wait", Usage: "do not wait until the tables are restored", Local: true},
-			&cli.BoolFlag{Name: "cancel", Usage: "end the restore that is under way; tables that it has not reached stay as they are", Local: true},
+			&cli.BoolFlag{Name: "no-wait", Usage: "return once the restore has started", Local: true},
+			&cli.BoolFlag{Name: "cancel", Usage: "cancel the running restore, leaving the remaining tables unchanged", Local: true},
 		},
 	}
 }
@@ -65,7 +66,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		if outputFormat(cmd) == formatJSON {
 			return printRaw(cmd.Root().Writer, body)
 		}
-		return write(cmd.Root().Writer, fmt.Appendf(nil, "The restore of %d tables has begun\n", len(started.Tables)))
+		return write(cmd.Root().Writer, fmt.Appendf(nil, "Started restoring %d tables\n", len(started.Tables)))
 	}
 	p, err := awaitRestore(ctx, cmd, &started)
 	if err != nil {
@@ -74,7 +75,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err := printRestore(cmd, p); err != nil || p.Status == backup.Completed {
 		return err
 	}
-	return fail("restore", request.BackupID, errors.New("not all tables were restored"), "restore those that failed with --tables")
+	return fail("restore", request.BackupID, errors.New("not all tables were restored"), "retry the failed tables with --tables")
 }
 
 func printRestore(cmd *cli.Command, p *backup.RestoreProgress) error {
@@ -87,7 +88,7 @@ func printRestore(cmd *cli.Command, p *backup.RestoreProgress) error {
 func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 	for _, name := range []string{"backup-id", "location", "tables", "mode", "no-wait"} {
 		if cmd.IsSet(name) {
-			return program.Usage(cmd, "--cancel ends the only restore; leave out --%s", name)
+			return program.Usage(cmd, "--cancel cannot be combined with --%s", name)
 		}
 	}
 	var ended backup.RestoreProgress
@@ -115,18 +116,18 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
 			return p, nil
 		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
-			return nil, fail("restore", c.Endpoints()[0], errors.New("another restore has followed, and only its result is kept"), "look at the tables")
+			return nil, fail("restore", c.Endpoints()[0], errors.New("the result is no longer available because another restore has started"), "check the contents of the tables")
 		case err == nil:
 			heard = time.Now()
 		case time.Since(heard) > awaitTime:
-			return nil, fail("restore", c.Endpoints()[0], err, "the restore may go on: see it with: holdfast status")
+			return nil, fail("restore", c.Endpoints()[0], err, "the restore may still be running; check with: holdfast status")
 		default:
 			c.Next()
 		}
 		select {
 		case <-time.After(progressInterval):
 		case <-ctx.Done():
-			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore continues; check it with: holdfast status")
+			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore is still running; check with: holdfast status")
 		}
 	}
 }

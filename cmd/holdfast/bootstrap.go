@@ -28,17 +28,17 @@ const (
 // bootstrapCommand does from the command line what scripts do with Redis Enterprise's API.
 func bootstrapCommand() *cli.Command {
 	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
-	name := text(flagClusterName, "`NAME` of the cluster, at most 64 characters")
-	node := &listFlag{Name: flagNode, Config: parseList, Usage: "peer `ADDRESS` of a node of the cluster; may be repeated", Local: true}
-	file := &cli.StringFlag{Name: flagFile, Usage: "archive `FILE` of \"holdfast snapshot save\", on the node's machine", TakesFile: true, Local: true}
-	uid := &numberFlag{Name: flagUID, Config: parseNumber, Usage: "`NUMBER` of the lost node whose place this one takes", Local: true}
+	name := text(flagClusterName, "cluster `NAME`, at most 64 characters")
+	node := &listFlag{Name: flagNode, Config: parseList, Usage: "peer `ADDRESS` of an existing member; may be repeated", Local: true}
+	file := &cli.StringFlag{Name: flagFile, Usage: "snapshot `FILE` on the node", TakesFile: true, Local: true}
+	uid := &numberFlag{Name: flagUID, Config: parseNumber, Usage: "`UID` of the lost node to replace", Local: true}
 	common := []cli.Flag{
-		text("rack-id", "`RACK` of the node, in a rack-aware cluster"),
-		text("persistent-path", "`DIRECTORY` for the log and snapshots, on the node's machine; default: in its --data-dir"),
-		text("ephemeral-path", "`DIRECTORY` for what may be deleted; the same"),
+		text("rack-id", "`RACK` of the node"),
+		text("persistent-path", "`DIRECTORY` on the node for the log and snapshots (default: in --data-dir)"),
+		text("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
 	}
-	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "every node has to name its rack", Local: true}
-	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "the node may be in another rack than the one that it replaces", Local: true}
+	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "require a rack ID on every node", Local: true}
+	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "allow a different rack than the replaced node's", Local: true}
 	action := func(verb, usage, about string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: verb, Usage: usage, Description: about, Flags: slices.Concat(flags, common), Action: func(ctx context.Context, cmd *cli.Command) error {
 			return bootstrapNode(ctx, cmd, verb)
@@ -46,16 +46,16 @@ func bootstrapCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "bootstrap", Category: categoryCluster,
-		Usage: "bring up a cluster over HTTP, as Redis Enterprise does it",
-		Description: "Start each agent with --server. It waits to be told what to do. The node is the one\n" +
-			"at --endpoints. --username is the administrator of the cluster.",
+		Usage: "form a cluster through the Redis Enterprise bootstrap API",
+		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
+			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{
-			{Name: "status", Usage: "show the state of a node", Action: bootstrapStatus},
-			action("create", "make a new cluster of a node", "The --username becomes the first administrator. From then on every client needs credentials.", name, rackAware),
-			action("join", "make a node a member of a cluster", "", name, node, uid, override),
-			action("recover", "make a new cluster of a node, with all that an archive has", "The other nodes join it then with their old --uid.", name, file, uid),
+			{Name: "status", Usage: "show a node's bootstrap state", Action: bootstrapStatus},
+			action("create", "create a cluster on a node", "The user given by --username becomes the first administrator, and authentication is enabled.", name, rackAware),
+			action("join", "add a node to a cluster", "", name, node, uid, override),
+			action("recover", "create a cluster from a snapshot", "The other nodes then join with their previous --uid.", name, file, uid),
 			{
-				Name: "validate", Usage: "check what an action would find, and change nothing", ArgsUsage: "create|join|recover",
+				Name: "validate", Usage: "check an action without applying it", ArgsUsage: "create|join|recover",
 				Flags:  slices.Concat([]cli.Flag{name, node, file, uid, rackAware, override}, common),
 				Action: validateBootstrap,
 			},
@@ -66,7 +66,7 @@ func bootstrapCommand() *cli.Command {
 // startBootstrap sends an action for the flags to the node. verb is the action without "_cluster".
 func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
 	if verb == "create" && cmd.String("username") == "" {
-		return nil, program.Usage(cmd, "nobody could use the cluster; name the first administrator with --username")
+		return nil, program.Usage(cmd, "an administrator is required; specify one with --username")
 	}
 	if err := requireOneEndpoint(cmd); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 		}
 		absolute, err := filepath.Abs(cmd.String(path.flag))
 		if err != nil {
-			return nil, fail(program.CommandName(cmd), "--"+path.flag, err, "name an absolute path")
+			return nil, fail(program.CommandName(cmd), "--"+path.flag, err, "specify an absolute path")
 		}
 		path.in[path.key] = absolute
 	}
@@ -137,7 +137,7 @@ func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	return write(cmd.Root().Writer, []byte("nothing is in the way\n"))
+	return write(cmd.Root().Writer, []byte("validation passed\n"))
 }
 
 // bootstrapNode starts an action and waits for its end.
@@ -185,7 +185,7 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 		select {
 		case <-time.After(progressInterval / 5):
 		case <-ctx.Done():
-			return s, &client.UnknownOutcomeError{Endpoint: c.Endpoints()[0], Err: errors.New("stopped waiting; the node continues: see holdfast bootstrap status")}
+			return s, &client.UnknownOutcomeError{Endpoint: c.Endpoints()[0], Err: errors.New(`stopped waiting, but the action is still running (see "holdfast bootstrap status")`)}
 		}
 	}
 }

@@ -15,7 +15,7 @@ func (p *optionParser) browserPolicy(o *agentOptions) (policy httpd.BrowserPolic
 	for _, origin := range p.list("cors") {
 		origin = strings.TrimSuffix(origin, "/")
 		if u, err := url.Parse(origin); origin != "*" && (err != nil || u.Host == "" || !strings.EqualFold(origin, u.Scheme+"://"+u.Host) || strings.Contains(origin, "*")) {
-			p.fail("cors", origin+" is not an origin", "write it as https://HOST or https://HOST:PORT, or * for all")
+			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
 		}
 		policy.Origins = append(policy.Origins, origin)
 	}

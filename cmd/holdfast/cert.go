@@ -21,15 +21,15 @@ const authorityName = "ca"
 
 // certCommand makes certificates for who has none.
 func certCommand() *cli.Command {
-	dir := &cli.StringFlag{Name: "dir", Value: ".", Usage: "`DIRECTORY` of the files", Local: true}
+	dir := &cli.StringFlag{Name: "dir", Value: ".", Usage: "certificate `DIRECTORY`", Local: true}
 	return &cli.Command{
 		Name: "cert", Category: categoryLocal,
-		Usage: "make certificates for TLS",
-		Description: "\"holdfast cert init\" makes an authority, which signs the certificates of all members and\n" +
-			"clients of a cluster. Its key stays on one safe machine. \"holdfast cert issue\" makes the others there.",
+		Usage: "manage TLS certificates",
+		Description: "\"holdfast cert init\" creates a certificate authority (CA) for a cluster. Keep its key on\n" +
+			"one secure machine, and run \"holdfast cert issue\" on that machine for each node and client.",
 		Commands: []*cli.Command{
 			{
-				Name: "init", Usage: "make a certificate authority: ca.crt and ca.key", Flags: []cli.Flag{dir, daysFlag("3650")},
+				Name: "init", Usage: "create a certificate authority (ca.crt and ca.key)", Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
 					if _, err := program.Arguments(cmd, 0, 0); err != nil {
 						return err
@@ -39,21 +39,22 @@ func certCommand() *cli.Command {
 				},
 			},
 			{
-				Name: "issue", Usage: "make a certificate: NAME.crt and NAME.key", ArgsUsage: "NAME [HOST...]",
-				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue it for a client agent, which cannot act as a member", Local: true}},
-				Description: "Without hosts, the certificate is for the user NAME. With the host names and addresses of a\n" +
-					"node's URLs, it is for a member, and gives full control of the cluster. Add --agent for a client agent.",
+				Name: "issue", Usage: "issue a certificate (NAME.crt and NAME.key)", ArgsUsage: "NAME [HOST...]",
+				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue a client agent certificate, which cannot act as a member", Local: true}},
+				Description: "Without hosts, this issues a client certificate for the user NAME. With the host names and\n" +
+					"addresses from a node's URLs, it issues a member certificate, which grants full control of\n" +
+					"the cluster. Add --agent for a client agent.",
 				Action: issueAction,
 			},
 			{
-				Name: "renew", Usage: "replace NAME.crt with a certificate that expires later", ArgsUsage: "NAME",
+				Name: "renew", Usage: "extend the validity of NAME.crt", ArgsUsage: "NAME",
 				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
 				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
 					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
 				Action: renewAction,
 			},
 			{
-				Name: "revoke", Usage: "add the certificate NAME.crt to ca.crl, the list for --client-crl-file and --peer-crl-file",
+				Name: "revoke", Usage: "add NAME.crt to the revocation list ca.crl",
 				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: revokeAction,
 			},
 		},
@@ -65,7 +66,7 @@ const maxDays = 36500
 
 func daysFlag(standard string) cli.Flag {
 	return &numberFlag{
-		Name: "days", Usage: "`NUMBER` of days for which the certificate is valid", DefaultText: standard, Local: true,
+		Name: "days", Usage: "validity period in `DAYS`", DefaultText: standard, Local: true,
 		Config: countOf(24 * time.Hour),
 		Validator: func(days uint64) error {
 			if days < 1 || days > maxDays {
@@ -90,7 +91,7 @@ func lifetime(cmd *cli.Command, name string) time.Duration {
 // warnIfShortened reports a certificate that expires earlier than requested, because the CA does.
 func warnIfShortened(cmd *cli.Command, name string, until time.Time) {
 	if time.Until(until) < lifetime(cmd, name)-time.Hour {
-		warn(cmd, `warning: the certificate expires early, together with the CA; run "holdfast cert renew ca", then renew it`)
+		warn(cmd, `warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
 	}
 }
 
@@ -122,12 +123,12 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	}
 	name := args[0]
 	if name == authorityName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
-		return program.Usage(cmd, "%q cannot be the name of a file here; choose a plain name like node1", name)
+		return program.Usage(cmd, "invalid certificate name %q; use a name such as node1", name)
 	}
 	var hosts []string
 	for _, list := range args[1:] {
 		if len(splitList(list)) == 0 || slices.ContainsFunc(splitList(list), func(host string) bool { return strings.ContainsAny(host, "/ ") }) {
-			return program.Usage(cmd, "%q is not a host; write a name or an address like 10.0.0.1", list)
+			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
 		}
 		for _, host := range splitList(list) {
 			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates have no IPv6 zones
@@ -137,7 +138,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	kind := certs.User
 	switch {
 	case cmd.Bool("agent") && len(args) == 1:
-		return program.Usage(cmd, "--agent needs the hosts of the client agent; add the addresses in its URLs")
+		return program.Usage(cmd, "--agent requires at least one HOST; list the addresses in the client agent's URLs")
 	case cmd.Bool("agent"):
 		kind = certs.Agent
 	case len(args) > 1:
@@ -176,7 +177,7 @@ func revokeAction(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return fmt.Errorf("cert revoke: %w", err)
 	}
-	fmt.Fprintf(cmd.Root().Writer, "%s is revoked in %s; copy that to all members\n", revoked, list)
+	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n", revoked, list)
 	return nil
 }
 
@@ -184,7 +185,7 @@ func openAuthority(cmd *cli.Command) (*certs.Authority, error) {
 	cert, key := certificateFiles(cmd, authorityName)
 	authority, err := certs.OpenAuthority(cert, key)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; \"holdfast cert init\" makes an authority", program.CommandName(cmd), err)
+		return nil, fmt.Errorf(`%s: %w; create a CA with "holdfast cert init"`, program.CommandName(cmd), err)
 	}
 	return authority, nil
 }

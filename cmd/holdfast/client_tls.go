@@ -16,9 +16,9 @@ func clientTLSFlags() []cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: usage, Sources: cli.EnvVars(environmentName(name)), TakesFile: true}
 	}
 	return []cli.Flag{
-		file("cert-file", "PEM `FILE` with the client's certificate, for servers that ask for one"),
-		file("key-file", "PEM `FILE` with its key"),
-		file("ca-file", "PEM `FILE` with the authorities of the servers' certificates; default: those of this machine"),
+		file("cert-file", "PEM client certificate `FILE`"),
+		file("key-file", "PEM private key `FILE` for --cert-file"),
+		file("ca-file", "PEM `FILE` of trusted CAs (default: the system's CAs)"),
 	}
 }
 
@@ -30,7 +30,7 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	}
 	for _, f := range clientTLSFlags() {
 		if name := f.Names()[0]; onCommandLine(cmd, name) && !slices.ContainsFunc(c.Endpoints(), isHTTPS) {
-			warn(cmd, "--%s is not used, because no endpoint begins with https://", name)
+			warn(cmd, "--%s is ignored because no endpoint uses https://", name)
 		}
 	}
 	c.UseTLS(config)

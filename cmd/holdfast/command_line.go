@@ -151,7 +151,7 @@ func (l *commandLine) check() error {
 		}
 	}
 	if l.flags["output"] == formatExtended && category != categoryKeys && category != categoryWatch {
-		return program.Usage(cmd, "--output extended is only for keys; use simple or json")
+		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == categoryLocal || category == categoryServer {
 		return refuseFlags(cmd, "endpoints", "timeout")
@@ -171,7 +171,7 @@ func refuseFlags(cmd *cli.Command, names ...string) error {
 	}
 	for _, name := range names {
 		if onCommandLine(cmd, name) {
-			return program.Usage(cmd, "--%s has no effect on this command; leave it out", name)
+			return program.Usage(cmd, "--%s does not apply to this command", name)
 		}
 	}
 	return nil

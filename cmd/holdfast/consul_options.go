@@ -21,30 +21,30 @@ func (p *optionParser) consulOptions(o *agentOptions) {
 	o.Join, o.RetryJoin, o.Encrypt = p.joinAddrs("join"), p.joinAddrs("retry-join"), p.encryptKeys()
 	switch {
 	case server && client:
-		p.fail("client", "a node is a server or a client agent", "leave out --server or --client")
+		p.fail("client", "cannot be combined with --server", "remove one of the flags")
 	case server:
 		o.Mode = cluster.Server
 	case client:
 		o.Mode = cluster.Client
 	}
-	const neither = "this node is neither a server that joins others nor a client agent"
+	const neither = "requires --server or --client"
 	switch {
 	case o.Mode == cluster.Static && o.Join != nil:
-		p.fail("join", neither, "add --server or --client")
+		p.fail("join", neither, "add one of these flags")
 	case o.Mode == cluster.Static && o.RetryJoin != nil:
-		p.fail("retry-join", neither, "add --server or --client")
+		p.fail("retry-join", neither, "add one of these flags")
 	case o.Bootstrap && !server:
-		p.fail("bootstrap", "only a server can make a cluster", "add --server")
+		p.fail("bootstrap", "only a node started with --server can create a cluster", "add --server")
 	case o.BootstrapExpect > 0 && !server:
-		p.fail("bootstrap-expect", "only a server can make a cluster", "add --server")
+		p.fail("bootstrap-expect", "only a node started with --server can create a cluster", "add --server")
 	case o.Bootstrap && o.BootstrapExpect > 0:
-		p.fail("bootstrap-expect", "--bootstrap makes a cluster of one at once", "leave out one of the two")
+		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
 	case o.Mode != cluster.Static && strings.Contains(o.InitialAdvertisePeerURL, "%"):
-		p.fail("initial-advertise-peer-urls", "gossip cannot carry an IPv6 zone", "advertise an address that is not link-local, or use --initial-cluster")
+		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones", "advertise an address that is not link-local, or use --initial-cluster")
 	case o.Mode != cluster.Static && o.Discovery != nil:
-		p.fail("discovery", "a node with --server or --client gets its cluster from others", "leave out one of the two")
+		p.fail("discovery", "cannot be combined with --server or --client", "remove one of the flags")
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
-		p.fail("initial-cluster", "a node with --server or --client gets its cluster from others", "leave out one of the two")
+		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
 	}
 	if o.Datacenter = strings.ToLower(p.cmd.String("datacenter")); !datacenterPattern.MatchString(o.Datacenter) {
 		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter), "use 1 to 64 letters, digits, hyphens and underscores")
@@ -70,13 +70,13 @@ func (p *optionParser) joinAuthorization(o *agentOptions) string {
 	line = strings.TrimSuffix(line, "\r")
 	switch {
 	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
-		p.fail(flag, "it is used only by a server that joins others", "add --server, and --join or --retry-join")
+		p.fail(flag, "only applies to a node that joins a cluster as a member", "add --server, and --join or --retry-join")
 	case err != nil && cluster.HasMember(o.DataDir):
 		return ""
 	case err != nil:
-		p.fail(flag, err.Error(), "specify a file that this user can read")
+		p.fail(flag, err.Error(), "specify a readable file")
 	case line == "":
-		p.fail(flag, "its first line is empty", "write USER:PASSWORD or a token into it")
+		p.fail(flag, "the first line of the file is empty", "put USER:PASSWORD or a token on that line")
 	case strings.Contains(line, ":"):
 		return "Basic " + base64.StdEncoding.EncodeToString([]byte(line))
 	}
@@ -87,7 +87,7 @@ func (p *optionParser) bootstrapExpect() int {
 	const flag = "bootstrap-expect"
 	n := p.cmd.Uint64(flag)
 	if n > maxInitialMembers {
-		p.fail(flag, fmt.Sprintf("the limit is %d", maxInitialMembers), "use 3 or 5")
+		p.fail(flag, fmt.Sprintf("must be at most %d", maxInitialMembers), "use 3 or 5")
 		return 0
 	}
 	return int(n)
@@ -109,7 +109,7 @@ func (p *optionParser) joinAddrs(flag string) (list []string) {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 		}
 		if strings.HasPrefix(addr, ":") {
-			p.fail(flag, "an address is empty", "write HOST or HOST:PORT")
+			p.fail(flag, "an address is empty", "use HOST or HOST:PORT")
 		}
 		list = append(list, addr)
 	}

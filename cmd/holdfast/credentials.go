@@ -24,15 +24,15 @@ func credentialFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
 			Name: "username", Aliases: []string{"u"},
-			Usage:   "`USER` who sends the requests; the password is that of --password-file or HOLDFAST_PASSWORD, or you are asked for it",
+			Usage:   "authenticate as `USER`, with the password from --password-file, HOLDFAST_PASSWORD or a prompt",
 			Sources: cli.EnvVars(ourPrefix + "USERNAME"),
 		},
 		&cli.StringFlag{
-			Name: "password-file", Usage: "`FILE` whose first line is the password",
+			Name: "password-file", Usage: "read the password from the first line of `FILE`",
 			Sources: cli.EnvVars(ourPrefix + "PASSWORD_FILE"),
 		},
 		&cli.StringFlag{
-			Name: "token", Usage: "`TOKEN` from \"holdfast token create\", instead of --username; other users can see a flag, so prefer the variable",
+			Name: "token", Usage: "authenticate with `TOKEN`; prefer HOLDFAST_TOKEN, because flags are visible to other users",
 			Sources: cli.EnvVars(ourPrefix + "TOKEN"),
 		},
 	}
@@ -44,7 +44,7 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	username, token := cmd.String("username"), strings.TrimSpace(cmd.String("token"))
 	switch typedUser, typedToken := onCommandLine(cmd, "username"), onCommandLine(cmd, "token"); {
 	case typedToken && token == "":
-		return program.Usage(cmd, "--token is empty; set a value or leave the flag out")
+		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
 	case username != "" && token != "" && typedUser == typedToken:
 		return program.Usage(cmd, "both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
 	case onCommandLine(cmd, "password-file") && (username == "" || typedToken):
@@ -77,7 +77,7 @@ func findPassword(cmd *cli.Command, name string) (string, error) {
 	if file := cmd.String("password-file"); file != "" {
 		content, err := os.ReadFile(file)
 		if err != nil {
-			return "", fail("password", "--password-file", err, "name a file that you can read")
+			return "", fail("password", "--password-file", err, "specify a readable file")
 		}
 		line, _, _ := strings.Cut(string(content), "\n")
 		return strings.TrimSuffix(line, "\r"), nil
@@ -86,9 +86,9 @@ func findPassword(cmd *cli.Command, name string) (string, error) {
 		return password, nil
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		return askPassword(cmd, in, "Password of "+name+": ")
+		return askPassword(cmd, in, "Password for "+name+": ")
 	}
-	return "", program.Usage(cmd, "no password for --username %s; set HOLDFAST_PASSWORD, or name a file with --password-file", name)
+	return "", program.Usage(cmd, "no password for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
 }
 
 func askPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {
@@ -109,7 +109,7 @@ func newPassword(cmd *cli.Command) (string, error) {
 	}
 	line, _ := bufio.NewReader(in).ReadString('\n') // an error ends the line
 	if line = strings.TrimRight(line, "\r\n"); line == "" {
-		return "", fail("new password", "standard input", errors.New("it is empty"), "write the password to it")
+		return "", fail("new password", "standard input", errors.New("no input"), "pipe the password to the command")
 	}
 	return line, nil
 }

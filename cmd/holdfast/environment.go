@@ -41,7 +41,7 @@ func checkEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err
 			return nil, &program.UsageError{Text: fmt.Sprintf("%s: unknown setting %s in the environment; use %s%s, or unset it",
 				program.CommandName(cmd), variable, ourPrefix, meant)}
 		}
-		ignored = append(ignored, fmt.Sprintf("%s in the environment: ignored, unknown setting; see \"holdfast agent --help\"", variable))
+		ignored = append(ignored, fmt.Sprintf(`ignoring unknown environment variable %s; see "holdfast agent --help"`, variable))
 	}
 	return ignored, nil
 }

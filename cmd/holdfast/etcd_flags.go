@@ -7,7 +7,7 @@ import (
 )
 
 // This file classifies the flags of etcd 2.3 to 3.6. Each can also be a variable (ETCD_NAME) or a key in the
-// configuration file. docs/etcd-flags.md describes them for users.
+// configuration file. docs/etcd.md describes them for users.
 
 // sharedWithEtcd are the agent's flags that have the same name and meaning in etcd.
 var sharedWithEtcd = strings.Fields(`name data-dir listen-client-urls advertise-client-urls listen-peer-urls
@@ -42,11 +42,11 @@ var etcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-outp
 // etcdRejected are etcd's flags without which the node would be less safe, or in another cluster, than the operator
 // intends. With an empty value, false or neutral they have no effect in etcd either.
 var etcdRejected = map[string]struct{ reason, neutral string }{
-	"force-new-cluster":            {reason: "a start never drops members; if a majority is lost for good, run: holdfast recover --data-dir DATA_DIR"},
-	"wal-dir":                      {reason: "the log is always in --data-dir; put that on the dedicated disk"},
-	"proxy":                        {reason: "there is no proxy mode; start a client agent with --client and --retry-join"},
+	"force-new-cluster":            {reason: "members cannot be dropped at startup; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR"},
+	"wal-dir":                      {reason: "the log is always stored in --data-dir; put the data directory on the dedicated disk"},
+	"proxy":                        {reason: "proxy mode is not supported; start a client agent with --client and --retry-join"},
 	"discovery-srv":                {reason: "DNS SRV discovery is not supported; use --initial-cluster, or --server with --retry-join HOST"},
-	"discovery-proxy":              {reason: "the discovery service is contacted directly; make it reachable, or use --initial-cluster"},
+	"discovery-proxy":              {reason: "discovery through a proxy is not supported; allow direct access to the service, or use --initial-cluster"},
 	"discovery-token":              {reason: "v3 discovery is not supported; use --discovery or --initial-cluster"},
 	"discovery-endpoints":          {reason: "v3 discovery is not supported; use --discovery or --initial-cluster"},
 	"listen-client-http-urls":      {reason: "all client ports serve HTTP; add these URLs to --listen-client-urls"},

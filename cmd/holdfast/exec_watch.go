@@ -20,16 +20,16 @@ func execWatchCommand() *cli.Command {
 	flagsEndAtKey := 1
 	return &cli.Command{
 		Name: "exec-watch", Category: categoryWatch,
-		Usage:     "run a command for every change of a key",
+		Usage:     "run a command each time a key changes",
 		ArgsUsage: "KEY [--] COMMAND [ARGUMENT...]",
-		Description: "The command gets the change in its environment: ETCD_WATCH_ACTION, ETCD_WATCH_KEY,\n" +
-			"ETCD_WATCH_VALUE and ETCD_WATCH_MODIFIED_INDEX, and the same variables with the\n" +
-			"prefix HOLDFAST_WATCH_. Commands run one after another, in the order of the\n" +
-			"changes. If a command fails, the failure is reported and the watch continues.",
+		Description: "The event is passed in the environment variables ETCD_WATCH_ACTION, ETCD_WATCH_KEY,\n" +
+			"ETCD_WATCH_VALUE and ETCD_WATCH_MODIFIED_INDEX, which are also set with the prefix\n" +
+			"HOLDFAST_WATCH_. Commands run sequentially, in event order. If a command fails, the\n" +
+			"error is printed and the watch continues.",
 		StopOnNthArg: &flagsEndAtKey,
 		Flags: []cli.Flag{
 			afterIndexFlag(),
-			recursiveFlag("also watch everything below the key"),
+			recursiveFlag("also watch all keys under KEY"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, -1, "KEY")
@@ -44,7 +44,7 @@ func execWatchCommand() *cli.Command {
 				return program.Usage(cmd, "COMMAND is missing")
 			}
 			if _, err := exec.LookPath(command[0]); err != nil {
-				return fail("exec-watch "+client.CleanKey(key), command[0], err, "name an executable command")
+				return fail("exec-watch "+client.CleanKey(key), command[0], err, "check that the command exists and is executable")
 			}
 			return follow(ctx, cmd, key, func(event client.Result) (bool, error) {
 				if event.Node.Dir {
@@ -72,7 +72,7 @@ func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event 
 			event.Node.Key, command[0], err)
 		return nil
 	case err != nil:
-		return fail("exec-watch "+event.Node.Key, command[0], err, "name an executable command")
+		return fail("exec-watch "+event.Node.Key, command[0], err, "check that the command exists and is executable")
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func init() {
 	if inject == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "holdfast: built to have the disk broken under it: "+os.Getenv(faults.Environment))
+	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
 	tune = func(c *replica.Config) {
 		p := inject.Plan()
 		c.SegmentBytes, c.TrailingBytes = p.SegmentBytes, p.TrailingBytes

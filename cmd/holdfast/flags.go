@@ -32,18 +32,18 @@ func clientFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&listFlag{
 			Name: "endpoints", Aliases: []string{"endpoint", "peers", "C"}, Config: parseList,
-			Usage:       "comma-separated `URLS` of members, tried in this order",
+			Usage:       "comma-separated client `URLS`, tried in order",
 			DefaultText: defaultEndpoint,
 			Sources:     cli.EnvVars("HOLDFAST_ENDPOINTS"),
 		},
 		&durationFlag{
 			Name: "timeout", Config: durationIn(time.Second),
-			Usage:   "`TIME` limit for a request; see docs/cli.md for commands that take long",
+			Usage:   "maximum `DURATION` of a request",
 			Value:   defaultTimeout,
 			Sources: cli.EnvVars("HOLDFAST_TIMEOUT"),
 			Validator: func(d time.Duration) error {
 				if d <= 0 {
-					return errors.New("must be above zero, like 5s")
+					return errors.New("must be a positive duration, such as 5s")
 				}
 				return nil
 			},
@@ -62,10 +62,10 @@ func clientFlags() []cli.Flag {
 			},
 		},
 		&cli.BoolFlag{
-			Name: "json", Usage: "print results and errors as JSON, same as --output json",
+			Name: "json", Usage: "shorthand for --output json",
 			Action: func(_ context.Context, cmd *cli.Command, on bool) error {
 				if format := cmd.String("output"); on && onCommandLine(cmd, "output") && format != formatJSON {
-					return program.Usage(cmd, "--json contradicts --output %s; use one of them", format)
+					return program.Usage(cmd, "--json conflicts with --output %s; use only one of them", format)
 				}
 				return nil
 			},
@@ -121,7 +121,7 @@ func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.
 
 // ttlFlag is the --ttl flag of the commands that write.
 func ttlFlag() cli.Flag {
-	return &numberFlag{Name: "ttl", Usage: "expire after `SECONDS`, or a duration such as 10m; 0: never", Config: countOf(time.Second), Local: true}
+	return &numberFlag{Name: "ttl", Usage: "time to live, in `SECONDS` or as a duration; 0 means no expiry", Config: countOf(time.Second), Local: true}
 }
 
 func recursiveFlag(usage string) cli.Flag {
@@ -135,6 +135,6 @@ func sortFlag() cli.Flag {
 func quorumFlag() cli.Flag {
 	return &cli.BoolFlag{
 		Name: "quorum", Aliases: []string{"q"}, Local: true,
-		Usage: "linearizable read: the leader confirms with a majority that the result is current",
+		Usage: "perform a linearizable read, which is never stale",
 	}
 }

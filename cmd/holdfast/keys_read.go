@@ -54,10 +54,10 @@ func getCommand() *cli.Command {
 func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Category: categoryKeys,
-		Usage: "list a directory; default: the root", ArgsUsage: "[KEY]",
+		Usage: "list a directory (default: /)", ArgsUsage: "[KEY]",
 		Flags: []cli.Flag{
 			sortFlag(),
-			recursiveFlag("include all subdirectories"),
+			recursiveFlag("list subdirectories recursively"),
 			&cli.BoolFlag{Name: "p", Usage: "append a slash to directories", Local: true},
 			quorumFlag(),
 		},

@@ -75,12 +75,12 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	what := program.CommandName(cmd) + " " + client.CleanKey(args[0])
 	switch {
 	case err != nil:
-		return "", "", fail(what, "standard input", err, "give the value as an argument")
+		return "", "", fail(what, "standard input", err, "pass the value as an argument")
 	case len(input) == 0:
-		return "", "", program.Usage(cmd, "VALUE is missing, as an argument or on the standard input")
+		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
 	case len(input) > maxStdinBytes:
-		tooLong := fmt.Errorf("a value longer than %d bytes", maxStdinBytes)
-		return "", "", fail(what, "standard input", tooLong, "store a reference to it instead")
+		tooLong := fmt.Errorf("value exceeds %d bytes", maxStdinBytes)
+		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and keep a reference in the key")
 	}
 	return args[0], string(input), nil
 }
@@ -90,11 +90,11 @@ func setCommand() *cli.Command {
 		Name: "set", Category: categoryKeys,
 		Usage:     "set the value of a key",
 		ArgsUsage: "KEY [VALUE]",
-		Description: "Without VALUE, the value is read from the standard input.\n" +
-			"VALUE may begin with a dash. If it can look like one of the flags, put \"--\" first: holdfast set -- KEY --json",
+		Description: "If VALUE is omitted, it is read from standard input. VALUE may begin with a dash; if it\n" +
+			"could be mistaken for a flag, put \"--\" before KEY.",
 		Flags: []cli.Flag{
 			ttlFlag(),
-			&cli.StringFlag{Name: "swap-with-value", Usage: "only if the current value is `VALUE`", Local: true},
+			&cli.StringFlag{Name: "swap-with-value", Usage: "require the current value to be `VALUE`", Local: true},
 			indexFlag("swap-with-index"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -113,10 +113,10 @@ func setCommand() *cli.Command {
 // error, for example from a shell variable that is not set: the write would not compare.
 func indexFlag(name string) cli.Flag {
 	return &numberFlag{
-		Name: name, Config: parseNumber, Usage: "only if the key's modifiedIndex is `INDEX`", Local: true,
+		Name: name, Config: parseNumber, Usage: "require the key's modifiedIndex to be `INDEX`", Local: true,
 		Validator: func(index uint64) error {
 			if index == 0 {
-				return errors.New("must be above 0")
+				return errors.New("must be greater than 0")
 			}
 			return nil
 		},
@@ -137,11 +137,11 @@ func addConditions(cmd *cli.Command, to url.Values, valueFlag, indexFlag string)
 func mkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "mk", Category: categoryKeys,
-		Usage:     "create a key; fails if it exists",
+		Usage:     "create a key if it does not exist",
 		ArgsUsage: "KEY [VALUE]",
 		Flags: []cli.Flag{
 			ttlFlag(),
-			&cli.BoolFlag{Name: "in-order", Usage: "create a key in the directory KEY, with an increasing number as its name", Local: true},
+			&cli.BoolFlag{Name: "in-order", Usage: "create a sequentially numbered key in the directory KEY", Local: true},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			key, value, err := keyAndValue(cmd)
@@ -162,7 +162,7 @@ func mkCommand() *cli.Command {
 func updateCommand() *cli.Command {
 	return &cli.Command{
 		Name: "update", Category: categoryKeys,
-		Usage:     "set the value of a key; fails if it does not exist",
+		Usage:     "update an existing key",
 		ArgsUsage: "KEY [VALUE]",
 		Flags:     []cli.Flag{ttlFlag()},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -199,15 +199,15 @@ func dirCommand(name, text, prevExist string) *cli.Command {
 }
 
 func mkdirCommand() *cli.Command {
-	return dirCommand("mkdir", "create a directory; fails if it exists", "false")
+	return dirCommand("mkdir", "create a directory if it does not exist", "false")
 }
 
 func setdirCommand() *cli.Command {
-	return dirCommand("setdir", "create a directory, or replace a key by one", "")
+	return dirCommand("setdir", "create a directory, replacing a key at that path", "")
 }
 
 func updatedirCommand() *cli.Command {
-	return dirCommand("updatedir", "set the time to live of an existing directory", "true")
+	return dirCommand("updatedir", "update the TTL of a directory", "true")
 }
 
 func rmCommand() *cli.Command {
@@ -215,9 +215,9 @@ func rmCommand() *cli.Command {
 		Name: "rm", Category: categoryKeys,
 		Usage: "remove a key or a directory", ArgsUsage: "KEY",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "dir", Usage: "also remove an empty directory", Local: true},
-			recursiveFlag("remove a directory with all its contents"),
-			&cli.StringFlag{Name: "with-value", Usage: "only if the current value is `VALUE`", Local: true},
+			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},
+			recursiveFlag("remove a directory and its contents"),
+			&cli.StringFlag{Name: "with-value", Usage: "require the current value to be `VALUE`", Local: true},
 			indexFlag("with-index"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {

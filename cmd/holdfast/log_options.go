@@ -20,9 +20,9 @@ const (
 // logFlags are the flags of the agent's log. text makes a flag.
 func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("log-level", "info", "least `LEVEL` of the lines that are logged: debug, info, warn or error"),
-		text("log-format", logText, "`FORMAT` of the log: text or json"),
-		text("audit-log", "", "`FILE` that gets a line for each request that manages the cluster or is refused; -: standard output"),
+		text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
+		text("log-format", logText, "log `FORMAT`: text or json"),
+		text("audit-log", "", "log administrative and denied requests to `FILE`, or - for standard output"),
 	}
 }
 

@@ -30,7 +30,7 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	defer c.Close()
 	header, done, err := credentials.ProveOwner(cluster.OwnerFile(dir))
 	if err != nil {
-		return fail(program.CommandName(cmd), dir, err, "name the data directory of a running member with --data-dir, as a user who may write there")
+		return fail(program.CommandName(cmd), dir, err, "set --data-dir to the data directory of a running member, and run as a user with write access to it")
 	}
 	defer func() { err = errors.Join(err, done()) }()
 	c.Authorize(header)
@@ -60,6 +60,6 @@ func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, d
 		}
 		c.Next()
 	}
-	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("the member there has another data directory than "+dir),
-		"name the client address of the member that runs with this directory with --endpoints")
+	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("no member at these endpoints uses the data directory "+dir),
+		"set --endpoints to the client URL of the member that uses this directory")
 }

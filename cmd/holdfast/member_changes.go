@@ -22,22 +22,23 @@ import (
 // etcdctl with ETCDCTL_API=2, and also --peer-urls, as ETCDCTL_API=3 does.
 func memberChangeCommands() []*cli.Command {
 	const aboutMember = "MEMBER is a name, uid or peer address from \"holdfast status\", or an ID from \"holdfast member list\"."
-	peerURLs := &listFlag{Name: "peer-urls", Config: parseList, Usage: "comma-separated `URLS` of the member for the other members; may also be the last argument", Local: true}
+	peerURLs := &listFlag{Name: "peer-urls", Config: parseList, Usage: "peer `URLS` of the member, instead of the URL argument", Local: true}
 	return []*cli.Command{{
-		Name: "add", Usage: "add a member, and print with which settings to start it",
+		Name: "add", Usage: "add a member and print its startup settings",
 		ArgsUsage: "NAME URL", Flags: []cli.Flag{peerURLs}, Action: memberAdd,
-		Description: "The new member gets the data and then votes. Until then it costs the cluster nothing.",
+		Description: "The new member joins as a learner, which does not count toward quorum. It becomes a voter\n" +
+			"automatically once it has caught up.",
 	}, {
-		Name: "remove", Usage: "remove a member; it stops, and cannot come back with its data directory",
+		Name: "remove", Usage: "permanently remove a member and stop it",
 		ArgsUsage: "MEMBER", Action: memberRemove, Description: aboutMember,
 	}, {
-		Name: "update", Usage: "tell the cluster that a member has another peer URL",
+		Name: "update", Usage: "change a member's peer URL",
 		ArgsUsage: "MEMBER URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate, Description: aboutMember,
 	}, {
-		Name: "promote", Usage: "check that a new member votes; the leader lets it vote as soon as it has caught up",
+		Name: "promote", Usage: "confirm that a learner was promoted (promotion is automatic)",
 		ArgsUsage: "MEMBER", Action: memberPromote, Description: aboutMember,
 	}, {
-		Name: "transfer-leader", Usage: "make another voter the leader; default: the one that is most up to date",
+		Name: "transfer-leader", Usage: "transfer leadership (default: to the most up-to-date voter)",
 		ArgsUsage: "[MEMBER]", Action: transferLeader, Description: aboutMember,
 	}}
 }
@@ -80,7 +81,7 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	members, _, err := c.Members(ctx)
 	if err != nil {
-		return failRequest("member add: "+added.ID+" is added; list the others", c, err)
+		return failRequest("member add: "+added.ID+" was added, but listing the members failed", c, err)
 	}
 	var initial []string
 	for _, m := range members {
@@ -217,13 +218,13 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	if before.ID != target {
 		_, err := c.Agent(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
 		if _, ok := errors.AsType[*client.AgentError](err); ok {
-			return fail(what, c.Endpoints()[0], err, `the new leader must be a running voter: see "holdfast status"`)
+			return fail(what, c.Endpoints()[0], err, `the new leader must be a running voter; see "holdfast status"`)
 		} else if err != nil {
 			return failChange(cmd, c, err)
 		}
 		for deadline := time.Now().Add(c.SlowTimeout); err != nil || leader.ID == before.ID; leader, err = c.Leader(ctx) {
 			if time.Now().After(deadline) {
-				return fail(what, c.Endpoints()[0], codedError{errors.New("no new leader is known yet"), exitUnknown}, `see "holdfast status"`)
+				return fail(what, c.Endpoints()[0], codedError{errors.New("timed out waiting for a new leader"), exitUnknown}, `see "holdfast status"`)
 			}
 			time.Sleep(leaderPollInterval)
 		}
@@ -241,7 +242,7 @@ const leaderPollInterval = 50 * time.Millisecond
 func failChange(cmd *cli.Command, c *client.Client, err error) error {
 	var refusal *client.StoreError
 	var unknown *client.UnknownOutcomeError
-	const look = `look at "holdfast member list" before trying again`
+	const look = `check "holdfast member list" before retrying`
 	switch {
 	case errors.As(err, &unknown):
 		return fail(program.CommandName(cmd), unknown.Endpoint, err, look)

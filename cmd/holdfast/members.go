@@ -20,9 +20,9 @@ import (
 func memberCommand() *cli.Command {
 	return &cli.Command{
 		Name: "member", Category: categoryCluster,
-		Usage: "show and change the members of the cluster",
+		Usage: "manage cluster members",
 		Commands: append([]*cli.Command{{
-			Name: "list", Usage: "list the members and show which one is the leader",
+			Name: "list", Usage: "list the members",
 			Action: memberList,
 		}}, memberChangeCommands()...),
 	}
@@ -46,7 +46,7 @@ func memberList(ctx context.Context, cmd *cli.Command) error {
 	}
 	leader, err := c.Leader(ctx)
 	if err != nil {
-		return failRequest("member list", c, fmt.Errorf("ask for the leader: %w", err))
+		return failRequest("member list", c, fmt.Errorf("get the leader: %w", err))
 	}
 	var text bytes.Buffer
 	for _, m := range members {
@@ -70,9 +70,9 @@ var errUnhealthy = errors.New("no member is healthy")
 func clusterHealthCommand() *cli.Command {
 	return &cli.Command{
 		Name: "cluster-health", Category: categoryCluster,
-		Usage: "check the health of every member",
+		Usage: `etcdctl-style health check; prefer "status"`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "check again every 10 seconds", Local: true},
+			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "repeat every 10 seconds", Local: true},
 		},
 		Action: clusterHealth,
 	}
@@ -93,7 +93,7 @@ func clusterHealth(ctx context.Context, cmd *cli.Command) error {
 		healthy, err := checkHealth(ctx, cmd, c)
 		if !cmd.Bool("forever") || err != nil {
 			if err == nil && !healthy {
-				err = fail("cluster-health", strings.Join(c.Endpoints(), ","), errUnhealthy, "see the members' logs")
+				err = fail("cluster-health", strings.Join(c.Endpoints(), ","), errUnhealthy, "check the members' logs")
 			}
 			return err
 		}

@@ -28,27 +28,27 @@ import (
 func nodeCommands() []*cli.Command {
 	return []*cli.Command{{
 		Name: "join", Category: categoryCluster, ArgsUsage: "ADDRESS...", Action: join,
-		Usage: "join this node and others to one cluster, by their peer addresses; port 2380 may be left out",
+		Usage: `Consul-style join by peer address; prefer "agent --retry-join"`,
 	}, {
 		Name: "members", Category: categoryCluster, Action: listNodes,
-		Usage: "list all nodes that this one knows, client agents and failed ones, too",
+		Usage: `Consul-style list of members and client agents; prefer "member list"`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "status", Value: ".*", Usage: "only those whose status matches `REGEXP`: alive, leaving, left, failed", Local: true},
+			&cli.StringFlag{Name: "status", Value: ".*", Usage: "show only nodes whose status (alive, leaving, left, failed) matches `REGEXP`", Local: true},
 			&cli.BoolFlag{Name: "detailed", Usage: "show all tags", Local: true},
 		},
 	}, {
 		Name: "info", Category: categoryCluster, Action: info,
-		Usage: "show what this node knows about itself and raft",
+		Usage: `Consul-style node and Raft statistics; prefer "status"`,
 	}, {
 		Name: "leave", Category: categoryCluster, Action: leave,
-		Usage: "remove this node from its cluster, and stop it",
+		Usage: `Consul-style removal of this node; prefer "member remove"`,
 	}, {
 		Name: "force-leave", Category: categoryCluster, ArgsUsage: "NODE", Action: forceLeave,
-		Usage: "remove a node that has failed, by its name, uid, member ID or peer address",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: "also remove it from the output of \"members\"", Local: true}},
+		Usage: `Consul-style removal of a failed node; prefer "member remove"`,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}},
 	}, {
 		Name: "keygen", Category: categoryLocal, Action: keygen,
-		Usage: "print a new key for \"agent --encrypt\"",
+		Usage: `generate a key for "agent --encrypt"`,
 	}}
 }
 
@@ -63,7 +63,7 @@ func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, 
 	if err != nil {
 		text := what + ": " + err.Error()
 		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
-			text += "; name the client address of a running node with --endpoints"
+			text += "; check that the node is running and that --endpoints is its client URL"
 		}
 		return nil, &program.PlainError{Text: text, Code: program.ExitFailed, Err: err}
 	}
@@ -76,7 +76,7 @@ func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, 
 // noteEndpoint says which of several endpoints has responded, for a result that differs between nodes.
 func noteEndpoint(cmd *cli.Command, c *client.Client) {
 	if len(c.Endpoints()) > 1 {
-		warn(cmd, "this is the response of %s", c.Endpoints()[0])
+		warn(cmd, "showing the response from %s", c.Endpoints()[0])
 	}
 }
 

@@ -87,7 +87,7 @@ func (j *jsonOutput) finish(succeeded bool) error {
 // command must fail too.
 func write(w io.Writer, text []byte) error {
 	if _, err := w.Write(text); err != nil {
-		return fail("output", "standard output", err, "free some disk space or read the output")
+		return fail("output", "standard output", err, "check for a full disk or a closed pipe")
 	}
 	return nil
 }

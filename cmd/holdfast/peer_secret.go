@@ -19,8 +19,7 @@ const noKey = "none"
 
 // encryptFlag is the flag with the key that all nodes of a cluster have. text makes a flag.
 func encryptFlag(text func(name, value, usage string) cli.Flag) cli.Flag {
-	return text("encrypt", "", "`KEY` that all nodes have, from \"holdfast keygen\": it keeps others from the peer port, and encrypts gossip; "+
-		"docs/tls.md says how to change it")
+	return text("encrypt", "", "shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
 }
 
 // encryptKeys parses the flag. A nil key stands for none.
@@ -31,7 +30,7 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 	}
 	parts := splitList(p.expandSecrets(text))
 	if len(parts) == 0 {
-		p.fail("encrypt", "is empty", "set a value or leave the flag out")
+		p.fail("encrypt", "must not be empty", "set a value or omit the flag")
 	}
 	for _, part := range parts {
 		if part == noKey {
@@ -41,7 +40,7 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 		key, err := base64.StdEncoding.DecodeString(part)
 		if (err != nil || len(key) != gossip.KeyBytes) && p.err == nil {
 			// The value is a secret, so the error does not show it.
-			p.err = &program.UsageError{Text: fmt.Sprintf(`%s: --encrypt: not %d bytes in base64; use a key that "holdfast keygen" prints`, program.CommandName(p.cmd), gossip.KeyBytes)}
+			p.err = &program.UsageError{Text: fmt.Sprintf(`%s: --encrypt: the key must be %d bytes in base64; generate one with "holdfast keygen"`, program.CommandName(p.cmd), gossip.KeyBytes)}
 		}
 		keys = append(keys, key)
 	}
@@ -59,14 +58,16 @@ func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) tran
 	return transport.Secret(network, transport.SecretConfig{
 		Keys: keys, Refused: refusedPeer(log),
 		OtherKey: func(peer net.Addr) {
-			log.Warnf("the node at %s uses another of the keys in --encrypt than this one; keep both until all use the same", peerHost(peer))
+			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key", peerHost(peer))
 		},
 	})
 }
 
 // refusedPeer returns a function that logs why a peer is refused.
 func refusedPeer(log *logs.Logger) func(net.Addr, error) {
-	return func(peer net.Addr, cause error) { log.Warnf("a peer at %s is refused: %v", peerHost(peer), cause) }
+	return func(peer net.Addr, cause error) {
+		log.Warnf("rejected a peer connection from %s: %v", peerHost(peer), cause)
+	}
 }
 
 // peerHost returns the address without the port, which is another one at each attempt.

@@ -23,14 +23,14 @@ const (
 // peerTLSFlags are etcd's for TLS among the members, and --peer-tls. text and flag make a flag.
 func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("peer-cert-file", "", "PEM `FILE` with the certificate of this node for the other members"),
-		text("peer-key-file", "", "PEM `FILE` with the key of peer-cert-file"),
-		text("peer-trusted-ca-file", "", "PEM `FILE` with the authorities of the other members' certificates"),
-		flag("peer-client-cert-auth", "members need a certificate; they always do with peer-trusted-ca-file"),
-		text("peer-crl-file", "", "`FILE` with the revoked certificates of members (CRL)"),
-		text("peer-cert-allowed-cn", "", "the only common `NAME` that the certificates of members may have"),
-		flag("peer-auto-tls", "members use TLS without an authority for their certificates; all need the same --encrypt KEY"),
-		text("peer-tls", "", "`USE` of TLS among the members: off, prefer to change a running cluster, or require; default: require with peer-cert-file or peer-auto-tls"),
+		text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
+		text("peer-key-file", "", "PEM private key `FILE` for --peer-cert-file"),
+		text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
+		flag("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
+		text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
+		text("peer-cert-allowed-cn", "", "common `NAME` required in peer certificates"),
+		flag("peer-auto-tls", "use self-signed peer certificates; requires the same --encrypt key on all nodes"),
+		text("peer-tls", "", "peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
 	}
 }
 
@@ -48,22 +48,22 @@ func (p *optionParser) peerTLSOptions(o *agentOptions) {
 			o.PeerTLSUse = peerTLSRequire
 		}
 	}
-	const advice = `name it, too; "holdfast cert" makes certificates`
+	const advice = `set this flag (see "holdfast cert" to create certificates)`
 	switch {
 	case o.PeerTLSUse != peerTLSOff && o.PeerTLSUse != peerTLSPrefer && o.PeerTLSUse != peerTLSRequire:
-		p.fail("peer-tls", "unknown use", "use off, prefer or require")
+		p.fail("peer-tls", "unknown mode", "use off, prefer or require")
 	case o.PeerTLSUse == peerTLSOff && p.securePeers:
-		p.fail("peer-tls", "a peer URL begins with https://", "use prefer or require, or write http://")
+		p.fail("peer-tls", "conflicts with an https:// peer URL", "use prefer or require, or change the URL to http://")
 	case o.PeerTLSUse == peerTLSOff:
 		o.PeerTLS, o.PeerTLSUse = certs.Options{}, ""
 	case auto:
 		p.peerAutoTLS(o)
 	case t.CertFile == "":
-		p.fail("peer-cert-file", "members need a certificate for https:// and --peer-tls", advice)
+		p.fail("peer-cert-file", "peer TLS requires a certificate", advice)
 	case t.KeyFile == "":
-		p.fail("peer-key-file", "the key of --peer-cert-file is missing", advice)
+		p.fail("peer-key-file", "--peer-cert-file requires a private key", advice)
 	case t.CAFile == "":
-		p.fail("peer-trusted-ca-file", "no authority is trusted, so no member could connect", advice)
+		p.fail("peer-trusted-ca-file", "peer TLS requires a trusted CA", advice)
 	}
 }
 
@@ -72,16 +72,16 @@ func (p *optionParser) peerAutoTLS(o *agentOptions) {
 	const flag = "peer-auto-tls"
 	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn"} {
 		if p.cmd.IsSet(other) {
-			p.fail(other, "with --peer-auto-tls certificates belong to no authority", "leave it out, or name a certificate with --peer-cert-file")
+			p.fail(other, "cannot be combined with --peer-auto-tls", "omit the flag, or specify a certificate with --peer-cert-file")
 		}
 	}
 	without := func(key []byte) bool { return key == nil }
 	switch {
 	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
-		p.fail(flag, "any certificate is accepted, so the members need something else that proves who they are",
-			`start all with the same --encrypt KEY, too; "holdfast keygen" prints one`)
+		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
+			`start all nodes with the same --encrypt key from "holdfast keygen"`)
 	case o.PeerTLSUse == peerTLSRequire && slices.ContainsFunc(o.Encrypt, without):
-		p.fail(flag, `"none" in --encrypt lets everybody in`, "leave that out, or add --peer-tls prefer until all nodes have the key")
+		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`, `remove "none", or use --peer-tls prefer until all nodes have the key`)
 	}
 	o.PeerTLS = certs.Options{SelfSigned: true, TrustAnyServer: true, CipherSuites: o.PeerTLS.CipherSuites, MinVersion: o.PeerTLS.MinVersion}
 }
@@ -114,7 +114,7 @@ func (c *certificates) peerNetwork(o *agentOptions, network transport.Network, l
 	optional := o.PeerTLSUse == peerTLSPrefer
 	if optional {
 		options.Tolerate = func(cause error) {
-			log.Warnf("TLS: with --peer-tls require a member would be refused: %v", cause)
+			log.Warnf("TLS: --peer-tls require would reject a member: %v", cause)
 		}
 	}
 	store, err := c.open(options, "members", log)
@@ -131,7 +131,7 @@ func (c *certificates) peerNetwork(o *agentOptions, network transport.Network, l
 	network = transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
 		Plain: func(addr string, cause error) {
-			log.Trouble(fmt.Sprintf("TLS: the member at %s is reached without it", addr), cause)
+			log.Trouble(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
 		Refused: refusedPeer(log),
 	})

@@ -18,5 +18,5 @@ func pprofHandler() fasthttp.RequestHandler {
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	return fasthttpadaptor.NewFastHTTPHandler(http.TimeoutHandler(mux, pprofTimeout, "the profile took too long; use fewer seconds\n"))
+	return fasthttpadaptor.NewFastHTTPHandler(http.TimeoutHandler(mux, pprofTimeout, "the profile timed out; request a shorter duration\n"))
 }

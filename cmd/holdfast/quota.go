@@ -24,13 +24,13 @@ import (
 func quotaCommand() *cli.Command {
 	return &cli.Command{
 		Name: "quota", Category: categoryCluster,
-		Usage: "show and change the limit on the size of the store",
+		Usage: "manage the storage quota",
 		Commands: []*cli.Command{
-			{Name: "get", Usage: "show the size of the store and its quota", Action: quotaGet},
+			{Name: "get", Usage: "show the store's size and quota", Action: quotaGet},
 			{
-				Name: "set", Usage: "change the quota of the cluster", ArgsUsage: "SIZE", Action: quotaSet,
-				Description: "SIZE is a number of bytes, or has a unit, as in 512MiB or 4GB. Every member needs at least\n" +
-					"four times the quota in memory. A quota below the current size deletes nothing.",
+				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
+				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. Each member needs\n" +
+					"at least four times the quota in memory. Lowering the quota never deletes data.",
 			},
 		},
 	}
@@ -39,8 +39,8 @@ func quotaCommand() *cli.Command {
 func duCommand() *cli.Command {
 	return &cli.Command{
 		Name: "du", Category: categoryKeys, ArgsUsage: "[DIR]", Action: du,
-		Usage: "show the largest keys and directories in a directory, as counted against the quota",
-		Flags: []cli.Flag{&numberFlag{Name: "limit", Config: parseNumber, Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000; the rest is summed up", Local: true}},
+		Usage: "show the largest keys and directories",
+		Flags: []cli.Flag{&numberFlag{Name: "limit", Config: parseNumber, Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}},
 	}
 }
 
@@ -51,12 +51,12 @@ func parseQuota(text string) (int64, error) {
 		bytes, err = humanize.ParseBytes(strings.TrimSpace(text))
 	}
 	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
-		return 0, fmt.Errorf("not a size from %s to %s", formatSize(kernel.MinQuotaBytes), formatSize(kernel.MaxQuotaBytes))
+		return 0, fmt.Errorf("must be a size between %s and %s", formatSize(kernel.MinQuotaBytes), formatSize(kernel.MaxQuotaBytes))
 	}
 	return int64(bytes), nil
 }
 
-const quotaAdvice = "write it like 2GiB, or as a number of bytes"
+const quotaAdvice = "use a value such as 2GiB, or a number of bytes"
 
 // quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default.
 func (p *optionParser) quota() int64 {

@@ -27,17 +27,17 @@ func recoverCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "recover", Category: categoryCluster,
-		Usage: "make a cluster of one from a member's data, when the majority is lost for good",
-		Description: "Run it where a member is left, while that member is stopped. It keeps everything in the\n" +
-			"member's log. The other members are left behind and cannot come back with their old data.\n" +
-			"If more than one member is left, recover the one whose log goes furthest: answer no to\n" +
-			"see how far that is. docs/recovery.md has the whole procedure.",
+		Usage: "rebuild a cluster from one member after losing quorum",
+		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
+			"everything in that member's log. The other members cannot rejoin with their old data.\n" +
+			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
+			"run the command on each member and decline the prompt. See docs/disaster.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{
 				Name: "data-dir", Value: defaultDataDir, Usage: "data `DIRECTORY` of the stopped member", Local: true,
 				Sources: agentVariables("data-dir"),
 			},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask", Local: true},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
 			encryptFlag(text),
 		}, peerTLSFlags(text, func(name, usage string) cli.Flag {
 			return &parsedFlag[bool]{Name: name, Usage: usage, Config: parseBool, Sources: agentVariables(name), Local: true}
@@ -78,14 +78,14 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	if !cmd.Bool("yes") {
-		if err := confirm(ctx, cmd, "Make it a cluster of one?", "holdfast recover --yes --data-dir "+dir); err != nil {
+		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?", "holdfast recover --yes --data-dir "+dir); err != nil {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
 	if err := r.Run(); err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
-	return write(out, fmt.Appendf(nil, "Recovered. Start the member with its old flags, or with: holdfast agent --data-dir %s\n", dir))
+	return write(out, fmt.Appendf(nil, "Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
 }
 
 // describeRecovery says what the directory holds, and what a recovery leaves behind.
@@ -93,17 +93,17 @@ func describeRecovery(r *cluster.Recovery, dir string) []byte {
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
 	if r.Left {
-		text.WriteString("This server had left its cluster. It lacks what was written after that, and gets a new member id.\n")
+		text.WriteString("This node had left its cluster, so it is missing later writes. It will get a new member ID.\n")
 	}
-	fmt.Fprintf(&text, "holds: %d keys, at store index %d\n", r.Keys, r.Index)
-	fmt.Fprintf(&text, "log: ends with entry %d of term %d; known to be committed: up to %d\n", r.Last, r.Term, r.Committed)
+	fmt.Fprintf(&text, "store: %d keys at index %d\n", r.Keys, r.Index)
+	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)
 	if r.Last > r.Committed {
-		text.WriteString("What comes after that may have been acknowledged or not. It is kept.\n")
+		text.WriteString("The later entries may not have been acknowledged to clients. They will be kept.\n")
 	}
 	for _, m := range r.Others {
-		fmt.Fprintf(&text, "left behind: member %s\n", describeMember(m))
+		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
 	}
-	text.WriteString("What only the other members had is lost.\n")
+	text.WriteString("Writes that reached only the other members will be lost.\n")
 	return text.Bytes()
 }
 
@@ -116,7 +116,7 @@ func describeMember(m kernel.Member) string {
 func confirm(ctx context.Context, cmd *cli.Command, question, command string) error {
 	in, isFile := cmd.Root().Reader.(*os.File)
 	if !isFile || !isatty.IsTerminal(in.Fd()) {
-		return fmt.Errorf("nothing was changed: there is no terminal to ask at; to go on, run: %s", command)
+		return fmt.Errorf("nothing was changed: confirmation requires a terminal; to proceed, run: %s", command)
 	}
 	if err := write(cmd.Root().ErrWriter, []byte(question+" [y/N] ")); err != nil {
 		return err
@@ -135,7 +135,7 @@ func confirm(ctx context.Context, cmd *cli.Command, question, command string) er
 	case <-ctx.Done():
 	}
 	if answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing was changed: not confirmed; to go on without the question, run: %s", command)
+		return fmt.Errorf("nothing was changed: not confirmed; to skip the prompt, run: %s", command)
 	}
 	return nil
 }

@@ -22,17 +22,16 @@ import (
 
 func snapshotRestoreCommand() *cli.Command {
 	return &cli.Command{
-		Name: "restore", Usage: "replace the whole store by the snapshot in FILE",
+		Name: "restore", Usage: "replace the entire store with a snapshot",
 		ArgsUsage: "FILE",
-		Description: "FILE is checked to its end first. Then the store changes on all members at once, while they\n" +
-			"run. All keys and values of now are gone afterwards; the members of the cluster stay.\n" +
-			"Watches end: their clients have to read again. A store that is not empty is replaced only\n" +
-			"after a question, or with --yes. If FILE is -, the snapshot is read from the standard input, and\n" +
-			"--yes is needed. FILE may also be s3://bucket/key.\n\n" +
-			"With --data-dir, no cluster is contacted. The command creates a new cluster of one member in an\n" +
+		Description: "The snapshot is verified, then restored atomically on all members while they keep running.\n" +
+			"This replaces all existing keys, but not the cluster membership. Watches are closed, and\n" +
+			"their clients must read the keys again. If the store is not empty, the command prompts for\n" +
+			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
+			"With --data-dir, the command works offline: it creates a new single-member cluster in an\n" +
 			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Usage: "replace a store that is not empty, without a question", Local: true},
+			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline one.
 			&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this new or empty data `DIRECTORY`", Local: true},
 		},
@@ -55,14 +54,14 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err), fileAdvice(args[0], `name a file that "holdfast snapshot save" made`))
+		return fail("snapshot restore", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	meta, info, err := archive.Verify(file)
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err), `nothing was changed; name a file that "holdfast snapshot save" made`)
+		return fail("snapshot restore", args[0], plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
 	}
 	if !cmd.Bool("yes") {
 		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count); err != nil {
@@ -80,7 +79,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		if n := sent.Load(); n < size {
 			return fmt.Sprintf("%3d %% of %d MiB sent", 100*n/size, size>>20)
 		}
-		return "All of it sent; the members take it over ..."
+		return "Upload complete; waiting for the members to apply the snapshot..."
 	})
 	err = c.Restore(ctx, file, size, sent.Store)
 	ended()
@@ -121,7 +120,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if outputFormat(cmd) == formatJSON {
 		return printJSON(cmd.Root().Writer, meta)
 	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new cluster of one member.\n"+
+	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new single-member cluster.\n"+
 		"Start it with: holdfast agent --data-dir %[1]s\n"+
 		"Add other members with empty directories. Restoring on another machine would create a separate cluster.\n", dir))
 }
@@ -139,7 +138,7 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 	if lost == "" {
 		return nil
 	}
-	question := fmt.Sprintf("The store at %s has %s. Replace all of it by the %d keys of %s?", present.Endpoint, lost, keys, file)
+	question := fmt.Sprintf("The store at %s has %s. Replace everything with the %d keys in %s?", present.Endpoint, lost, keys, file)
 	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
 		return fmt.Errorf("snapshot restore: the store at %s has %s: %w", present.Endpoint, lost, err)
 	}
@@ -150,7 +149,7 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 // say what it has.
 func describeContents(c *kernel.Contents) string {
 	if c == nil {
-		return "an older version, which does not tell what is in it"
+		return "unknown contents (the node runs an older version)"
 	}
 	var parts []string
 	for _, part := range []struct {
@@ -172,9 +171,9 @@ func failRestore(c *client.Client, err error) error {
 	case errors.As(err, &refusal):
 		return fail("snapshot restore", refusal.Endpoint, codedError{errors.New(refusal.Message), exitCode(err)}, "see docs/backup.md")
 	case errors.As(err, &unknown):
-		return fail("snapshot restore", unknown.Endpoint, err, "look at the store, and restore again if it is not the one of the file")
+		return fail("snapshot restore", unknown.Endpoint, err, "check the store's contents, and restore again if they do not match the snapshot")
 	case errors.As(err, &unreachable):
-		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; is the store running, and has it a leader? name its client address with --endpoints")
+		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; check --endpoints and that the cluster is running and has a leader")
 	}
 	return failRequest("snapshot restore", c, err)
 }

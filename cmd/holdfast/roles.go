@@ -16,28 +16,28 @@ import (
 func roleCommand() *cli.Command {
 	rights := func() []cli.Flag {
 		return []cli.Flag{
-			&cli.StringFlag{Name: "path", Usage: "`KEY`, or the beginning of keys and a \"*\"", Local: true},
-			&cli.BoolFlag{Name: "read", Usage: "the right to read", Local: true},
-			&cli.BoolFlag{Name: "write", Usage: "the right to write", Local: true},
-			&cli.BoolFlag{Name: "readwrite", Aliases: []string{"rw"}, Usage: "both", Local: true},
+			&cli.StringFlag{Name: "path", Usage: "`KEY`, or a key prefix followed by *", Local: true},
+			&cli.BoolFlag{Name: "read", Usage: "read permission", Local: true},
+			&cli.BoolFlag{Name: "write", Usage: "write permission", Local: true},
+			&cli.BoolFlag{Name: "readwrite", Aliases: []string{"rw"}, Usage: "read and write permission", Local: true},
 		}
 	}
 	return &cli.Command{
 		Name: "role", Category: categoryCluster,
-		Usage: "show and change roles, which are rights on keys",
+		Usage: "manage roles and their permissions",
 		Commands: []*cli.Command{
-			{Name: "add", Usage: "add a role without rights", ArgsUsage: "ROLE", Action: roleAdd},
-			{Name: "get", Usage: "show the rights of a role", ArgsUsage: "ROLE", Action: roleGet},
-			{Name: "list", Usage: "list the names of all roles", Action: roleList},
+			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
+			{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
+			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			{Name: "grant", Usage: "give a role the right to a path", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("grant")},
-			{Name: "revoke", Usage: "take the right to a path from a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("revoke")},
+			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("grant")},
+			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("revoke")},
 		},
 	}
 }
 
 func roleAdd(ctx context.Context, cmd *cli.Command) error {
-	name, err := nameArgument(cmd, "the name of the role")
+	name, err := nameArgument(cmd, "ROLE")
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func roleAdd(ctx context.Context, cmd *cli.Command) error {
 }
 
 func roleRemove(ctx context.Context, cmd *cli.Command) error {
-	name, err := nameArgument(cmd, "the name of the role")
+	name, err := nameArgument(cmd, "ROLE")
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func canonicalPattern(text string) string {
 
 func roleRights(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
-		name, err := nameArgument(cmd, "the name of the role")
+		name, err := nameArgument(cmd, "ROLE")
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func roleRights(change string) cli.ActionFunc {
 }
 
 func roleGet(ctx context.Context, cmd *cli.Command) error {
-	name, err := nameArgument(cmd, "the name of the role")
+	name, err := nameArgument(cmd, "ROLE")
 	if err != nil {
 		return err
 	}

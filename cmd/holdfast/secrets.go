@@ -27,17 +27,17 @@ import (
 func secretsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "secrets", Category: categoryCluster,
-		Usage: "store secrets that the agent's configuration refers to",
+		Usage: "manage secrets referenced by the configuration",
 		Commands: []*cli.Command{
-			{Name: "list", Usage: "list the names of all secrets, and where they come from", Action: listSecrets},
+			{Name: "list", Usage: "list secret names and sources", Action: listSecrets},
 			{
-				Name: "set", Usage: "store a secret, or replace it", ArgsUsage: "NAME", Action: setSecret,
-				Description: "The value is read from the standard input, without the line break at its end. On a\n" +
-					"terminal you are asked for it, and it is not shown. It cannot be an argument, because\n" +
-					"other users could see that.",
+				Name: "set", Usage: "create or replace a secret", ArgsUsage: "NAME", Action: setSecret,
+				Description: "The value is read from standard input, and a trailing newline is removed. On a terminal,\n" +
+					"the command prompts for the value without echoing it. The value cannot be passed as an\n" +
+					"argument, because arguments are visible to other users.",
 			},
 			{Name: "delete", Usage: "delete a stored secret", ArgsUsage: "NAME", Action: deleteSecret},
-			{Name: "rotate", Usage: "make a new key, and encrypt all stored secrets again", Action: rotateSecrets},
+			{Name: "rotate", Usage: "re-encrypt all stored secrets with a new key", Action: rotateSecrets},
 		},
 	}
 }
@@ -79,7 +79,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	if err := json.Unmarshal(answer, &list); err != nil {
-		return fail("secrets list", "answer", err, "name a member's client address with --endpoints")
+		return fail("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
@@ -108,15 +108,15 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	if len(args) > 1 { // the message must not show it
-		return program.Usage(cmd, "the value cannot be an argument; write it to the standard input")
+		return program.Usage(cmd, "the value cannot be an argument; pass it on standard input")
 	}
 	what := "secrets set " + args[0]
 	value, err := readSecret(ctx, cmd, args[0])
 	if err != nil {
-		return fail(what, "standard input", err, "write the value to it")
+		return fail(what, "standard input", err, "pipe the value to the command")
 	}
 	if !utf8.ValidString(value) {
-		return fail(what, "standard input", errors.New("the value is not UTF-8 text, and would be changed"), "encode it, for example with base64")
+		return fail(what, "standard input", errors.New("the value is not valid UTF-8"), "encode it, for example with base64")
 	}
 	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
 }
@@ -124,7 +124,7 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 // changeSecret sends a request about one secret.
 func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name string, body any) error {
 	if name == "." || name == ".." { // no path can end with them
-		return fail(what, "name", errors.New("no secret can have it"), "choose another one")
+		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
 	}
 	_, err := askSecrets(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
 	return err
@@ -134,7 +134,7 @@ func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name stri
 func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, error) {
 	in := cmd.Root().Reader
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		fmt.Fprintf(cmd.Root().ErrWriter, "Value of %s: ", name)
+		fmt.Fprintf(cmd.Root().ErrWriter, "Value for %s: ", name)
 		defer fmt.Fprintln(cmd.Root().ErrWriter)
 		return readHidden(ctx, int(f.Fd()))
 	}
@@ -190,7 +190,7 @@ func rotateSecrets(ctx context.Context, cmd *cli.Command) error {
 	}
 	var done struct{ Secrets int }
 	if err := json.Unmarshal(answer, &done); err != nil {
-		return fail("secrets rotate", "answer", err, "name a member's client address with --endpoints")
+		return fail("secrets rotate", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "New key. %d secrets are encrypted with it.\n", done.Secrets))
+	return write(cmd.Root().Writer, fmt.Appendf(nil, "Re-encrypted %d secrets with a new key.\n", done.Secrets))
 }

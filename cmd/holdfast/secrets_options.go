@@ -16,7 +16,7 @@ func (p *optionParser) secretOptions(o *agentOptions) {
 	const flag = "secrets-key-file"
 	if o.SecretsKeyFile = p.optional(flag); o.SecretsKeyFile != "" {
 		if err := keystore.CheckKeyFile(o.SecretsKeyFile); err != nil {
-			p.fail(flag, "not usable", err.Error())
+			p.fail(flag, "invalid key file", err.Error())
 		}
 	}
 	for _, f := range p.cmd.Flags {
@@ -27,7 +27,7 @@ func (p *optionParser) secretOptions(o *agentOptions) {
 		if slices.Contains(secretFlags, name) {
 			o.SecretReferences = append(o.SecretReferences, p.cmd.String(name))
 		} else {
-			p.fail(name, "its value is shown in logs, so it cannot refer to a secret", "write the value itself")
+			p.fail(name, "cannot reference a secret, because this flag's value appears in logs", "use a literal value")
 		}
 	}
 }

@@ -24,27 +24,26 @@ import (
 func snapshotCommand() *cli.Command {
 	return &cli.Command{
 		Name: "snapshot", Category: categoryCluster,
-		Usage: "save the store in a file, restore it, and inspect such files",
+		Usage: "back up and restore the entire store",
 		Commands: []*cli.Command{
 			{
-				Name: "save", Usage: "save the current state of the store in FILE",
+				Name: "save", Usage: "save a snapshot of the store",
 				ArgsUsage: "FILE",
-				Description: "FILE is replaced only when the new snapshot is complete, checked and synced to disk.\n" +
-					"It contains all keys and values. Only your user can read it.\n" +
-					"FILE may be s3://bucket/key, with the AWS settings of this shell.\n" +
-					"If FILE is -, the snapshot goes to the standard output, and messages go to the standard\n" +
-					"error. Use it only if the exit code is 0.",
+				Description: "The snapshot contains all keys and values, and is readable only by its owner. An existing\n" +
+					"FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
+					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
+					"With -, messages go to standard error, and the output is valid only if the exit code is 0.",
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "stale", Usage: "accept the state of any member, even if it is old; without a leader, all that is in its log", Local: true},
+					&cli.BoolFlag{Name: "stale", Usage: "allow a possibly stale snapshot from any member; without a leader, include its entire log", Local: true},
 				},
 				Action: snapshotSave,
 			},
 			snapshotRestoreCommand(),
 			snapshotListCommand(),
 			{
-				Name: "inspect", Usage: "check the snapshot in FILE and print its contents",
+				Name: "inspect", Usage: "verify a snapshot and summarize its contents",
 				ArgsUsage:   "FILE",
-				Description: "FILE may be s3://bucket/key. If FILE is -, the snapshot is read from the standard input.",
+				Description: "FILE may be s3://bucket/key, or - for standard input.",
 				Action:      snapshotInspect,
 			},
 		},
@@ -66,7 +65,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	// Create the file first, so that no member writes an archive in vain.
 	file, about, err := createArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot save", args[0], err, fileAdvice(args[0], "name a file in a directory that you may write to"))
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
 	}
 	defer file.discard()
 	from, err := c.Snapshot(ctx, cmd.Bool("stale"))
@@ -79,14 +78,14 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return fail("snapshot save", from.Endpoint, err, adviseSave(err, file.failed()))
 	}
 	if err := file.commit(); err != nil {
-		return fail("snapshot save", args[0], err, fileAdvice(args[0], "see to the disk and the room on it, then save again"))
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 	if outputFormat(cmd) == formatJSON {
 		return printJSON(about, meta)
 	}
 	text := fmt.Appendf(nil, "Saved and verified snapshot to index %d\n", meta.Index)
 	if meta.Committed != 0 {
-		text = fmt.Appendf(text, "The entries after %d are in it, but this member does not know whether they were committed\n", meta.Committed)
+		text = fmt.Appendf(text, "The snapshot includes entries after %d that may not have been committed\n", meta.Committed)
 	}
 	return write(about, text)
 }
@@ -98,11 +97,11 @@ func failSave(c *client.Client, err error, stale bool) error {
 	var unreachable *client.UnreachableError
 	switch {
 	case errors.As(err, &refusal) && stale:
-		return fail("snapshot save", refusal.Endpoint, err, "try again, or name another member with --endpoints")
+		return fail("snapshot save", refusal.Endpoint, err, "try again, or specify another member with --endpoints")
 	case errors.As(err, &refusal):
-		return fail("snapshot save", refusal.Endpoint, err, "try again, or accept the state of any member with --stale")
+		return fail("snapshot save", refusal.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
 	case errors.As(err, &unreachable) && !stale:
-		return fail("snapshot save", unreachable.Endpoints(), err, "is the store running, and has it a leader? name its client address with --endpoints, or accept the state of any member with --stale")
+		return fail("snapshot save", unreachable.Endpoints(), err, "check --endpoints and that the cluster is running and has a leader, or use --stale to allow a possibly stale snapshot")
 	}
 	return failRequest("snapshot save", c, err)
 }
@@ -111,11 +110,11 @@ func failSave(c *client.Client, err error, stale bool) error {
 func adviseSave(err error, disk bool) string {
 	switch {
 	case disk:
-		return "nothing was saved; see to the disk and the room on it, then try again"
+		return "nothing was saved; check the disk and its free space, then try again"
 	case errors.Is(err, kernel.ErrNewerVersion):
-		return "nothing was saved; save with a holdfast as new as the store's"
+		return "nothing was saved; upgrade this holdfast binary to the cluster's version"
 	case errors.Is(err, archive.ErrDamaged):
-		return "nothing was saved; is it a store's client address, with nothing in between?"
+		return "nothing was saved; check that --endpoints is a node's client URL and that no proxy alters the response"
 	}
 	return "nothing was saved; try again"
 }
@@ -130,14 +129,14 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	}
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot inspect", args[0], plainPath(err), fileAdvice(args[0], `name a file that "holdfast snapshot save" made`))
+		return fail("snapshot inspect", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
 	meta, info, err := archive.Verify(file)
 	if err != nil {
-		advice := `do not restore it; name a file that "holdfast snapshot save" made`
+		advice := `do not restore this file; use an intact file created by "holdfast snapshot save"`
 		if errors.Is(err, kernel.ErrNewerVersion) {
-			advice = "inspect it with a holdfast as new as its maker"
+			advice = "upgrade this holdfast binary to the version that created the snapshot"
 		}
 		return fail("snapshot inspect", args[0], plainPath(err), advice)
 	}
@@ -166,7 +165,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		{"StoreIndex", meta.StoreIndex}, {"ClusterID", meta.ClusterID}, {"Taken", meta.Time.UTC().Format(time.RFC3339)},
 	}
 	if meta.Committed != 0 {
-		fields = append(fields, field{"Committed", fmt.Sprintf("%d known, the later entries may be too", meta.Committed)})
+		fields = append(fields, field{"Committed", fmt.Sprintf("%d (later entries may also be committed)", meta.Committed)})
 	}
 	for _, field := range fields {
 		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
@@ -177,7 +176,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		tally kernel.RecordCount
 	}{
 		{"Members", info.Members}, {"Removed members", info.Removed}, {"Secrets", info.Secrets}, {"Users and roles", info.Access}, {"Directories", info.Dirs}, {"Keys", info.Keys},
-		{"  of both with TTL", info.WithTTL}, {"Events", info.Events},
+		{"  Entries with a TTL", info.WithTTL}, {"Events", info.Events},
 	} {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}
@@ -188,7 +187,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 func printJSON(w io.Writer, value any) error {
 	answer, err := json.Marshal(value)
 	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode response: %w", err)
 	}
 	return printRaw(w, answer)
 }

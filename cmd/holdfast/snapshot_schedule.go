@@ -25,8 +25,8 @@ import (
 // scheduleFlags configure scheduled snapshots. text and number make a flag.
 func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("snapshot-location", "", "directory or s3://bucket/path `LOCATION` where the leader saves snapshots on a schedule; default: no schedule"),
-		text("snapshot-interval", "1h", "`TIME` between scheduled snapshots"),
+		text("snapshot-location", "", "directory or s3://bucket/path `LOCATION` for scheduled snapshots, which the leader saves (default: disabled)"),
+		text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
 		number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
 	}
 }
@@ -50,7 +50,7 @@ func (p *optionParser) scheduleOptions(o *agentOptions) schedule.Config {
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
 	if o.Mode == cluster.Client {
-		p.fail(flag, "a client agent has no data", "set it on the servers")
+		p.fail(flag, "a client agent has no data", "set this flag on the members")
 	}
 	return c
 }
@@ -70,7 +70,7 @@ func parsePlace(text string) (place, error) {
 	case !strings.EqualFold(scheme, "s3"):
 		return place{}, errors.New("unsupported URL; use a path, file:///path or s3://bucket/path")
 	case name == "" || strings.ContainsAny(name, ":@?"):
-		return place{}, errors.New("not a bucket name; write s3://bucket/path, and set the endpoint and credentials with AWS_ENDPOINT_URL and the other AWS variables")
+		return place{}, errors.New("invalid bucket name; use s3://bucket/path, and set the endpoint and credentials with AWS_ENDPOINT_URL and the other AWS variables")
 	default:
 		return place{name, key}, nil
 	}
@@ -97,7 +97,7 @@ func openLocation(ctx context.Context, location, writer string, secret bucket.Se
 
 func snapshotListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "list", Usage: "list the *.snap files in a directory or under s3://bucket/path, the newest last", ArgsUsage: "LOCATION",
+		Name: "list", Usage: "list the snapshots in a directory or bucket, oldest first", ArgsUsage: "LOCATION",
 		Description: "This reads LOCATION directly, so it works without a running cluster.",
 		Action:      snapshotList,
 	}

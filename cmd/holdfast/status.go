@@ -18,25 +18,24 @@ import (
 )
 
 // errNotServing is the error of "status" if the cluster does not serve.
-var errNotServing = errors.New("the cluster does not serve reads and writes")
+var errNotServing = errors.New("the cluster cannot serve reads and writes")
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Category: categoryCluster, Action: status,
-		Usage: "show the health of the cluster, why it is so, and its members",
-		Description: "The health is one of\n" +
-			"  healthy    there is a leader, and each voter has all that is committed\n" +
-			"  degraded   reads and writes are served, but a voter does not answer or lags, a restore runs,\n" +
+		Usage: "show the cluster's health and members",
+		Description: "The cluster's health is one of:\n" +
+			"  healthy    there is a leader, and every voter has all committed entries\n" +
+			"  degraded   reads and writes succeed, but a voter is unreachable or lagging, a restore is running,\n" +
 			"             the store uses 80% of its quota, a certificate expires soon, or snapshots are overdue\n" +
 			"  unhealthy  there is no leader\n" +
-			"  error      the members have different states\n" +
-			"  unknown    the node that was asked has no cluster\n\n" +
-			"The exit code is 0 while reads and writes are served: healthy and degraded. It is 1\n" +
-			"for all others, and 5 if no node responds.\n\n" +
-			"The health can be a second old. Before you restart or replace the next member, use --wait:\n" +
-			"it succeeds only when every member votes, has caught up, and has responded since the command started.",
+			"  error      member states have diverged\n" +
+			"  unknown    the node is not part of a cluster\n\n" +
+			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
+			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
+			"it succeeds only when every member is a voter, has caught up, and has responded since the command started.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "wait", Usage: "wait until every member votes and responds, for at most --timeout (one minute unless specified)"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until every member is a caught-up, responsive voter"},
 		},
 	}
 }
@@ -89,7 +88,7 @@ func status(ctx context.Context, cmd *cli.Command) error {
 	}
 	var s clusterStatus
 	if err := json.Unmarshal(answer.Body, &s); err != nil || s.Health == "" {
-		return fail("status", answer.Endpoint, errors.New("this is not the status of a cluster"), "see that it is the client port of a node of this version")
+		return fail("status", answer.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
 	}
 	if outputFormat(cmd) == formatJSON {
 		err = printRaw(cmd.Root().Writer, answer.Body)
@@ -100,9 +99,9 @@ func status(ctx context.Context, cmd *cli.Command) error {
 	case err != nil:
 		return err
 	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
-		return fail("status", answer.Endpoint, fmt.Errorf("not all members are confirmed after %v", timeout), "do not stop another member; see docs/health.md")
+		return fail("status", answer.Endpoint, fmt.Errorf("not all members are ready after %v", timeout), "do not stop another member; see docs/monitoring.md")
 	case !s.serves():
-		return fail("status", answer.Endpoint, errNotServing, "see docs/health.md")
+		return fail("status", answer.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
 	return nil
 }

@@ -18,17 +18,17 @@ import (
 func tokenCommand() *cli.Command {
 	return &cli.Command{
 		Name: "token", Category: categoryCluster,
-		Usage: "show and change tokens, with which programs send requests without a password",
+		Usage: "manage API tokens",
 		Commands: []*cli.Command{
 			{
-				Name: "create", Usage: "create a token, and print it; it is not shown again", Action: tokenCreate,
+				Name: "create", Usage: "create a token and print it once", Action: tokenCreate,
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Usage: "`ROLE` whose rights it has", Required: true, Local: true},
-					&numberFlag{Name: "ttl", Config: countOf(time.Second), Usage: "`TIME` after which it expires, like 24h; default: never", Local: true},
+					&cli.StringFlag{Name: "role", Usage: "`ROLE` to grant to the token", Required: true, Local: true},
+					&numberFlag{Name: "ttl", Config: countOf(time.Second), Usage: "`DURATION` until the token expires (default: never)", Local: true},
 				},
 			},
-			{Name: "list", Usage: "list the ids of all tokens, their roles, and when they expire", Action: tokenList},
-			{Name: "revoke", Usage: "make a token worthless", ArgsUsage: "ID|TOKEN", Action: tokenRevoke},
+			{Name: "list", Usage: "list tokens", Action: tokenList},
+			{Name: "revoke", Usage: "revoke a token", ArgsUsage: "ID|TOKEN", Action: tokenRevoke},
 		},
 	}
 }
@@ -75,7 +75,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 }
 
 func tokenRevoke(ctx context.Context, cmd *cli.Command) error {
-	text, err := nameArgument(cmd, "the id of the token")
+	text, err := nameArgument(cmd, "the token ID")
 	if err != nil {
 		return err
 	}

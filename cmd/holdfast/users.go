@@ -21,23 +21,23 @@ func userCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "user", Category: categoryCluster,
-		Usage: "show and change the users of the cluster",
+		Usage: "manage users",
 		Commands: []*cli.Command{
 			{
 				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: userAdd,
-				Description: "You are asked for the password. If the standard input is no terminal, its first line is the\n" +
-					"password. As with etcdctl, the argument may be USER:PASSWORD, but other users can see that.",
+				Description: "The command prompts for the password, or reads the first line of standard input if that is not\n" +
+					"a terminal. USER:PASSWORD is accepted as in etcdctl, but exposes the password to other users.",
 			},
-			{Name: "get", Usage: "show a user and his roles", ArgsUsage: "USER", Action: userGet},
-			{Name: "list", Usage: "list the names of all users", Action: userList},
+			{Name: "get", Usage: "show a user's roles", ArgsUsage: "USER", Action: userGet},
+			{Name: "list", Usage: "list users", Action: userList},
 			{Name: "remove", Usage: "remove a user", ArgsUsage: "USER", Action: userRemove},
-			{Name: "grant", Usage: "give roles to a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("grant")},
-			{Name: "revoke", Usage: "take roles from a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("revoke")},
+			{Name: "grant", Usage: "grant roles to a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("grant")},
+			{Name: "revoke", Usage: "revoke roles from a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("revoke")},
 			{
-				Name: "passwd", Usage: "change the password of a user, which is read as for user add", ArgsUsage: "USER", Action: userPassword,
+				Name: "passwd", Usage: "change a user's password", ArgsUsage: "USER", Action: userPassword,
 				Flags: []cli.Flag{&cli.StringFlag{
 					Name: "data-dir", Local: true, TakesFile: true,
-					Usage: "data `DIRECTORY` of the running member at --endpoints, if you do not know the password of root: who may write there needs none",
+					Usage: "reset a lost password using write access to the running member's data `DIRECTORY`",
 				}},
 			},
 		},
@@ -81,21 +81,21 @@ func nameArgument(cmd *cli.Command, what string) (string, error) {
 // userArgument returns the name of an existing user. It refuses USER:PASSWORD, which would be sent as a name, and does not
 // repeat it.
 func userArgument(cmd *cli.Command) (string, error) {
-	name, err := nameArgument(cmd, "the name of the user")
+	name, err := nameArgument(cmd, "USER")
 	if err == nil && strings.Contains(name, ":") {
-		err = program.Usage(cmd, "give only the name of the user, without a colon and a password")
+		err = program.Usage(cmd, "specify only the user name, without a colon or password")
 	}
 	return name, err
 }
 
 func userAdd(ctx context.Context, cmd *cli.Command) error {
-	args, err := program.Arguments(cmd, 1, 1, "the name of the user")
+	args, err := program.Arguments(cmd, 1, 1, "USER")
 	if err != nil {
 		return err
 	}
 	name, password, given := strings.Cut(args[0], ":")
 	if name == "" {
-		return program.Usage(cmd, "the name of the user is missing")
+		return program.Usage(cmd, "USER is missing")
 	}
 	if err := mustNotExist(ctx, cmd, "users/"+name, "User "+name); err != nil {
 		return err

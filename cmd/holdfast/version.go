@@ -14,7 +14,7 @@ import (
 func versionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "version", Category: categoryLocal,
-		Usage: "print the version of this program",
+		Usage: "print the version",
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
 				return err

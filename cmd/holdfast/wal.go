@@ -15,17 +15,17 @@ import (
 func walCommand() *cli.Command {
 	return &cli.Command{
 		Name: "wal", Category: categoryLocal,
-		Usage: "inspect and check the log files of a member",
+		Usage: "examine a member's write-ahead log",
 		Commands: []*cli.Command{
 			{
-				Name: "inspect", Usage: "print the contents and the errors of each file",
-				ArgsUsage: "DIR", Description: "DIR is a data directory, or the raft directory in one. Nothing is changed.",
+				Name: "inspect", Usage: "print the contents of each log file and any errors",
+				ArgsUsage: "DIR", Description: "DIR is a data directory or its raft subdirectory. No files are modified.",
 				Action: walInspect,
 			},
 			{
-				Name: "verify", Usage: "read everything and report the first damage",
-				ArgsUsage: "DIR", Description: "DIR is a data directory, or the raft directory in one. Nothing is changed.\n" +
-					"If the member is running, an entry that is being written may look like an interrupted write.",
+				Name: "verify", Usage: "check the log and snapshots for corruption",
+				ArgsUsage: "DIR", Description: "DIR is a data directory or its raft subdirectory. No files are modified.\n" +
+					"On a running member, a write in progress may be reported as an interrupted write.",
 				Action: walVerify,
 			},
 		},
@@ -75,7 +75,7 @@ func describeReport(report wal.Report) []byte {
 			report.FirstIndex, report.LastIndex, report.Bytes, report.Segments)
 	}
 	if report.InterruptedWrite != "" {
-		fmt.Fprintf(&text, "log: an interrupted write at its end, which the next start cuts off: %s\n", report.InterruptedWrite)
+		fmt.Fprintf(&text, "log: ends with an interrupted write, which will be truncated at the next start: %s\n", report.InterruptedWrite)
 	}
 	fmt.Fprintf(&text, "term: %d\n", report.Term)
 	for _, snapshot := range report.Snapshots {
@@ -84,6 +84,6 @@ func describeReport(report wal.Report) []byte {
 	for _, note := range report.Notes {
 		fmt.Fprintf(&text, "note: %s\n", note)
 	}
-	text.WriteString("no damage found\n")
+	text.WriteString("no corruption found\n")
 	return text.Bytes()
 }

@@ -16,20 +16,20 @@ import (
 func afterIndexFlag() cli.Flag {
 	return &numberFlag{
 		Name: "after-index", Config: parseNumber, Local: true,
-		Usage: "start with the first event after store `INDEX`; 0: only new events",
+		Usage: "start after this store `INDEX`; 0 watches only new events",
 	}
 }
 
 func watchCommand() *cli.Command {
 	return &cli.Command{
 		Name: "watch", Category: categoryWatch,
-		Usage: "wait for a change of a key and print it", ArgsUsage: "KEY",
-		Description: "With --recursive a line \"[ACTION] KEY\" precedes each value.\n" +
-			"Changes of directories are not printed, except as JSON.",
+		Usage: "wait for a key to change and print the new value", ArgsUsage: "KEY",
+		Description: "With --recursive, each value is preceded by a line \"[ACTION] KEY\".\n" +
+			"Directory events are printed only in JSON output.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "continue until interrupted", Local: true},
+			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "keep watching until interrupted", Local: true},
 			afterIndexFlag(),
-			recursiveFlag("also watch everything below the key"),
+			recursiveFlag("also watch all keys under KEY"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")

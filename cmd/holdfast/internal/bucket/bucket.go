@@ -138,7 +138,7 @@ func (s *storage) settle(ctx context.Context, name, writer string, err error) er
 	case errors.Is(s.plain(failed), fs.ErrNotExist) || errors.Is(s.plain(err), fs.ErrPermission):
 		return s.plain(err)
 	}
-	return fmt.Errorf("%w; nobody knows whether it was written: %w", s.plain(err), s.plain(failed))
+	return fmt.Errorf("%w; cannot determine whether the object was written: %w", s.plain(err), s.plain(failed))
 }
 
 // Open implements backup.Storage.

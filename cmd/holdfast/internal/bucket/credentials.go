@@ -89,10 +89,10 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	if profileErr != nil && !errors.Is(profileErr, fs.ErrNotExist) {
 		roleErr = fmt.Errorf("%w; default profile: %w", roleErr, profileErr)
 	}
-	return nil, fmt.Errorf("none found (role of this machine: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
+	return nil, fmt.Errorf("none found (instance role: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
 }
 
 func halfMissing(name, other string) error {
-	return fmt.Errorf("credentials: there is a secret %s, but none with the name %s; run 'holdfast secrets set %s', or set %s for this process",
+	return fmt.Errorf("credentials: secret %s is set, but %s is missing; run 'holdfast secrets set %s', or set %s in the node's environment",
 		other, name, name, keystore.EnvironmentName(name))
 }

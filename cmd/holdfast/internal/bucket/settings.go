@@ -34,7 +34,7 @@ func readSettings() (s settings, err error) {
 		file, err = ini.Empty(), nil
 	}
 	if err != nil {
-		return s, fmt.Errorf("%s: not a readable AWS configuration file; correct it", name) // the cause may quote a secret
+		return s, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name) // the cause may quote a secret
 	}
 	profile := file.Section("profile " + profileName())
 	if profileName() == "default" && len(profile.Keys()) == 0 {
@@ -50,7 +50,7 @@ func readSettings() (s settings, err error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" || u.User != nil || u.RawQuery != "" {
 		// The URL could contain a password.
-		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url: not a URL with only a host and port; set it like https://s3.example.com")
+		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url must contain only a scheme, host and port, such as https://s3.example.com")
 	}
 	if s.endpoint = u; endpoint != amazon {
 		s.region = cmp.Or(s.region, "us-east-1") // other services often cannot be queried for a bucket's region
@@ -67,7 +67,7 @@ func readSettings() (s settings, err error) {
 	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), value("ca_bundle")); bundle != "" {
 		content, err := os.ReadFile(bundle)
 		if s.authorities = x509.NewCertPool(); err != nil || !s.authorities.AppendCertsFromPEM(content) {
-			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", bundle, cmp.Or(err, errors.New("it contains no certificate")))
+			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", bundle, cmp.Or(err, errors.New("no certificates found")))
 		}
 	}
 	return s, nil

@@ -34,7 +34,7 @@ func encode(request any) ([]byte, error) {
 	}
 	content, err := json.Marshal(request)
 	if err != nil {
-		return nil, fmt.Errorf("form request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
 	}
 	return content, nil
 }
@@ -65,7 +65,7 @@ func (c *Client) AntflyLong(ctx context.Context, method, path string, query url.
 }
 
 func unexpected(status int, answer []byte) string {
-	return fmt.Sprintf("unexpected answer with status %d: %.*q", status, snippetBytes, answer)
+	return fmt.Sprintf("unexpected response with status %d: %.*q", status, snippetBytes, answer)
 }
 
 // sendJSON is send with a JSON body.
@@ -122,7 +122,7 @@ func (c *Client) sendTo(ctx context.Context, method, endpoint, target string, co
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	request, err := http.NewRequestWithContext(ctx, method, endpoint+target, strings.NewReader(content.text))
 	if err != nil {
-		return 0, nil, fmt.Errorf("form request: %w", err)
+		return 0, nil, fmt.Errorf("create request: %w", err)
 	}
 	if content.mediaType != "" {
 		request.Header.Set("Content-Type", content.mediaType)

@@ -50,12 +50,12 @@ type Client struct {
 // *EndpointError.
 func New(endpoints []string, timeout time.Duration) (*Client, error) {
 	if len(endpoints) == 0 {
-		return nil, &EndpointError{Reason: "names no endpoint"}
+		return nil, &EndpointError{Reason: "contains no endpoints"}
 	}
 	if len(endpoints) > MaxEndpoints {
 		return nil, &EndpointError{
 			Endpoint: endpoints[MaxEndpoints],
-			Reason:   fmt.Sprintf("is one too many, the limit is %d", MaxEndpoints),
+			Reason:   fmt.Sprintf("exceeds the limit of %d endpoints", MaxEndpoints),
 		}
 	}
 	normal := make([]string, len(endpoints))
@@ -109,11 +109,11 @@ func normalize(endpoint string) (string, error) {
 	case err != nil:
 		return "", &EndpointError{Endpoint: endpoint, Reason: "is not a URL"}
 	case u.Scheme != "http" && u.Scheme != "https":
-		return "", &EndpointError{Endpoint: endpoint, Reason: "has scheme " + u.Scheme + ", only http and https are spoken"}
+		return "", &EndpointError{Endpoint: endpoint, Reason: "has unsupported scheme " + u.Scheme + " (use http or https)"}
 	case u.Host == "" || u.Hostname() == "":
 		return "", &EndpointError{Endpoint: endpoint, Reason: "has no host"}
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
-		return "", &EndpointError{Endpoint: endpoint, Reason: "has more than scheme, host and port"}
+		return "", &EndpointError{Endpoint: endpoint, Reason: "must contain only a scheme, host and port"}
 	}
 	return BaseURL(u), nil
 }
@@ -193,7 +193,7 @@ func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Answer, er
 	return c.getOne(ctx, endpoint, path, nil, c.timeout)
 }
 
-var errClearText = errors.New("not requested, because --endpoints uses TLS and this URL does not; add it to --endpoints to allow clear text")
+var errClearText = errors.New("skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow clear text")
 
 // Write sends a request that changes the store. It tries the next endpoint only if no
 // connection was made, or if the store answers 503. After the request was sent, a missing response or
@@ -249,7 +249,7 @@ func newRequest(ctx context.Context, method, endpoint, path string, query url.Va
 	target := endpoint + (&url.URL{Path: path, RawQuery: query.Encode()}).String()
 	request, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(content.text))
 	if err != nil {
-		return nil, fmt.Errorf("form request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
 	}
 	if content.mediaType != "" {
 		request.Header.Set("Content-Type", content.mediaType)
@@ -289,7 +289,7 @@ func readAnswer(response *http.Response, endpoint string) (Answer, error) {
 func readBody(response *http.Response, endpoint string) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(response.Body, MaxAnswerBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("answer cut short: %w", plain(err))
+		return nil, fmt.Errorf("truncated response: %w", plain(err))
 	}
 	if len(body) > MaxAnswerBytes {
 		return nil, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, Body: fmt.Sprintf("more than %d bytes", MaxAnswerBytes)}

@@ -34,7 +34,7 @@ type UnknownOutcomeError struct {
 
 // Error says that the outcome is unknown, and why.
 func (e *UnknownOutcomeError) Error() string {
-	return fmt.Sprintf("outcome unknown, the write may or may not have happened: %v", e.Err)
+	return fmt.Sprintf("outcome unknown, the write may or may not have been applied: %v", e.Err)
 }
 
 // Unwrap returns the cause.
@@ -63,13 +63,13 @@ func (e *UnreachableError) Endpoints() string {
 // Error returns the cause for each endpoint.
 func (e *UnreachableError) Error() string {
 	if len(e.Attempts) == 1 {
-		return fmt.Sprintf("no answer: %v", e.Attempts[0].Err)
+		return fmt.Sprintf("no response: %v", e.Attempts[0].Err)
 	}
 	causes := make([]string, 0, len(e.Attempts))
 	for _, a := range e.Attempts {
 		causes = append(causes, fmt.Sprintf("%s: %v", a.Endpoint, a.Err))
 	}
-	return "no answer from any endpoint: " + strings.Join(causes, ", ")
+	return "no response from any endpoint: " + strings.Join(causes, ", ")
 }
 
 // Unwrap returns the causes.
@@ -92,9 +92,9 @@ type ProtocolError struct {
 // Error has the status and the beginning of the body.
 func (e *ProtocolError) Error() string {
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
-		return fmt.Sprintf("access refused (status %d): %s", e.Status, e.Body)
+		return fmt.Sprintf("access denied (status %d): %s", e.Status, e.Body)
 	}
-	return fmt.Sprintf("not an etcd v2 answer (status %d): %q", e.Status, e.Body)
+	return fmt.Sprintf("not an etcd v2 response (status %d): %q", e.Status, e.Body)
 }
 
 // EndpointError says that an endpoint is invalid.

@@ -37,7 +37,7 @@ func (c *Client) restoreAt(ctx context.Context, endpoint string, file io.Reader,
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { got.Store(true) }})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPut, endpoint+"/v1/snapshot", io.NopCloser(file))
 	if err != nil {
-		return false, fmt.Errorf("form request: %w", err)
+		return false, fmt.Errorf("create request: %w", err)
 	}
 	request.ContentLength = size
 	request.Header.Set("Content-Type", "application/octet-stream")

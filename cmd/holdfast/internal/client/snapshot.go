@@ -21,7 +21,7 @@ const stallTime = time.Minute
 const maxErrorBytes = 4 << 10
 
 // ErrStalled says that the server stopped sending in the middle of a snapshot for a minute.
-var ErrStalled = errors.New("nothing more came")
+var ErrStalled = errors.New("the transfer stalled")
 
 // Snapshot is the response with an archive. If the connection ends before the archive is
 // complete, Read returns an error and not io.EOF.
@@ -88,7 +88,7 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxErrorBytes))
 	if err != nil {
-		return nil, fmt.Errorf("answer cut short: %w", plain(err))
+		return nil, fmt.Errorf("truncated response: %w", plain(err))
 	}
 	message := strings.TrimSpace(string(text))
 	if response.StatusCode/100 == 5 && message != "" && !strings.HasPrefix(message, "<") {

@@ -60,7 +60,7 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 			if w.waitIndex == 0 && answer.Index > 0 {
 				w.waitIndex = answer.Index + 1
 			}
-			err = errors.New("the server ended the watch")
+			err = errors.New("the server closed the watch")
 		case !mayAskNext(err):
 			return Result{}, err
 		}
@@ -97,7 +97,7 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (answer Answer, con
 	}
 	timeout := w.client.timeout
 	timer := time.AfterFunc(timeout, func() {
-		cancel(fmt.Errorf("no answer to the watch within %v: %w", timeout, context.DeadlineExceeded))
+		cancel(fmt.Errorf("no response to the watch request within %v: %w", timeout, context.DeadlineExceeded))
 	})
 	defer timer.Stop()
 	response, err := w.client.http.Do(request)

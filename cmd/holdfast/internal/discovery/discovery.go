@@ -71,7 +71,7 @@ func (s *Service) Join(ctx context.Context, id uint64) ([]cluster.InitialMember,
 		missing, own := r.size-len(r.members), r.find(id)
 		switch {
 		case own >= r.size, own < 0 && missing <= 0:
-			return nil, s.errorf("the cluster is full, its %d members have registered; for another cluster take a new token, or add this member to the running one with 'holdfast member add'", r.size)
+			return nil, s.errorf("the cluster is full: all %d members have registered; use a new token for a new cluster, or join this cluster with 'holdfast member add'", r.size)
 		case missing <= 0:
 			return s.decode(r.members[:r.size])
 		case own < 0:
@@ -93,7 +93,7 @@ func (s *Service) decode(nodes []client.Node) ([]cluster.InitialMember, error) {
 	}
 	members, err := s.parse(strings.Join(values, ","))
 	if err != nil {
-		return nil, s.errorf("%w; correct that member, and take a new token", err)
+		return nil, s.errorf("%w; fix that member's configuration and use a new token", err)
 	}
 	return members, nil
 }
@@ -103,13 +103,13 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 	size, err := s.insist(ctx, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, s.path("_config", "size"), nil) })
 	var refused *client.StoreError
 	if errors.As(err, &refused) && refused.Code == 100 {
-		return r, s.errorf("size key not found: nobody has prepared a cluster under this token; do it with: curl -X PUT %s -d value=3", s.url.JoinPath("_config", "size"))
+		return r, s.errorf("size key not found: the token has not been initialized; run: curl -X PUT %s -d value=3", s.url.JoinPath("_config", "size"))
 	}
 	if err != nil {
 		return r, err
 	}
 	if r.size, err = strconv.Atoi(size.Node.Value); err != nil || r.size < 1 {
-		return r, s.errorf("size key is bad: %.32q is no number of members; take a new token", size.Node.Value)
+		return r, s.errorf("size key is bad: %.32q is not a valid cluster size; use a new token", size.Node.Value)
 	}
 	list, err := s.insist(ctx, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, s.path(), nil) })
 	if err != nil {
@@ -160,11 +160,11 @@ func (s *Service) insist(ctx context.Context, request func(*client.Client) (clie
 		case ctx.Err() != nil:
 			return result, s.errorf("%w", ctx.Err())
 		case errors.As(err, &refused) && refused.Status/100 != 5:
-			return result, s.errorf("%w; correct the URL, or take a new token", err)
+			return result, s.errorf("%w; check the URL, or use a new token", err)
 		case errors.As(err, &foreign) && foreign.Status/100 != 5:
-			return result, s.errorf("bad discovery endpoint: %w; correct the URL", err)
+			return result, s.errorf("bad discovery endpoint: %w; check the URL", err)
 		}
-		s.log.Fault(s.url.String(), fmt.Sprintf("%v; trying again in %v", err, wait))
+		s.log.Fault(s.url.String(), fmt.Sprintf("%v; retrying in %v", err, wait))
 		pause(ctx, wait)
 	}
 }

@@ -84,11 +84,11 @@ func useKeys(mc *memberlist.Config, keys [][]byte) (err error) {
 func (g *Gossip) Join(ctx context.Context, addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return fmt.Errorf("join %s: %w; write it as HOST:PORT", addr, err)
+		return fmt.Errorf("join %s: %w; use the form HOST:PORT", addr, err)
 	}
 	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 	if err != nil {
-		return fmt.Errorf("join %s: %w; name the peer address of a server", addr, err)
+		return fmt.Errorf("join %s: %w; specify the peer address of a member", addr, err)
 	}
 	var failures []error
 	for _, ip := range ips {
@@ -114,14 +114,14 @@ func explain(err error) error {
 	case text == cluster.ErrNotJoined.Error():
 		return cluster.ErrNotJoined
 	case isKeyError(text):
-		return errors.New("the other node has another --encrypt key, or one of the two has none; start both with the same --encrypt KEY")
+		return errors.New("the --encrypt keys do not match, or only one node has a key; start both nodes with the same --encrypt key")
 	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the other node chose the rest
 		return errors.New("the state exchange was rejected; upgrade all nodes to the same version")
 	}
 	if i := strings.LastIndex(text, "dial tcp"); i > 0 {
 		text = text[i:] // the rest repeats the address
 	}
-	return errors.New(text + "; name the peer address of a server that runs")
+	return errors.New(text + "; specify the peer address of a running member")
 }
 
 // isKeyError recognizes memberlist's errors about messages that it cannot decrypt. They have no type.

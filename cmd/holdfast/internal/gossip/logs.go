@@ -19,9 +19,9 @@ var unreadable = regexp.MustCompile(`^\[ERR\] memberlist: (?:failed to receive|D
 func (f *logFilter) Write(line []byte) (int, error) {
 	text := string(line)
 	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
-		f.logf("%s refused: it has another --encrypt key, or one of the two has none; start all with the same --encrypt KEY", match[2])
+		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key", match[2])
 	} else if strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
-		f.logf("a node answers over TCP and not over UDP; let both pass at the peer port")
+		f.logf("a node is reachable over TCP but not UDP; allow both protocols on the peer port")
 	}
 	return len(line), nil
 }

@@ -187,7 +187,7 @@ func (n *nodes) check(except string, theirs ...cluster.Node) error {
 	n.mu.Unlock()
 	err := n.cfg.Check(ours, theirs)
 	if err != nil && !errors.Is(err, cluster.ErrNotJoined) {
-		n.cfg.Logf("a node is refused: %v", err)
+		n.cfg.Logf("rejected a node: %v", err)
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func encode(node cluster.Node) ([]byte, error) {
 	}
 	b, err := json.Marshal(m)
 	if err == nil && len(b) > memberlist.MetaMaxSize {
-		err = fmt.Errorf("the description of this node has %d bytes, and the limit is %d; shorten --name", len(b), memberlist.MetaMaxSize)
+		err = fmt.Errorf("node metadata is %d bytes, which exceeds the limit of %d; use a shorter --name", len(b), memberlist.MetaMaxSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
@@ -247,7 +247,7 @@ func encode(node cluster.Node) ([]byte, error) {
 func decode(from *memberlist.Node) (cluster.Node, error) {
 	var m meta
 	if err := json.Unmarshal(from.Meta, &m); err != nil {
-		return cluster.Node{}, fmt.Errorf("node %.64q: %w; only nodes of holdfast can join", from.Name, err)
+		return cluster.Node{}, fmt.Errorf("node %.64q: %w; only Holdfast nodes can join", from.Name, err)
 	}
 	node := cluster.Node{
 		Name: strings.Clone(m.Name), Role: cluster.RoleServer, PeerAddr: from.Name, Status: cluster.Alive,
@@ -285,7 +285,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	}
 	// memberlist fails every state exchange while the version of one node is outside the range of another.
 	if from.PCur != protocolVersion || from.PMin > from.PCur || from.PMax < from.PCur || from.DMin != 0 || from.DCur != 0 {
-		return node, fmt.Errorf("node %.64q uses another version of the gossip protocol", from.Name)
+		return node, fmt.Errorf("node %.64q uses an incompatible gossip protocol version", from.Name)
 	}
 	return node, nil
 }

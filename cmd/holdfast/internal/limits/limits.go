@@ -74,12 +74,12 @@ func (l Limits) Warning(p Process) string {
 	if l.ClientConns >= FewClients {
 		return ""
 	}
-	text := fmt.Sprintf("limits: only %d client connections are possible:", l.ClientConns)
+	text := fmt.Sprintf("limits: client connections are limited to %d:", l.ClientConns)
 	if p.Files != unknown {
-		text += fmt.Sprintf(" this process may open %d files (ulimit -n);", p.Files)
+		text += fmt.Sprintf(" the open file limit is %d (ulimit -n);", p.Files)
 	}
 	if p.Memory != unknown {
-		text += fmt.Sprintf(" its control group or ulimit allows %d MiB of memory;", p.Memory>>20)
+		text += fmt.Sprintf(" the cgroup or ulimit memory limit is %d MiB;", p.Memory>>20)
 	}
-	return text + " raise the limit, or further clients get status 503"
+	return text + " additional clients receive status 503 unless the limit is raised"
 }

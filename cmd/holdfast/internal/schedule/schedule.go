@@ -115,7 +115,7 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.saveErr.Store(nil)
 		} else if ctx.Err() == nil {
 			s.saveErr.Store(&err)
-			s.cfg.Log.Fault("scheduled snapshot to "+s.cfg.Location+" failed, and will be retried", err)
+			s.cfg.Log.Fault("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
 			s.pause(min(s.cfg.Interval, maxRetryPause))
 		}
 	}
@@ -152,7 +152,7 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	if err := verify(ctx, storage, name); err != nil {
-		return errors.Join(fmt.Errorf("read %s back: %w", name, err), storage.Remove(ctx, name))
+		return errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
 	// Even if the success cannot be recorded, frequent retries must not displace the older snapshots.
 	s.pause(s.cfg.Interval - time.Since(meta.Time))
