@@ -20,7 +20,7 @@ GUEST_PKGS = ./kernel/... ./wal/... ./transport/... ./httpd/...
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults etcd35 etcd36 release clean
 
-help: ## list the targets
+help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 # Nothing but the source and the commit goes into the programs: the same commit
@@ -34,11 +34,11 @@ build: ## build the programs into bin/
 	CGO_ENABLED=0 GOOS= GOARCH= $(GO) run -trimpath -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
 
 # Only the daemon: the tools would take as long again.
-run: ## build and start a store of one member on 127.0.0.1:2379
+run: ## build and run a single node on 127.0.0.1:2379
 	$(BUILD) ./cmd/holdfast
 	exec bin/holdfast agent
 
-cluster: ## start three members on this machine; Ctrl-C stops them
+cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 	$(BUILD) ./cmd/holdfast
 	exec .ci/cluster
 
@@ -48,10 +48,10 @@ test: ## run the tests (a few minutes)
 	CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath" \
 	  $(GO) test -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS) $(WAITING) ./...
 
-check: lint cross race sim ## all that has to hold before a change is done (half an hour)
+check: lint cross race sim ## run all checks required for a change (about 30 minutes)
 	$(MAKE) test TAGS=gate
 
-lint: ## formatting, vet, staticcheck, and the house rules of lint_test.go
+lint: ## run gofmt, vet, staticcheck and the checks in lint_test.go
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; }
 	$(GO) vet -tags gate,faults ./...
@@ -60,10 +60,10 @@ lint: ## formatting, vet, staticcheck, and the house rules of lint_test.go
 	$(GO) test -count=1 .
 
 # Without optimization, which takes half of the time and finds no errors.
-cross: ## check that the daemon compiles for 32 bits
+cross: ## check that the daemon compiles for 32-bit platforms
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build -trimpath -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
-race: ## tests under the race detector
+race: ## run the tests with the race detector
 	$(GO) test -race -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
@@ -74,17 +74,17 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	    $(GO) test -tags gate -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir" || exit 1; \
 	  done
 
-sim: guest ## simulate whole clusters under every fault: is it right? (two minutes)
+sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 	bin/holdfast-sim sweep --preset quick
 
-guest: build ## build what the simulator runs; OVERLAY and MODFILE plant faults of your own, OUT is where it goes
+guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
 	GOOS=wasip1 GOARCH=wasm $(GO) build $(GUEST_PKGS)
 	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
-bench: build ## compare with etcd under load: how fast is it? (a quarter of an hour)
+bench: build ## benchmark against etcd (about 15 minutes)
 	bin/holdfast-bench floors
 
-faults: ## build the daemon that has the disk broken under it, for holdfast-jepsen
+faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	CGO_ENABLED=0 $(GO) build -trimpath -tags faults -o bin/holdfast-faults ./cmd/holdfast
 
 # Modules of their own: nothing of etcd enters Holdfast's go.mod.
@@ -92,7 +92,7 @@ etcd35 etcd36: ## build etcd 3.5 or 3.6 from its modules, for holdfast-bench
 	@mkdir -p bin
 	cd jepsen/versus/$@ && CGO_ENABLED=0 $(GO) build -trimpath -o ../../../bin/$@ .
 
-release: guest faults ## all that has to hold before a release, in many hours
+release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check
 	bin/holdfast-sim sweep --preset release --resume bin/release-$$(git rev-parse --short HEAD).ledger
 	bin/holdfast-jepsen all
@@ -102,5 +102,5 @@ release: guest faults ## all that has to hold before a release, in many hours
 	bin/holdfast-bench steady
 	bin/holdfast-bench curves
 
-clean: ## remove what was built; data directories stay
+clean: ## remove build output, but not data directories
 	rm -rf bin .cache

@@ -63,7 +63,7 @@ func TestStartOnASlowDisk(t *testing.T) {
 
 	second := o
 	second.ListenClientURLs = []string{ops}
-	assert.ErrorContains(t, runAgent(t.Context(), second), "address already in use; stop what uses the port, or choose another")
+	assert.ErrorContains(t, runAgent(t.Context(), second), "address already in use; stop the process that is using the port, or choose another port")
 
 	require.NoError(t, os.WriteFile(id, []byte(`{"version":1,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
 	eventually(ops+"/readyz", 200, "ready\n")

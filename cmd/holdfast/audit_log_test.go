@@ -44,7 +44,7 @@ func TestAuditLogIsOpenedAgain(t *testing.T) {
 	assert.Equal(t, lines+1, written)
 
 	a.path = t.TempDir()
-	require.ErrorContains(t, a.reopen(), "name a file that the agent can write")
+	require.ErrorContains(t, a.reopen(), "specify a writable file")
 	_, err = fmt.Fprintln(a.writer(), "still here")
 	require.NoError(t, err)
 }

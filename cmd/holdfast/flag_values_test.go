@@ -54,7 +54,7 @@ func TestEtcdFlagTables(t *testing.T) {
 		assert.False(t, seen[name], name)
 		seen[name] = true
 	}
-	doc, err := os.ReadFile("../../docs/etcd-flags.md")
+	doc, err := os.ReadFile("../../docs/etcd.md")
 	require.NoError(t, err)
 	for name := range etcdRejected {
 		assert.Contains(t, string(doc), "`--"+name+"`")

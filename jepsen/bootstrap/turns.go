@@ -83,15 +83,15 @@ const (
 // wrongTurns are mistakes on the way, in the cluster that the guide has made.
 func wrongTurns() []section {
 	return []section{{"Wrong turns", []step{
-		{"an address where nobody is", refused("nobody is at the address", "A", []string{"connection refused", "name the peer address"}, "join", "127.0.0.250")},
+		{"an address where nobody is", refused("nobody is at the address", "A", []string{"connection refused", "specify the peer address"}, "join", "127.0.0.250")},
 		{"a server without a cluster is asked for a key", all(start("D", 7, "--server"),
 			refused("the server has no cluster yet", "D", []string{"not part of a cluster", "docs/consul.md"}, "get", "/key0"))},
 		{"--join where nobody is", doesNotStart("nobody is at the address of --join", "holdfast agent --server --join 127.0.0.250", "E", 8,
 			[]string{"connection refused", "--retry-join"}, "--server", "--join", "127.0.0.250")},
 		{"another key", all(start("F", 9, "--server", "--encrypt", keyOne),
-			refused("only one side has a key", "F", []string{"another --encrypt key"}, "join", "@A"))},
+			refused("only one side has a key", "F", []string{"--encrypt keys do not match"}, "join", "@A"))},
 		{"two keys", all(start("G", 10, "--server", "--encrypt", keyTwo),
-			refused("the keys differ", "G", []string{"another --encrypt key"}, "join", "@F"))},
+			refused("the keys differ", "G", []string{"--encrypt keys do not match"}, "join", "@F"))},
 		{"--bootstrap on old data", all(stop("C"), start("C", 4, "--server", "--bootstrap"),
 			warned("--bootstrap on the data of a member", "holdfast agent --server --bootstrap", "C", "--bootstrap is ignored", "remove the flag"))},
 		{"a name twice", all(start("H", 11, "--server", "--name", "A"), types("H", joinedOne, "join", "@A"),

@@ -126,13 +126,13 @@ func TestHangup(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	require.NoError(t, m.Start())
 	s.hears("READY=1")
-	hangup("", "nothing has changed")
+	hangup("", "reloaded "+file+" with no changes")
 	hangup("log-level: warn\nsnapshot-count: 500\ndead-server-after: 72h\nheartbeat-interval: 50\nencrypt: AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n",
 		`--snapshot-count changes from "100000" to "500"`, `--dead-server-after changes from "" to "72h"`,
-		`--heartbeat-interval has changed from "100" to "50" in `+file+`; restart this node to use it`, `--encrypt has changed in `)
+		`--heartbeat-interval changed from "100" to "50" in `+file+`; restart this node to apply the change`, `--encrypt changed in `)
 	require.NotContains(t, m.LogTail(), "AQEB")
-	hangup("log-level: wran\n", `nothing has changed: agent: --log-level "wran": unknown level`)
-	hangup("log-level: [\n", "nothing has changed: agent: --config "+file+": yaml: ")
+	hangup("log-level: wran\n", `reload failed, keeping the current settings: agent: --log-level "wran": unknown level`)
+	hangup("log-level: [\n", "reload failed, keeping the current settings: agent: --config "+file+": yaml: ")
 	require.NoError(t, os.Remove(file))
 	require.NoError(t, syscall.Kill(m.PID(), syscall.SIGHUP))
 	s.hears("READY=1")
@@ -147,7 +147,7 @@ func TestHangup(t *testing.T) {
 	s.hears("READY=1")
 	require.NoError(t, syscall.Kill(m.PID(), syscall.SIGHUP))
 	s.hears("READY=1")
-	require.Contains(t, m.LogTail(), "no file is in use; start with --config FILE")
+	require.Contains(t, m.LogTail(), "nothing to reload because the node was started without --config")
 }
 
 // After SIGHUP the audit log goes on in a new file, if the one before was renamed.
@@ -188,5 +188,5 @@ func TestCheckWhileTheMemberRuns(t *testing.T) {
 	require.Equal(t, "the configuration is valid\n", said)
 	said, err = check(t.TempDir())
 	require.Error(t, err)
-	require.Contains(t, said, "address already in use; stop what uses the port, or choose another")
+	require.Contains(t, said, "address already in use; stop the process that is using the port, or choose another port")
 }

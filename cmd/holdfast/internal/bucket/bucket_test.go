@@ -343,10 +343,10 @@ func TestHalfOfCredentials(t *testing.T) {
 	newService(t)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 	_, err := fromEnvironment.Open(t.Context(), testBucket, "")
-	assert.EqualError(t, err, "credentials: there is a secret aws.access_key_id, but none with the name aws.secret_access_key; "+
-		"run 'holdfast secrets set aws.secret_access_key', or set AWS_SECRET_ACCESS_KEY for this process")
+	assert.EqualError(t, err, "credentials: secret aws.access_key_id is set, but aws.secret_access_key is missing; "+
+		"run 'holdfast secrets set aws.secret_access_key', or set AWS_SECRET_ACCESS_KEY in the node's environment")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	_, err = fromEnvironment.Open(t.Context(), testBucket, "")
-	assert.ErrorContains(t, err, "but none with the name aws.access_key_id; ")
+	assert.ErrorContains(t, err, "but aws.access_key_id is missing; ")
 }

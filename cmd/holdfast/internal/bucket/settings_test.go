@@ -36,8 +36,8 @@ s3 =
 		{"AWS_DEFAULT_REGION", "auto", "http://default:9000 auto 0"},
 		{"AWS_ENDPOINT_URL", "http://variable/", "http://variable/ eu-west-1 0"},
 		{"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true", amazon + " eu-west-1 0"},
-		{"AWS_ENDPOINT_URL_S3", "http://host/path", "only a host and port"},
-		{"AWS_CA_BUNDLE", file, "contains no certificate"},
+		{"AWS_ENDPOINT_URL_S3", "http://host/path", "only a scheme, host and port"},
+		{"AWS_CA_BUNDLE", file, "no certificates found"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			for _, name := range []string{"AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_CA_BUNDLE"} {

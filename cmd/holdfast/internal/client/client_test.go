@@ -28,7 +28,7 @@ func TestEndpoints(t *testing.T) {
 	_, err = New(nil, time.Second)
 	assert.Error(t, err)
 	_, err = New(make([]string, MaxEndpoints+1), time.Second)
-	assert.ErrorContains(t, err, "one too many")
+	assert.ErrorContains(t, err, "exceeds the limit of")
 }
 
 // Keys are normalized as in etcd's client.

@@ -30,13 +30,13 @@ func TestMessages(t *testing.T) {
 		again      bool
 		message    string
 	}{
-		"no leader":       {500, `{"errorCode":300,"message":"m"}`, "", true, "300: m () [0]; trying again in 1s"},
+		"no leader":       {500, `{"errorCode":300,"message":"m"}`, "", true, "300: m () [0]; retrying in 1s"},
 		"no JSON":         {200, "<html>", "", false, "bad discovery endpoint"},
 		"refused":         {401, `{"errorCode":110,"message":"no"}`, "", false, "110: no"},
 		"no size":         {200, two, "", false, "size key is bad"},
 		"waiting":         {200, strings.Replace(found, `"1"`, `"3"`, 1), two, true, "waiting for 2 more of 3 members"},
-		"bad member":      {200, found, two, false, "a is bad; correct that member, and take a new token"},
-		"nothing listens": {0, "", "", true, "connection refused; trying again in 1s"},
+		"bad member":      {200, found, two, false, "a is bad; fix that member's configuration and use a new token"},
+		"nothing listens": {0, "", "", true, "connection refused; retrying in 1s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -169,7 +169,7 @@ func TestKeys(t *testing.T) {
 	other, none := start(t, cluster.Node{Name: "c"}, key(2)), start(t, cluster.Node{Name: "d"}, nil)
 	for _, pair := range [][2]*peer{{other, a}, {none, a}, {a, none}} {
 		require.ErrorContains(t, joins(pair[0], pair[1]), "start both with the same --encrypt KEY")
-		pair[1].logged("start all with the same --encrypt KEY")
+		pair[1].logged("start all nodes with the same --encrypt key")
 	}
 	require.Len(t, a.Nodes(), 2)
 }
@@ -201,13 +201,13 @@ func TestNobodyThere(t *testing.T) {
 	err := joins(a, gone)
 	require.ErrorContains(t, err, "join "+gone.addr+": dial tcp")
 	require.ErrorContains(t, err, "connection refused")
-	require.ErrorContains(t, a.Join(context.Background(), "127.0.0.1"), "write it as HOST:PORT")
+	require.ErrorContains(t, a.Join(context.Background(), "127.0.0.1"), "use the form HOST:PORT")
 }
 
 // What nodes say about themselves has to fit into a packet.
 func TestLongMeta(t *testing.T) {
 	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
-	require.ErrorContains(t, err, "shorten --name")
+	require.ErrorContains(t, err, "use a shorter --name")
 }
 
 // A UDP port that is in use is named, with what to do.
@@ -219,7 +219,7 @@ func TestPortInUse(t *testing.T) {
 	defer mux.Close()
 	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, Options{Listen: []string{a.addr}})
 	require.ErrorContains(t, err, "address already in use")
-	require.ErrorContains(t, err, "free the UDP port")
+	require.ErrorContains(t, err, "for UDP, so free that port")
 }
 
 // A node starts although its advertised name does not resolve. Packets reach a node by its name.
