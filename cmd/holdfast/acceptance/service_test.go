@@ -88,7 +88,7 @@ func TestNotReadyWithoutItsCluster(t *testing.T) {
 	require.NoError(t, c.StopAll())
 	s := manage(t, c.Members[0])
 	require.NoError(t, c.Members[0].Start())
-	for _, message := range s.hears("STATUS=waiting for a leader") {
+	for _, message := range s.hears("STATUS=waiting to catch up with a leader") {
 		require.NotContains(t, message, "READY=1")
 	}
 	require.NoError(t, c.Members[1].Start())
@@ -128,7 +128,7 @@ func TestHangup(t *testing.T) {
 	s.hears("READY=1")
 	hangup("", "reloaded "+file+" with no changes")
 	hangup("log-level: warn\nsnapshot-count: 500\ndead-server-after: 72h\nheartbeat-interval: 50\nencrypt: AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n",
-		`--snapshot-count changes from "100000" to "500"`, `--dead-server-after changes from "" to "72h"`,
+		`changed --snapshot-count from "100000" to "500"`, `changed --dead-server-after from "" to "72h"`,
 		`--heartbeat-interval changed from "100" to "50" in `+file+`; restart this node to apply the change`, `--encrypt changed in `)
 	require.NotContains(t, m.LogTail(), "AQEB")
 	hangup("log-level: wran\n", `reload failed, keeping the current settings: agent: --log-level "wran": unknown level`)
