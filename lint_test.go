@@ -295,7 +295,7 @@ func purityOf(t *testing.T, body string) []string {
 
 // topLevel is all that may lie in the root.
 var topLevel = []string{
-	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs",
+	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go",
 }
@@ -327,7 +327,7 @@ func readTree(t *testing.T) map[string]string {
 			}
 			return nil
 		}
-		if !slices.Contains([]string{".go", ".md", ".sh", ".svg", ""}, filepath.Ext(path)) || path == "LICENSE" {
+		if !slices.Contains([]string{".go", ".md", ".sh", ".svg", ".service", ".yaml", ""}, filepath.Ext(path)) || path == "LICENSE" {
 			return nil
 		}
 		content, err := os.ReadFile(path)
