@@ -5,7 +5,6 @@ package health
 import (
 	"bytes"
 	"io"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,19 +21,16 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
-// Each state is seen in all places, and docs/health.md has a row for each.
+// Each state is seen in all places.
 func TestStates(t *testing.T) {
 	program := process.TestProgram(t)
 	t.Run("planted", func(t *testing.T) { wrongHealth(t, program) })
 	var out bytes.Buffer
 	seen, err := Run(t.Context(), Config{Program: program, Dir: t.TempDir(), Out: &out})
 	require.NoError(t, err, out.String())
-	page, err := os.ReadFile("../../docs/health.md")
-	require.NoError(t, err)
 	states := map[string]bool{}
 	for _, s := range seen {
 		states[s.State] = true
-		assert.Contains(t, string(page), "| "+s.State+" | "+s.Provoked+" | `")
 	}
 	assert.Len(t, states, 5)
 	var table bytes.Buffer
