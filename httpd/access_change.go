@@ -37,7 +37,7 @@ func refusef(status int, format string, args ...any) error {
 // it has answered with an error.
 func (s *Server) changeAccess(ctx *fasthttp.RequestCtx, x *requestState, change func(*kernel.Access) (*kernel.Access, error)) (done bool) {
 	if s.replica.FeatureLevel() < accessLevel {
-		sendMessage(ctx, fasthttp.StatusServiceUnavailable, "some members run an earlier version, which has no users; upgrade all members")
+		sendMessage(ctx, fasthttp.StatusServiceUnavailable, "users and roles are unavailable because some members run an older version; upgrade all members")
 		return false
 	}
 	for range maxAccessTries {

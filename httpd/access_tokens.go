@@ -71,7 +71,7 @@ func (s *Server) createToken(ctx *fasthttp.RequestCtx, x *requestState) {
 		return
 	}
 	if in.TTL < 0 || in.TTL > maxTokenTTL {
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("ttl: give 1 to %d seconds, which are 100 years, or leave it out", int64(maxTokenTTL)))
+		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("ttl must be between 1 and %d seconds (100 years); omit it for a token that does not expire", int64(maxTokenTTL)))
 		return
 	}
 	expires := time.Time{}

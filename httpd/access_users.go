@@ -104,7 +104,7 @@ func noUser(name string) error {
 // part of a password.
 func decodeBody(ctx *fasthttp.RequestCtx, into any) (ok bool) {
 	if !utf8.Valid(ctx.PostBody()) {
-		sendMessage(ctx, fasthttp.StatusBadRequest, "The request body is not UTF-8.")
+		sendMessage(ctx, fasthttp.StatusBadRequest, "The request body is not valid UTF-8.")
 		return false
 	}
 	if json.NewDecoder(bytes.NewReader(ctx.PostBody())).Decode(into) != nil {
@@ -164,7 +164,7 @@ func (s *Server) hashPassword(in *user, x *requestState) (string, error) {
 	case in.Password == "":
 		return "", nil
 	case len(in.User)+len(in.Password) > credentials.MaxBytes:
-		return "", refusef(fasthttp.StatusBadRequest, "Name and password are longer than %d bytes together; choose a shorter password", credentials.MaxBytes)
+		return "", refusef(fasthttp.StatusBadRequest, "The user name and password exceed %d bytes combined; choose a shorter password", credentials.MaxBytes)
 	}
 	return s.credentials.Hash(in.Password, x.client)
 }

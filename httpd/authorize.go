@@ -159,8 +159,8 @@ func isSameHost(ctx *fasthttp.RequestCtx) bool {
 
 var (
 	errNotCaughtUp   = errors.New("this node has not caught up with its cluster; try again later, or use another member")
-	errSeeksCluster  = errors.New("this server has not found the cluster that it was started to join; until then, manage it from its own host")
-	errAwaitsConsent = errors.New("this server is waiting to be admitted to a cluster with authentication; run 'holdfast --username root join'")
+	errSeeksCluster  = errors.New("this server has not joined its cluster yet; until it does, management requests must come from its own host")
+	errAwaitsConsent = errors.New("this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'")
 )
 
 // deny replaces the response to a request that was not allowed, in the format of the path's API.
@@ -185,7 +185,7 @@ func (s *Server) deny(ctx *fasthttp.RequestCtx, x *requestState, d decision) {
 		if len(ctx.Request.Header.PeekCanonical(headerAuthorization)) == 0 {
 			ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, "Basic, ApiKey, Bearer")
 		}
-		antfly.Fail(ctx, fasthttp.StatusUnauthorized, "the credentials are wrong or missing; send a user name and password, or a token")
+		antfly.Fail(ctx, fasthttp.StatusUnauthorized, "invalid or missing credentials; provide a user name and password, or a token")
 	case isUnder(path, "/v1"):
 		plainText(ctx, fasthttp.StatusForbidden, consul.PermissionDenied)
 	default:

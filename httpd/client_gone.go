@@ -8,7 +8,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-var errClientGone = errors.New("the client has closed its connection, or this member stops")
+var errClientGone = errors.New("the client closed the connection, or this member is shutting down")
 
 // whileConnected returns a context for the work on a long request. It ends when the client closes its
 // connection, and when this server stops. The handler must call stop before it returns.

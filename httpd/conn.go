@@ -302,7 +302,7 @@ func (ln *listener) Accept() (net.Conn, error) {
 		case ln.server.stopping() || errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF):
 			return nil, err
 		default:
-			ln.server.log.Warnf("accept at %v: %v; trying again in %v", ln.Addr(), err, pause)
+			ln.server.log.Warnf("failed to accept a connection on %v: %v; retrying in %v", ln.Addr(), err, pause)
 			time.Sleep(pause)
 			pause = min(2*pause, acceptPauseMax)
 			continue

@@ -26,7 +26,7 @@ func (s *Server) Health() replica.Health {
 	case s.hasReplica.Load():
 		return s.replica.Health()
 	}
-	return replica.UnknownHealth("this member is starting: it is reading the log and snapshot")
+	return replica.UnknownHealth("this member is starting and is still loading its snapshot and log")
 }
 
 // applied returns what this member has applied, nil as long as it has no replica.
@@ -120,7 +120,7 @@ func (s *Server) readFromServers(ctx context.Context, a *cluster.Agent) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != fasthttp.StatusOK {
-		return fmt.Errorf("a server answers a read with status %d", resp.StatusCode)
+		return fmt.Errorf("a test read from a server returned status %d", resp.StatusCode)
 	}
 	return nil
 }

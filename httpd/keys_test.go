@@ -138,7 +138,7 @@ func TestRequestsOnOneConnection(t *testing.T) {
 		{"DELETE", "/v2/members", "", 405, "Method Not Allowed\n"},
 		{"DELETE", "/v2/members/XYZ", "", 404, `{"message":"No such member: XYZ"}`},
 		{"DELETE", "/v2/members/ABC", "", 404, `{"message":"No such member: abc"}`},
-		{"DELETE", "/v2/members/beef", "", 409, `{"message":"unsafe change of members: it is the only voter in the cluster; to shut down the cluster, stop the member instead"}`},
+		{"DELETE", "/v2/members/beef", "", 409, `{"message":"unsafe membership change: it is the only voter in the cluster; to shut down the cluster, stop the member instead"}`},
 		{"PUT", "/v2/members/beef", "x=1", 415, `{"message":"Bad Content-Type application/x-www-form-urlencoded, accept application/json"}`},
 		{"GET", "/v2/stats/leader", "", 200, `{"leader":"beef","followers":{}}`},
 		{"GET", "/v2/stats/store", "", 200, `{"getsSuccess":2,"getsFail":0,"setsSuccess":2,"setsFail":1,"deleteSuccess":0,"deleteFail":0,"updateSuccess":0,"updateFail":0,` +
@@ -195,7 +195,7 @@ func TestChangeMembers(t *testing.T) {
 		want                 string
 	}{
 		{"POST", "/v2/members", `{"peerURLs":["http://h:1"]}`, 409, `{"message":"membership: peerURL exists"}`},
-		{"POST", "/v2/members/" + id + "/promote", "", 412, `{"message":"the member has not started yet; it votes as soon as it has started and caught up"}`},
+		{"POST", "/v2/members/" + id + "/promote", "", 412, `{"message":"the member has not started yet; it is promoted automatically once it has started and caught up"}`},
 		{"POST", "/v2/members/beef/promote", "", 204, ""},
 		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://server:2380"]}`, 409, `{"message":"membership: peerURL exists"}`},
 		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://h:2"]}`, 204, ""},

@@ -45,7 +45,7 @@ func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, x *requestState, method
 		}
 	}
 	if _, version, _ := s.replica.Cluster(); version != "" && s.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
-		sendMessage(ctx, fasthttp.StatusConflict, "some members run an earlier version; upgrade all before you change the members")
+		sendMessage(ctx, fasthttp.StatusConflict, "cannot change the membership while some members run an older version; upgrade all members first")
 		return
 	}
 	view, err := s.replica.Linearizable(context.Background())
@@ -91,7 +91,7 @@ func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, x *requestState, c *ker
 		sendMessage(ctx, fasthttp.StatusConflict, "membership: peerURL exists")
 	case answer.Err.Code == kernel.CodeUnsafeChange:
 		// etcd answers 500, and its clients then hide the reason. They show that of a 409.
-		sendMessage(ctx, fasthttp.StatusConflict, "unsafe change of members: "+answer.Err.Cause)
+		sendMessage(ctx, fasthttp.StatusConflict, "unsafe membership change: "+answer.Err.Cause)
 	default:
 		sendMessage(ctx, fasthttp.StatusConflict, answer.Err.Code.Message()+": "+answer.Err.Cause)
 	}
@@ -138,9 +138,9 @@ func (s *Server) sendPromotion(ctx *fasthttp.RequestCtx, members []kernel.Member
 	case slices.ContainsFunc(s.replica.Voters(), func(v replica.Server) bool { return v.ID == id }):
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	case len(members[i].ClientURLs) == 0:
-		sendMessage(ctx, fasthttp.StatusPreconditionFailed, "the member has not started yet; it votes as soon as it has started and caught up")
+		sendMessage(ctx, fasthttp.StatusPreconditionFailed, "the member has not started yet; it is promoted automatically once it has started and caught up")
 	default:
-		sendMessage(ctx, fasthttp.StatusPreconditionFailed, "the member has not caught up with the leader yet; it votes as soon as it has")
+		sendMessage(ctx, fasthttp.StatusPreconditionFailed, "the member has not caught up with the leader yet; it is promoted automatically once it catches up")
 	}
 }
 

@@ -71,7 +71,7 @@ func (s *Server) forceLeave(ctx *fasthttp.RequestCtx, x *requestState, a *cluste
 	}
 	name := strings.TrimPrefix(string(ctx.Path()), consul.ForceLeavePath+"/")
 	if err := a.ForceLeave(context.Background(), name, true); err != nil && !errors.Is(err, cluster.ErrNoNode) {
-		plainText(ctx, fasthttp.StatusInternalServerError, "the servers have removed the node, but this client agent still lists it: "+err.Error())
+		plainText(ctx, fasthttp.StatusInternalServerError, "the node was removed from the cluster, but this client agent could not update its own member list: "+err.Error())
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *Server) serveConsul(ctx *fasthttp.RequestCtx, x *requestState) {
 func (s *Server) serveAntfly(ctx *fasthttp.RequestCtx, x *requestState) {
 	h := s.antfly.Load()
 	if h == nil {
-		antfly.Fail(ctx, fasthttp.StatusNotFound, "this server has no agent")
+		antfly.Fail(ctx, fasthttp.StatusNotFound, "the agent API is not available on this server")
 		return
 	}
 	work := context.Background()

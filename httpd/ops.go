@@ -73,7 +73,7 @@ func (s *Server) serveMetrics(ctx *fasthttp.RequestCtx, _ *requestState) {
 func (s *Server) serveKernel(ctx *fasthttp.RequestCtx, _ *requestState) {
 	if !s.hasReplica.Load() {
 		health := s.Health()
-		plainError(ctx, fasthttp.StatusServiceUnavailable, "no state: "+health.Message())
+		plainError(ctx, fasthttp.StatusServiceUnavailable, "the store is not available: "+health.Message())
 		return
 	}
 	applied := s.replica.Status().Applied
@@ -84,13 +84,13 @@ func (s *Server) serveKernel(ctx *fasthttp.RequestCtx, _ *requestState) {
 	text := string(ctx.QueryArgs().Peek("index"))
 	index, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || index == 0 {
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("index: %q is no log index; give a number from 1 up", text))
+		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("invalid index %q: must be a positive integer", text))
 		return
 	}
 	hashes, ok := s.replica.HistoryHashAt(kernel.LogIndex(index))
 	if !ok {
 		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf(
-			"index %d: no hash; this member has applied up to %d and keeps the hashes of the last 4096 entries with commands", index, applied))
+			"no hash for index %d: this member has applied the log up to index %d and keeps hashes only for the last 4096 entries that contain commands", index, applied))
 		return
 	}
 	ctx.Response.Header.SetContentType(typeJSON)
@@ -105,7 +105,7 @@ func (s *Server) sendCurrentHashes(ctx *fasthttp.RequestCtx, applied kernel.LogI
 	state, at := s.replica.StateHash()
 	hashes, ok := s.replica.HistoryHashAt(at)
 	if !ok {
-		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf("index %d: its hash is no longer kept; ask again", at))
+		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf("the hash for index %d is no longer available; try again", at))
 		return
 	}
 	ctx.Response.Header.SetContentType(typeJSON)

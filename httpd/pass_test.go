@@ -156,7 +156,7 @@ func TestClientAgentAsksForRights(t *testing.T) {
 			resp, body := c.ask(4, r.method, "/v1/agent/"+r.target, "", as(user))
 			assert.Equal(t, want, resp.StatusCode, "%s as %q: %s", r.target, user, body)
 			if want == 403 {
-				assert.Equal(t, "Permission denied: this needs a user or a token with the role root", body)
+				assert.Equal(t, "Permission denied: this operation requires a user or token with the root role", body)
 			}
 		}
 	}

@@ -158,7 +158,7 @@ func (s *Server) checkSender(h *fasthttp.RequestHeader, x *requestState) (err er
 		}
 		// While the request waits for a leader, this member could become part of another cluster, with other users.
 		if own.Lineage == ([16]byte{}) && own.Lineage != peer.Lineage {
-			return fmt.Errorf("cannot tell whether the two members belong to the same cluster: %w", transport.ErrNoLineage)
+			return fmt.Errorf("cannot verify that both members belong to the same cluster: %w", transport.ErrNoLineage)
 		}
 	}
 	if voucher := proxy.VoucherOf(h); len(voucher) > 0 {

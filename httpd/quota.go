@@ -80,7 +80,7 @@ func (s *Server) setQuota(ctx *fasthttp.RequestCtx, x *requestState) bool {
 		return false
 	}
 	if s.replica.FeatureLevel() < kernel.QuotaLevel {
-		sendMessage(ctx, fasthttp.StatusServiceUnavailable, "some members run a version without a quota; upgrade all members")
+		sendMessage(ctx, fasthttp.StatusServiceUnavailable, "quotas are unavailable because some members run an older version; upgrade all members")
 		return false
 	}
 	command := kernel.SetQuota(bytes)

@@ -96,10 +96,10 @@ func tooLarge(c *kernel.Command) *kernel.Error {
 	case len(c.PrevValue) > kernel.MaxValueBytes:
 		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, kernel.MaxValueBytes))
 	case c.HasTTL && c.TTLSeconds > kernel.MaxTTLSeconds:
-		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" is more than %d seconds`, int64(kernel.MaxTTLSeconds)))
+		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(kernel.MaxTTLSeconds)))
 	}
 	return newError(kernel.CodeInvalidField, fmt.Sprintf(
-		"the key is longer than %d bytes or deeper than %d names", kernel.MaxPathBytes, kernel.MaxDepth))
+		"the key is longer than %d bytes or more than %d levels deep", kernel.MaxPathBytes, kernel.MaxDepth))
 }
 
 func appendError(dst []byte, e *kernel.Error) []byte {

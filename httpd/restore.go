@@ -30,11 +30,11 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx, x *requestState) {
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	case s.uploads.path == "":
-		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member has no directory for the archive; ask another member")
+		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member has no directory in which to store the uploaded archive; try another member")
 		return
 	case !s.uploads.busy.TryLock():
 		ctx.Response.Header.Set("Retry-After", "10")
-		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 another archive is being restored by this member; try again later")
+		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member is already restoring another archive; try again later")
 		return
 	}
 	work := s.onBehalf(context.Background(), &ctx.Request.Header, x)
@@ -78,7 +78,7 @@ func (s *Server) restoreFrom(ctx context.Context, body io.Reader) (status int, t
 		s.log.Warnf("restore: %v", err)
 		return refuseRestore(err)
 	}
-	s.log.Infof("restore: the store is that of archive %s now, with %d bytes, after %v", meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
+	s.log.Infof("restore: restored the store from archive %s (%d bytes) in %v", meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
 	return fasthttp.StatusOK, ""
 }
 
@@ -88,7 +88,7 @@ func (s *Server) restoreFile(ctx context.Context, file *os.File) (archive.Meta, 
 		return meta, err
 	}
 	if limit := s.limits.MaxRestoreBytes; limit > 0 && uint64(meta.Size) > limit {
-		return meta, fmt.Errorf("%w: its state has %d MiB, and this member takes at most %d MiB", errTooLarge, meta.Size>>20, limit>>20)
+		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB", errTooLarge, meta.Size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, err
@@ -111,13 +111,13 @@ func refuseRestore(err error) (status int, text string) {
 	var refusal *kernel.Error
 	switch {
 	case errors.Is(err, replica.ErrUnknown):
-		return fasthttp.StatusInternalServerError, fmt.Sprintf("%v; look at the store before you try again", err)
+		return fasthttp.StatusInternalServerError, fmt.Sprintf("%v; check the contents of the store before retrying", err)
 	case errors.Is(err, replica.ErrForbidden):
 		return fasthttp.StatusForbidden, consul.PermissionDenied
 	case errors.Is(err, errSlowUpload):
 		return fasthttp.StatusRequestTimeout, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrTimeout):
-		return fasthttp.StatusServiceUnavailable, "there is no leader with a quorum; " + unchanged + "; try again when 'holdfast status' shows one"
+		return fasthttp.StatusServiceUnavailable, "the cluster has no leader with a quorum; " + unchanged + "; try again when 'holdfast status' shows a leader"
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, errTooLarge) || errors.Is(err, errNoRoom):
@@ -129,7 +129,7 @@ func refuseRestore(err error) (status int, text string) {
 	case errors.As(err, &refusal):
 		return fasthttp.StatusServiceUnavailable, fmt.Sprintf("%s; %s; try again later", refusal.Code.Message(), unchanged)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fasthttp.StatusBadRequest, "the archive is cut short; " + unchanged
+		return fasthttp.StatusBadRequest, "the archive is truncated; " + unchanged
 	}
 	return fasthttp.StatusServiceUnavailable, fmt.Sprintf("%v; %s", err, unchanged)
 }

@@ -178,7 +178,7 @@ func (s *Server) routeRequest(h *fasthttp.RequestHeader, c net.Conn, x *requestS
 	return routed
 }
 
-const hostRejectedText = "the Host header is not allowed, to prevent DNS rebinding; add the name to --host-whitelist"
+const hostRejectedText = "the Host header was rejected to prevent DNS rebinding; add the host name to --host-whitelist"
 
 // handle serves one request on the client port.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {

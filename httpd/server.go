@@ -370,21 +370,21 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 		ctx.Response.Header.SetContentType(typeJSON)
 		setUint(&ctx.Response.Header, headerEtcdIndex, 0)
-		ctx.Response.SetBody(appendError(nil, newError(codeInvalidForm, fmt.Sprintf("the body is longer than %d bytes", MaxBodyBytes))))
+		ctx.Response.SetBody(appendError(nil, newError(codeInvalidForm, fmt.Sprintf("the request body is longer than %d bytes", MaxBodyBytes))))
 	case errors.As(err, &tooLong):
 		plainError(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
-			fmt.Sprintf("431 request line and headers are longer than %d bytes; shorten them", MaxHeadBytes))
+			fmt.Sprintf("431 the request line and headers exceed %d bytes; shorten them", MaxHeadBytes))
 	case errors.Is(err, fasthttp.ErrUnsupportedTransferEncoding):
 		malformed(ctx)
 		ctx.SetStatusCode(fasthttp.StatusNotImplemented)
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case errors.Is(err, fasthttp.ErrTimeout) || errors.As(err, &slow) && slow.Timeout():
 		if s.stage.Load() >= stageRejectPartial {
-			plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member stops, and the request was not complete: nothing was done; ask another member")
+			plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the incomplete request was not processed; try another member")
 			return
 		}
 		plainError(ctx, fasthttp.StatusRequestTimeout,
-			fmt.Sprintf("408 request not complete in time: %v for its head, %v more for a long body", s.limits.HeadTimeout, s.limits.BodyTimeout))
+			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body", s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
 		malformed(ctx)
 	}

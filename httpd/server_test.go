@@ -28,16 +28,16 @@ func TestLimits(t *testing.T) {
 		want                       string
 	}{
 		{"long URI", "GET", "/v2/keys/" + strings.Repeat("k", MaxURIBytes), "", nil, 414, "414 URI too long"},
-		{"long head", "GET", "/v2/keys/k", "", []string{"X-A: " + strings.Repeat("a", MaxHeadBytes)}, 431, "431 request line and headers are longer than 16384 bytes"},
+		{"long head", "GET", "/v2/keys/k", "", []string{"X-A: " + strings.Repeat("a", MaxHeadBytes)}, 431, "431 the request line and headers exceed 16384 bytes"},
 		{"long line", "GET", "/v2/keys/" + strings.Repeat("k", MaxHeadBytes), "", nil, 431, "431 request line"},
 		{"large body", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", MaxBodyBytes), nil, 413,
-			`{"errorCode":210,"message":"Invalid POST form","cause":"the body is longer than 4194304 bytes","index":0}`},
+			`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than 4194304 bytes","index":0}`},
 		{"large value", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", kernel.MaxValueBytes+1), nil, 413,
 			`{"errorCode":209,"message":"Invalid field","cause":"\"value\" is longer than 1048576 bytes","index":0}`},
 		{"large prevValue", "PUT", "/v2/keys/k", "prevValue=" + strings.Repeat("v", kernel.MaxValueBytes+1), nil, 413, `\"prevValue\" is longer than`},
-		{"deep key", "PUT", "/v2/keys" + strings.Repeat("/k", kernel.MaxDepth+1), "", nil, 413, "the key is longer than 16384 bytes or deeper than 512 names"},
+		{"deep key", "PUT", "/v2/keys" + strings.Repeat("/k", kernel.MaxDepth+1), "", nil, 413, "the key is longer than 16384 bytes or more than 512 levels deep"},
 		{"long ttl", "PUT", "/v2/keys/k", "ttl=3153600001", nil, 400,
-			`{"errorCode":202,"message":"The given TTL in POST form is not a number","cause":"\"ttl\" is more than 3153600000 seconds","index":0}`},
+			`{"errorCode":202,"message":"The given TTL in POST form is not a number","cause":"\"ttl\" exceeds the maximum of 3153600000 seconds","index":0}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			conn := f.dial()
@@ -62,7 +62,7 @@ func TestSlowRequests(t *testing.T) {
 		c.send(start)
 		resp, body := c.answer("GET")
 		require.Equal(t, 408, resp.StatusCode)
-		require.Contains(t, body, "408 request not complete in time: 50ms for its head, 50ms more for a long body")
+		require.Contains(t, body, "408 request timed out: the limit is 50ms for the headers, plus 50ms for a large body")
 		require.True(t, c.closed())
 	}
 }

@@ -40,7 +40,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.proxyClient.Close() // otherwise it is closed with the replica
 	}
 	if n := s.closeRemaining(); n > 0 {
-		return fmt.Errorf("stop serving: %d connections had to be cut off", n)
+		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)
 	}
 	return nil
 }

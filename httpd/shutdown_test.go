@@ -303,7 +303,7 @@ func TestShutdownTimeout(t *testing.T) {
 	<-entered
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	require.ErrorContains(t, slow.Shutdown(ctx), "1 connections had to be cut off")
+	require.ErrorContains(t, slow.Shutdown(ctx), "1 connections were closed forcibly")
 	close(leave)
 	rest, err := io.ReadAll(c)
 	require.NoError(t, err)

@@ -47,7 +47,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 	switch {
 	case !ctx.Request.Header.IsHTTP11():
 		// Without chunks a truncated archive looks like a complete one.
-		plainError(ctx, fasthttp.StatusHTTPVersionNotSupported, "505 a snapshot is sent in chunks; ask with HTTP/1.1")
+		plainError(ctx, fasthttp.StatusHTTPVersionNotSupported, "505 snapshot downloads require chunked encoding; use HTTP/1.1")
 		return
 	case stale && query.Has("consistent"):
 		plainError(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
@@ -62,7 +62,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 		// needs none.
 		view, err := s.replica.Linearizable(context.Background())
 		if err != nil {
-			noSnapshot(ctx, err, "try again, or ask with ?stale for what this member has")
+			noSnapshot(ctx, err, "try again, or add ?stale to download this member's possibly outdated state")
 			return
 		}
 		since = view.AppliedIndex
@@ -74,7 +74,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, x *requestState, since kernel.LogIndex) {
 	release, ok := s.snapshots.acquire()
 	if !ok {
-		plainError(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %d snapshots are being sent by this member; try again later, or ask another", MaxSnapshots))
+		plainError(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %d snapshots are being sent by this member; try again later, or use another member", MaxSnapshots))
 		return
 	}
 	body := &snapshotBody{release: release, renew: s.deadlineRenewer(ctx.Conn(), streamedResponseTimeout), stop: s.replica.Done()}
@@ -82,7 +82,7 @@ func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, x *requestState, since k
 	ctx.Response.SetBodyStream(body, -1)
 	c, err := s.replica.Backup(since)
 	if err != nil {
-		noSnapshot(ctx, err, "try again, or ask another member")
+		noSnapshot(ctx, err, "try again, or use another member")
 		return
 	}
 	// Without a leader the snapshot includes entries that are not applied yet, so it may have newer permissions.

@@ -81,7 +81,7 @@ func TestSnapshotRefusals(t *testing.T) {
 		want           string
 	}{
 		{"PUT", "/v1/snapshot?stale", 400, "stale not allowed for restore\n"},
-		{"PUT", "/v1/snapshot", 503, "503 this member has no directory for the archive; ask another member\n"},
+		{"PUT", "/v1/snapshot", 503, "503 this member has no directory in which to store the uploaded archive; try another member\n"},
 		{"POST", "/v1/snapshot", 405, "Method Not Allowed\n"},
 		{"HEAD", "/v1/snapshot", 405, ""},
 		{"GET", "/v1/snapshot?stale&consistent", 400, "Cannot specify ?stale with ?consistent, conflicting semantics.\n"},
@@ -101,11 +101,11 @@ func TestSnapshotRefusals(t *testing.T) {
 	c.send("GET /v1/snapshot HTTP/1.0\r\n\r\n")
 	resp, body := c.answer("GET")
 	require.Equal(t, http.StatusHTTPVersionNotSupported, resp.StatusCode)
-	require.Contains(t, body, "ask with HTTP/1.1")
+	require.Contains(t, body, "use HTTP/1.1")
 	require.Zero(t, f.server.Stats().Snapshots.Now+f.server.Stats().Snapshots.Refused)
 
 	require.NoError(t, f.replica.Close())
-	for query, advice := range map[string]string{"": "or ask with ?stale", "?stale": "or ask another member"} {
+	for query, advice := range map[string]string{"": "or add ?stale", "?stale": "or use another member"} {
 		resp, body := f.dial().ask("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 		require.Contains(t, body, "503 member is stopping: the request was not processed; try again, "+advice)
@@ -129,7 +129,7 @@ func TestMaxSnapshots(t *testing.T) {
 	}
 	resp, body := f.dial().ask("GET", "/v1/snapshot", "")
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
-	require.Equal(t, "503 2 snapshots are being sent by this member; try again later, or ask another\n", body)
+	require.Equal(t, "503 2 snapshots are being sent by this member; try again later, or use another member\n", body)
 	stats := f.server.Stats().Snapshots
 	require.Equal(t, [3]uint64{MaxSnapshots, MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Refused})
 	index := f.put("/beside", "v")

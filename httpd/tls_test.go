@@ -137,7 +137,7 @@ func TestClientAgentDoesNotDowngrade(t *testing.T) {
 	} {
 		resp, body := c.dialTLS(4).ask(r[0], r[1], "")
 		assert.Equal(t, 503, resp.StatusCode, r)
-		assert.Contains(t, body, "not forwarded in clear text", r)
+		assert.Contains(t, body, "cannot be forwarded unencrypted", r)
 	}
 	resp, _ := c.ask(4, "PUT", "/v2/keys/a?prevExist=false", "")
 	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is forwarded")

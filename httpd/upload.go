@@ -128,18 +128,18 @@ func (u *uploads) open(dir string) {
 const minFreeBytes = 512 << 20
 
 // errNoRoom says that the disk has no room for an upload.
-var errNoRoom = errors.New("not enough room on this member's disk")
+var errNoRoom = errors.New("not enough disk space on this member")
 
 // receive writes an upload to the file, and returns it at its start.
 func (u *uploads) receive(from io.Reader) (file *os.File, err error) {
 	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("keep the archive while it is checked: %w", err)
+		return nil, fmt.Errorf("store the archive for verification: %w", err)
 	}
 	const each = 16 << 20
 	for n := int64(each); err == nil && n == each; {
 		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+each {
-			err = fmt.Errorf("%w: %d MiB are free, and %d MiB have to remain", errNoRoom, free>>20, minFreeBytes>>20)
+			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free", errNoRoom, free>>20, minFreeBytes>>20)
 			break
 		}
 		if n, err = io.CopyN(file, from, each); errors.Is(err, io.EOF) {

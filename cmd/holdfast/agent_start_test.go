@@ -54,9 +54,9 @@ func TestStartOnASlowDisk(t *testing.T) {
 		}, 20*time.Second, time.Millisecond, url)
 	}
 	eventually(ops+"/healthz", 200, "ok\n")
-	const starting = "this member is starting: it is reading the log and snapshot\n"
+	const starting = "this member is starting and is still loading its snapshot and log\n"
 	eventually(ops+"/readyz", 503, "not ready: "+starting)
-	eventually(ops+"/debug/kernel", 503, "no state: "+starting)
+	eventually(ops+"/debug/kernel", 503, "the store is not available: "+starting)
 	eventually(ops+"/metrics", 200, "")
 	_, _, err := get(client + "/version")
 	assert.True(t, errors.Is(err, syscall.ECONNREFUSED), "%v", err)

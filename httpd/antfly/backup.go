@@ -33,7 +33,7 @@ func (h *Handler) createBackup(work context.Context, ctx *fasthttp.RequestCtx, _
 		return
 	}
 	if !slices.Contains(formats, request.Format) {
-		Fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("format %.100q: unknown; leave it out", request.Format))
+		Fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("unsupported format %.100q; omit the format field", request.Format))
 		return
 	}
 	var result *backup.Result
@@ -47,7 +47,7 @@ func (h *Handler) createBackup(work context.Context, ctx *fasthttp.RequestCtx, _
 	}
 	if result.Status == backup.Completed {
 		if err := r.RecordSuccess(work, replica.TableBackup, time.Now()); err != nil {
-			h.Backups.Logf("backup %q is complete, but the last-success metric may not show it: %v", request.BackupID, err)
+			h.Backups.Logf("backup %q completed, but updating the last-success metric failed: %v", request.BackupID, err)
 		}
 	}
 	send(ctx, fasthttp.StatusOK, result)
@@ -60,7 +60,7 @@ func (h *Handler) backupProgress(_ context.Context, ctx *fasthttp.RequestCtx, _ 
 func (h *Handler) listBackups(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
 	location := string(ctx.QueryArgs().Peek("location"))
 	if location == "" {
-		Fail(ctx, fasthttp.StatusBadRequest, "location: missing; add ?location=file:///srv/backup or ?location=s3://bucket/path")
+		Fail(ctx, fasthttp.StatusBadRequest, "location is required; add ?location=file:///srv/backup or ?location=s3://bucket/path")
 		return
 	}
 	found, err := h.Backups.List(work, location)
@@ -103,7 +103,7 @@ func (h *Handler) cancelRestore(work context.Context, ctx *fasthttp.RequestCtx, 
 	case err != nil:
 		failBackup(ctx, err)
 	case ended == nil:
-		Fail(ctx, fasthttp.StatusNotFound, "no restore is under way")
+		Fail(ctx, fasthttp.StatusNotFound, "no restore is in progress")
 	default:
 		send(ctx, fasthttp.StatusOK, ended)
 	}
@@ -137,7 +137,7 @@ func CarryOnRestores(r *replica.Replica, restores *backup.Restores) {
 			last = ""
 		case err.Error() != last && ctx.Err() == nil:
 			last = err.Error()
-			restores.Logf("restore: %v; trying again", err)
+			restores.Logf("restore: %v; retrying", err)
 		}
 	}
 }
@@ -180,15 +180,15 @@ func decode(ctx *fasthttp.RequestCtx, v any) bool {
 	var wrong *json.UnmarshalTypeError
 	switch {
 	case !utf8.Valid(ctx.PostBody()): // the decoder would change names
-		err = errors.New("not UTF-8")
+		err = errors.New("not valid UTF-8")
 	case errors.As(err, &wrong) && wrong.Field == "":
-		err = fmt.Errorf("it is JSON of another kind (%s)", wrong.Value)
+		err = fmt.Errorf("unexpected JSON %s", wrong.Value)
 	case errors.As(err, &wrong):
 		field := wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]
-		err = fmt.Errorf("%s cannot be JSON of this kind (%s)", field, wrong.Value)
+		err = fmt.Errorf("field %s has the wrong type (%s)", field, wrong.Value)
 	}
 	if err != nil {
-		Fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("body: %v; send a JSON object, see docs/http-api.md", err))
+		Fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/antfly.md", err))
 		return false
 	}
 	return true
@@ -201,7 +201,7 @@ func failBackup(ctx *fasthttp.RequestCtx, err error) {
 	var refusal *backup.Refusal
 	switch {
 	case errors.Is(err, replica.ErrUnknown) || errors.Is(err, backup.ErrNoResult): // first, because it may wrap a temporary error
-		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; check GET /api/v1/restore before you try again")
+		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; check GET /api/v1/restore before retrying")
 	case errors.As(err, &refusal):
 		Fail(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, replica.ErrForbidden):
@@ -210,6 +210,6 @@ func failBackup(ctx *fasthttp.RequestCtx, err error) {
 		ctx.Response.Header.Set("Retry-After", retrySeconds)
 		Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; try again later")
 	default:
-		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; see to the location, then try again")
+		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; check that the backup location is accessible, then try again")
 	}
 }

@@ -14,9 +14,9 @@ import (
 // What is wrong with a body is said in the words of JSON.
 func TestBodies(t *testing.T) {
 	for body, want := range map[string]string{
-		`[]`:                                   "body: it is JSON of another kind (array); send a JSON object",
-		`{"backup_id":3}`:                      "body: backup_id cannot be JSON of this kind (number); ",
-		`{"table_names":"a"}`:                  "body: table_names cannot be JSON of this kind (string); ",
+		`[]`:                                   "invalid request body: unexpected JSON array; send a JSON object",
+		`{"backup_id":3}`:                      "invalid request body: field backup_id has the wrong type (number); ",
+		`{"table_names":"a"}`:                  "invalid request body: field table_names has the wrong type (string); ",
 		`{`:                                    "body: unexpected end of JSON input; ",
 		"{\"backup_id\":\"\xff\"}":             "body: not UTF-8; ",
 		`{"backup_id":"a","format":"another"}`: `format \"another\": unknown`,

@@ -18,7 +18,7 @@ import (
 var Prefixes = []string{"/api/v1", "/db/v1"}
 
 // PermissionDenied is the error of a 403 response.
-const PermissionDenied = "this needs a user or a token with the role root"
+const PermissionDenied = "this operation requires a user or token with the root role"
 
 // Handler answers requests for one node. Its methods may be called from any goroutine.
 type Handler struct {
@@ -80,7 +80,7 @@ func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
 		allowed = append(allowed, e.method)
 	}
 	if len(allowed) == 0 {
-		Fail(ctx, fasthttp.StatusNotFound, "no such path; see docs/http-api.md")
+		Fail(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
 		return
 	}
 	ctx.Response.Header.Set("Allow", strings.Join(allowed, ","))

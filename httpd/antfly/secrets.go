@@ -51,12 +51,12 @@ func (h *Handler) setSecret(work context.Context, ctx *fasthttp.RequestCtx, name
 		Value string `json:"value"`
 	}
 	if !utf8.Valid(ctx.PostBody()) { // the decoder would change the value
-		Fail(ctx, fasthttp.StatusBadRequest, "the body is not UTF-8, as JSON must be; encode the value, for example in base64")
+		Fail(ctx, fasthttp.StatusBadRequest, "the request body is not valid UTF-8; encode binary values, for example as base64")
 		return
 	}
 	if json.Unmarshal(ctx.PostBody(), &body) != nil {
 		// The error of the decoder could show a part of the value.
-		Fail(ctx, fasthttp.StatusBadRequest, `the body is not JSON of the form {"value":"..."}; send the secret so`)
+		Fail(ctx, fasthttp.StatusBadRequest, `invalid request body; send a JSON object of the form {"value":"..."}`)
 		return
 	}
 	e, err := h.Secrets.Set(work, name, body.Value)
@@ -95,8 +95,8 @@ func failSecret(ctx *fasthttp.RequestCtx, err error) {
 	case errors.Is(err, replica.ErrForbidden):
 		Fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
 	case errors.Is(err, replica.ErrUnknown):
-		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; send the request again")
+		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; retry the request")
 	default:
-		Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; send the request again")
+		Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; retry the request")
 	}
 }

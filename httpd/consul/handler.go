@@ -30,7 +30,7 @@ const (
 )
 
 // PermissionDenied is the body of a 403 response.
-const PermissionDenied = "Permission denied: this needs a user or a token with the role root"
+const PermissionDenied = "Permission denied: this operation requires a user or token with the root role"
 
 const typeText = "text/plain; charset=utf-8"
 
@@ -106,8 +106,7 @@ func IsPath(path string) bool {
 
 // NotImplemented responds with 501. Consul's clients would take a 404 for an empty result.
 func NotImplemented(ctx *fasthttp.RequestCtx) {
-	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement this part of Consul's API, only membership, Raft and snapshots; "+
-		"keys are at /v2/keys (etcd's v2 API): see docs/http-api.md")
+	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
 }
 
 // OtherDatacenter reports whether a request is for another datacenter than ours, to which there is no path.

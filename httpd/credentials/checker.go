@@ -24,7 +24,7 @@ var (
 	// read. It does not say which.
 	ErrWrong = errors.New("insufficient credentials")
 	// ErrBusy says that too many passwords wait to be checked.
-	ErrBusy = errors.New("too many passwords are being checked: nothing was done; try again")
+	ErrBusy = errors.New("too many password checks in progress: the request was not processed; try again")
 )
 
 const (

@@ -34,7 +34,7 @@ func ProveOwner(file string) (authorization string, done func() error, err error
 		err = writeNew(file, hashSecret(secret))
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("prove who owns the data: %w", err)
+		return "", nil, fmt.Errorf("prove ownership of the data directory: %w", err)
 	}
 	return ownerScheme + secret, done, nil
 }

@@ -43,14 +43,15 @@ func bounded(name, unit, help string, read func(s *scrape) replica.Gauge) []fami
 	}
 	return []family{
 		gauge(name+unit, help, func(s *scrape) uint64 { return read(s).Now }),
-		gauge(name+"_limit"+unit, "The limit of "+name+unit+".", func(s *scrape) uint64 { return read(s).Limit }),
+		gauge(name+"_limit"+unit, "Limit for "+name+unit+".", func(s *scrape) uint64 { return read(s).Limit }),
 	}
 }
 
 // boundedRefusing returns the same families and a counter of what was refused.
 func boundedRefusing(name, unit, help string, read func(s *scrape) replica.Gauge) []family {
-	return append(bounded(name, unit, help, read),
-		counter(name+"_refused_total", "What was refused because "+name+" had reached its limit.",
+	pair := bounded(name, unit, help, read)
+	return append(pair,
+		counter(name+"_refused_total", "Number of rejections caused by "+pair[1].name+".",
 			func(s *scrape) uint64 { return read(s).Refused }))
 }
 

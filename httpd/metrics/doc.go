@@ -1,5 +1,5 @@
 // Package metrics serves /metrics on the ops port, in the Prometheus text format. docs/metrics.md
-// has a row for each metric.
+// lists the metrics; TestDocs generates its tables.
 //
 // Guarantees:
 //

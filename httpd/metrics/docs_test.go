@@ -1,7 +1,9 @@
 package metrics
 
 import (
+	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"runtime"
@@ -16,53 +18,70 @@ import (
 	"holdfast/httpd"
 )
 
-// docs/metrics.md has a row for each metric, with its type, and no other rows.
-func TestDocs(t *testing.T) {
-	content, err := os.ReadFile("../../docs/metrics.md")
-	require.NoError(t, err)
-	page := string(content)
-	shown := newFixture(t, httpd.Limits{}).withFollower().families()
-	require.Empty(t, checkDocs(page, shown))
+var update = flag.Bool("update", false, "regenerate the tables in docs/metrics.md")
 
-	row := "| `holdfast_kernel_keys` | gauge "
-	require.Contains(t, page, row)
-	assert.Equal(t, []string{"holdfast_kernel_keys: named, but has no row", "holdfast_kernel_keys: no row", "holdfast_kernel_nodes: a row, but no such metric"},
-		checkDocs(strings.Replace(page, row, "| `holdfast_kernel_nodes` | gauge ", 1), shown))
-	assert.Len(t, checkDocs(strings.Replace(page, row, "| `holdfast_kernel_keys` | counter ", 1), shown), 1)
-	assert.Len(t, checkDocs(page+"\n"+row+"| a | b | c | d |\n", shown), 1, "twice")
-	assert.Len(t, checkDocs(strings.Replace(page, "`holdfast_ready` is 0", "`holdfast_redy` is 0", 1), shown), 1, "in the text")
-}
-
-var (
-	rowPattern  = regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| ([a-z]+) \\|(?:[^|\n]*\\|){4}$")
-	namePattern = regexp.MustCompile("`((?:holdfast|process|go)_[a-z0-9_]+)")
+const (
+	docsFile    = "../../docs/metrics.md"
+	beginTables = "<!-- begin generated: go test ./httpd/metrics -run TestDocs -update -->\n"
+	endTables   = "<!-- end generated -->\n"
 )
 
-func checkDocs(page string, shown map[string]*dto.MetricFamily) (faults []string) {
-	rows := map[string]bool{}
-	for _, row := range rowPattern.FindAllStringSubmatch(page, -1) {
-		name, kind := row[1], row[2]
-		one, ok := shown[name]
-		switch {
-		case rows[name]:
-			faults = append(faults, name+": two rows")
-		case ok && kind != strings.ToLower(one.GetType().String()):
-			faults = append(faults, fmt.Sprintf("%s: called a %s, is a %v", name, kind, one.GetType()))
-		case !ok && (runtime.GOOS == "linux" || !strings.HasPrefix(name, "process_")):
-			faults = append(faults, name+": a row, but no such metric")
-		}
-		rows[name] = true
+var namePattern = regexp.MustCompile(`\b(?:holdfast|process|go)_[a-z0-9_]+`)
+
+// The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
+// metrics that a member exports.
+func TestDocs(t *testing.T) {
+	content, err := os.ReadFile(docsFile)
+	require.NoError(t, err)
+	before, rest, ok := strings.Cut(string(content), beginTables)
+	require.True(t, ok, "missing %q", beginTables)
+	_, after, ok := strings.Cut(rest, endTables)
+	require.True(t, ok, "missing %q", endTables)
+
+	exported := newFixture(t, httpd.Limits{}).withFollower().families()
+	page := before + beginTables + tables(exported) + endTables + after
+	if *update {
+		require.NoError(t, os.WriteFile(docsFile, []byte(page), 0o644))
+	} else {
+		assert.Equal(t, page, string(content), "run this test with -update")
 	}
-	for name := range shown {
-		if !rows[name] {
-			faults = append(faults, name+": no row")
+
+	mentioned := namePattern.FindAllString(page, -1)
+	if runtime.GOOS != "linux" { // other systems export only some of the process metrics
+		mentioned = slices.DeleteFunc(mentioned, func(name string) bool { return strings.HasPrefix(name, "process_") && exported[name] == nil })
+	}
+	slices.Sort(mentioned)
+	assert.Equal(t, slices.Sorted(maps.Keys(exported)), slices.Compact(mentioned))
+}
+
+// tables returns one Markdown section per group of metrics. A limit shares the row of the gauge that it limits.
+func tables(exported map[string]*dto.MetricFamily) string {
+	var out strings.Builder
+	for _, section := range []struct {
+		title    string
+		families []family
+	}{
+		{"Node", slices.Concat(infoFamilies, memberInfoFamilies)},
+		{"HTTP", httpFamilies},
+		{"Watches and backups", watchFamilies},
+		{"Writes and quorum reads", replicaFamilies},
+		{"Raft", raftFamilies},
+		{"Storage", storeFamilies},
+		{"Peer connections", peerFamilies},
+	} {
+		fmt.Fprintf(&out, "\n## %s\n\n| Metric | Type | Description |\n| --- | --- | --- |\n", section.title)
+		for i := 0; i < len(section.families); i++ {
+			f := section.families[i]
+			names := "`" + f.name + "`"
+			if len(f.labels) > 0 {
+				names = "`" + f.name + "{" + strings.Join(f.labels, ",") + "}`"
+			}
+			if i+1 < len(section.families) && section.families[i+1].help == "Limit for "+f.name+"." {
+				i++
+				names += ", `" + section.families[i].name + "`"
+			}
+			fmt.Fprintf(&out, "| %s | %s | %s |\n", names, strings.ToLower(exported[f.name].GetType().String()), f.help)
 		}
 	}
-	for _, named := range namePattern.FindAllStringSubmatch(page, -1) {
-		if name := named[1]; !rows[name] {
-			faults = append(faults, name+": named, but has no row")
-		}
-	}
-	slices.Sort(faults)
-	return slices.Compact(faults)
+	return out.String() + "\n"
 }

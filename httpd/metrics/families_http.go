@@ -14,12 +14,12 @@ import (
 // infoFamilies say what runs, and how it is.
 var infoFamilies = []family{
 	{
-		name: "holdfast_build_info", help: "The program that runs.",
+		name: "holdfast_build_info", help: "Version and commit of the binary. Always 1.",
 		kind: prometheus.GaugeValue, labels: []string{"version", "revision"},
 		collect: func(s *scrape, emit emit) { emit(1, s.build.Version, s.build.Revision) },
 	},
 	{
-		name: "holdfast_health", help: "1 for the health of the cluster as this node knows it, 0 for the other states.",
+		name: "holdfast_health", help: "Cluster health as seen by this node: 1 for the current state, otherwise 0.",
 		kind: prometheus.GaugeValue, labels: []string{"state"},
 		collect: func(s *scrape, emit emit) {
 			for _, state := range replica.HealthStates() {
@@ -28,7 +28,7 @@ var infoFamilies = []family{
 		},
 	},
 	{
-		name: "holdfast_certificate_expiry_timestamp_seconds", help: "When the certificate or CA that was loaded from a file expires.",
+		name: "holdfast_certificate_expiry_timestamp_seconds", help: "Unix time at which a loaded certificate or CA certificate expires.",
 		kind: prometheus.GaugeValue, labels: []string{"file"},
 		collect: func(s *scrape, emit emit) {
 			if s.sources.Certificates == nil {
@@ -43,7 +43,7 @@ var infoFamilies = []family{
 
 var memberInfoFamilies = []family{
 	{
-		name: "holdfast_member_info", help: "The member that runs, and its cluster.",
+		name: "holdfast_member_info", help: "Identity of this member and its cluster. Always 1.",
 		kind: prometheus.GaugeValue, labels: []string{"cluster_id", "member_id", "name"},
 		collect: func(s *scrape, emit emit) {
 			emit(1, strconv.FormatUint(s.member.ClusterID, 16), strconv.FormatUint(s.member.ID, 16), s.member.Name)
@@ -64,7 +64,7 @@ func byPort(name, help string, kind prometheus.ValueType, read func(p *httpd.Por
 
 var httpFamilies = slices.Concat([]family{
 	{
-		name: "holdfast_http_requests_total", help: "Responses, by method and class of status.",
+		name: "holdfast_http_requests_total", help: "Number of HTTP responses sent.",
 		kind: prometheus.CounterValue, labels: []string{"port", "method", "class"},
 		collect: func(s *scrape, emit emit) {
 			emitRequests(emit, "client", &s.http.Client.Requests)
@@ -72,7 +72,7 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_http_request_seconds", help: "Time to handle a request on the client port, by method, without watches.",
+		name: "holdfast_http_request_seconds", help: "Request latency on the client port, excluding watches.",
 		labels: []string{"method"}, unit: perNanosecond,
 		histogram: func(s *scrape, emit func(replica.Histogram, ...string)) {
 			for m, method := range httpd.Methods {
@@ -80,14 +80,14 @@ var httpFamilies = slices.Concat([]family{
 			}
 		},
 	},
-	byPort("holdfast_http_connections", "Open connections, watches included.", prometheus.GaugeValue,
+	byPort("holdfast_http_connections", "Number of open connections, including watches.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.Conns) }),
-	byPort("holdfast_http_connections_limit", "The limit of holdfast_http_connections.", prometheus.GaugeValue,
+	byPort("holdfast_http_connections_limit", "Limit for holdfast_http_connections.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.ConnsLimit) }),
-	byPort("holdfast_http_connections_refused_total", "Connections refused because there were too many.", prometheus.CounterValue,
+	byPort("holdfast_http_connections_refused_total", "Number of connections rejected or evicted at the connection limit.", prometheus.CounterValue,
 		func(p *httpd.PortStats) uint64 { return p.ConnsRefused }),
 	{
-		name: "holdfast_http_reads_total", help: "Reads of keys, by result, without watches.",
+		name: "holdfast_http_reads_total", help: "Number of key reads, excluding watches.",
 		kind: prometheus.CounterValue, labels: []string{"result"},
 		collect: func(s *scrape, emit emit) {
 			emit(float64(s.http.ReadsSuccess), "success")
@@ -95,7 +95,7 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_http_watches", help: "Watches of clients that wait for an event, by kind.",
+		name: "holdfast_http_watches", help: "Number of open HTTP watches.",
 		kind: prometheus.GaugeValue, labels: []string{"kind"},
 		collect: func(s *scrape, emit emit) {
 			emit(float64(s.http.LongPolls), "long_poll")
@@ -103,29 +103,29 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_http_snapshots", "", "Snapshots that are being sent to clients.", func(s *scrape) replica.Gauge { return s.http.Snapshots }),
-	boundedRefusing("holdfast_http_client_memory", "bytes", "Memory for large requests that are not answered and large responses that are not read.",
+	boundedRefusing("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) replica.Gauge { return s.http.Snapshots }),
+	boundedRefusing("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
 		func(s *scrape) replica.Gauge { return s.http.ClientMemory }),
-	boundedRefusing("holdfast_http_passwords", "", "Requests that wait until their password is checked.", func(s *scrape) replica.Gauge { return s.http.Passwords }),
-	bounded("holdfast_http_proxied", "requests", "Requests that other members are answering because this one has not caught up since its start.",
+	boundedRefusing("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) replica.Gauge { return s.http.Passwords }),
+	bounded("holdfast_http_proxied", "requests", "Number of in-flight requests that this node is proxying to other members.",
 		func(s *scrape) replica.Gauge { return s.http.Proxied }),
 )
 
 var watchFamilies = slices.Concat(
-	boundedRefusing("holdfast_watchers", "", "Watches that wait on this member.", func(s *scrape) replica.Gauge { return s.member.Watchers }),
+	boundedRefusing("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) replica.Gauge { return s.member.Watchers }),
 	[]family{
-		timestamp("holdfast_backup_last_success_timestamp_seconds", "When the cluster completed its last backup of tables.",
+		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),
-		timestamp("holdfast_snapshot_last_success_timestamp_seconds", "When the cluster took its last scheduled snapshot.",
+		timestamp("holdfast_snapshot_last_success_timestamp_seconds", "Unix time of the last successful scheduled snapshot, or 0.",
 			func(s *scrape) time.Time { return s.http.LastSnapshot }),
-		counter("holdfast_watchers_lagged_total", "Times a watch continued from the history because its client read too slowly.",
+		counter("holdfast_watchers_lagged_total", "Number of times a slow watcher fell back to the event history.",
 			func(s *scrape) uint64 { return s.member.WatchersLagged }),
-		gauge("holdfast_watch_backlog_limit_events", "How many events may wait for one watcher.",
+		gauge("holdfast_watch_backlog_limit_events", "Maximum number of events queued for one watcher.",
 			func(s *scrape) uint64 { return s.member.WatchQueueLimit }),
 	},
-	bounded("holdfast_watch_backlog", "bytes", "Encoded events since the oldest one that still waits for a watcher.",
+	bounded("holdfast_watch_backlog", "bytes", "Size of the events buffered for slow watchers.",
 		func(s *scrape) replica.Gauge { return s.member.OldestQueuedDistance }),
-	bounded("holdfast_watch_queue", "events", "Events that wait for delivery to watchers; applying waits at the limit.",
+	bounded("holdfast_watch_queue", "events", "Number of events awaiting dispatch to watchers. Writes stall at the limit.",
 		func(s *scrape) replica.Gauge { return s.member.EventQueue }),
 )
 

@@ -25,14 +25,14 @@ func byFollower(name, help string, kind prometheus.ValueType, read func(f *repli
 }
 
 var peerFamilies = slices.Concat([]family{
-	byFollower("holdfast_raft_peer_appends_total", "AppendEntries requests that a follower has responded to, on the leader.", prometheus.CounterValue,
+	byFollower("holdfast_raft_peer_appends_total", "Number of AppendEntries responses from each follower. Leader only.", prometheus.CounterValue,
 		func(f *replica.FollowerMetrics) float64 { return float64(f.Appends) }),
-	byFollower("holdfast_raft_peer_append_seconds_total", "Total round-trip time of those requests, including the follower's fsync.", prometheus.CounterValue,
+	byFollower("holdfast_raft_peer_append_seconds_total", "Total AppendEntries round-trip time, including the follower's fsync. Leader only.", prometheus.CounterValue,
 		func(f *replica.FollowerMetrics) float64 { return f.AppendSeconds }),
-	byFollower("holdfast_raft_peer_lag_entries", "Log entries that a follower has not acknowledged yet, on the leader.", prometheus.GaugeValue,
+	byFollower("holdfast_raft_peer_lag_entries", "Number of log entries that each follower has not acknowledged. Leader only.", prometheus.GaugeValue,
 		func(f *replica.FollowerMetrics) float64 { return float64(f.LagEntries) }),
 	{
-		name: "holdfast_raft_rpc_requests_total", help: "Raft's requests to and from other members.",
+		name: "holdfast_raft_rpc_requests_total", help: "Number of Raft requests sent and received.",
 		kind: prometheus.CounterValue, labels: []string{"class", "direction"},
 		collect: func(s *scrape, emit emit) {
 			for c, t := range s.member.Transport.Traffic {
@@ -42,7 +42,7 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_raft_rpc_bytes_total", help: "Bytes of raft's requests to and from other members.",
+		name: "holdfast_raft_rpc_bytes_total", help: "Total size of Raft requests sent and received.",
 		kind: prometheus.CounterValue, labels: []string{"class", "direction"},
 		collect: func(s *scrape, emit emit) {
 			for c, t := range s.member.Transport.Traffic {
@@ -52,7 +52,7 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_raft_rpc_faults_total", help: "Faults on other members' connections for raft, by kind.",
+		name: "holdfast_raft_rpc_faults_total", help: "Number of errors on incoming Raft connections.",
 		kind: prometheus.CounterValue, labels: []string{"fault"},
 		collect: func(s *scrape, emit emit) {
 			f := &s.member.Transport.Faults
@@ -65,22 +65,22 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_raft_rpc_connections", "", "Connections of other members for raft.", func(s *scrape) replica.Gauge {
+	boundedRefusing("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) replica.Gauge {
 		t := &s.member.Transport
 		return replica.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Refused: t.ClosedTooMany}
 	}),
-	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory for requests that are being received on them; beyond the limit a connection is closed.", func(s *scrape) replica.Gauge {
+	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) replica.Gauge {
 		return replica.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
 	}),
-	bounded("holdfast_peer_pending_connections", "", "Connections to the peer port that have not sent their preamble yet; beyond the limit the oldest is closed.",
+	bounded("holdfast_peer_pending_connections", "", "Number of peer connections that have not sent their preamble yet.",
 		func(s *scrape) replica.Gauge {
 			return replica.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}
 		}),
 	[]family{
-		gauge("holdfast_peer_accept_queue_limit", "How many connections of one protocol may wait to be served.",
+		gauge("holdfast_peer_accept_queue_limit", "Maximum number of peer connections queued per protocol.",
 			func(*scrape) uint64 { return transport.AcceptQueue }),
 		{
-			name: "holdfast_peer_pending_closed_total", help: "Connections to the peer port that were closed before a protocol accepted them, by reason.",
+			name: "holdfast_peer_pending_closed_total", help: "Number of peer connections closed before they were served.",
 			kind: prometheus.CounterValue, labels: []string{"reason"},
 			collect: func(s *scrape, emit emit) {
 				p := &s.member.Peers

@@ -14,7 +14,7 @@ const perNanosecond = 1 / float64(time.Second)
 
 var replicaFamilies = slices.Concat([]family{
 	{
-		name: "holdfast_proposals_total", help: "Writes of this member's clients, by what became of them.",
+		name: "holdfast_proposals_total", help: "Number of client writes submitted through this member.",
 		kind: prometheus.CounterValue, labels: []string{"outcome"},
 		collect: func(s *scrape, emit emit) {
 			for o, n := range s.member.Proposals {
@@ -22,28 +22,28 @@ var replicaFamilies = slices.Concat([]family{
 			}
 		},
 	},
-	counter("holdfast_replica_failed_conditions_total", "Conditional writes that failed on this leader without an entry in the log.",
+	counter("holdfast_replica_failed_conditions_total", "Number of conditional writes that the leader rejected without writing a log entry.",
 		func(s *scrape) uint64 { return s.member.RefusedUnlogged }),
-	histogram("holdfast_replica_batch_commands", "Commands in one raft entry.", 1,
+	histogram("holdfast_replica_batch_commands", "Number of commands per Raft log entry.", 1,
 		func(s *scrape) replica.Histogram { return s.member.BatchCommands }),
-	histogram("holdfast_replica_batch_bytes", "Size of one raft entry.", 1,
+	histogram("holdfast_replica_batch_bytes", "Size of each Raft log entry.", 1,
 		func(s *scrape) replica.Histogram { return s.member.BatchBytes }),
-	histogram("holdfast_replica_propose_seconds", "Time from proposing an entry until it was applied, on the leader.", perNanosecond,
+	histogram("holdfast_replica_propose_seconds", "Time from proposing a log entry to applying it. Leader only.", perNanosecond,
 		func(s *scrape) replica.Histogram { return s.member.CommitTime }),
-	histogram("holdfast_replica_apply_seconds", "Time the state machine took for the entries it got at once.", perNanosecond,
+	histogram("holdfast_replica_apply_seconds", "Time to apply a batch of log entries.", perNanosecond,
 		func(s *scrape) replica.Histogram { return s.member.ApplyTime }),
 },
-	boundedRefusing("holdfast_replica_queue", "commands", "Commands that wait to become an entry, on a leader.",
+	boundedRefusing("holdfast_replica_queue", "commands", "Number of commands waiting to be proposed. Leader only.",
 		func(s *scrape) replica.Gauge { return s.member.QueuedCommands }),
-	bounded("holdfast_replica_queue", "bytes", "Bytes of the commands that wait to become an entry.",
+	bounded("holdfast_replica_queue", "bytes", "Size of the commands waiting to be proposed.",
 		func(s *scrape) replica.Gauge { return s.member.QueuedBytes }),
-	bounded("holdfast_replica_inflight", "entries", "Entries given to raft and not yet applied.",
+	bounded("holdfast_replica_inflight", "entries", "Number of log entries proposed but not yet applied.",
 		func(s *scrape) replica.Gauge { return s.member.InflightEntries }),
 	[]family{
-		gauge("holdfast_replica_apply_waiters", "Requests that wait until this member has applied a log index.",
+		gauge("holdfast_replica_apply_waiters", "Number of requests waiting for this member to apply a log entry.",
 			func(s *scrape) uint64 { return s.member.ApplyWaiters }),
 		{
-			name: "holdfast_read_rounds_total", help: "Rounds that confirmed this leader for quorum reads, or failed to.",
+			name: "holdfast_read_rounds_total", help: "Number of leadership checks performed for quorum reads.",
 			kind: prometheus.CounterValue, labels: []string{"result"},
 			collect: func(s *scrape, emit emit) {
 				emit(float64(s.member.ReadRounds), "confirmed")
@@ -51,18 +51,18 @@ var replicaFamilies = slices.Concat([]family{
 			},
 		},
 	},
-	boundedRefusing("holdfast_read_waiters", "", "Quorum reads that wait for the next round.",
+	boundedRefusing("holdfast_read_waiters", "", "Number of quorum reads waiting for a leadership check.",
 		func(s *scrape) replica.Gauge { return s.member.WaitingReads }),
 	[]family{
-		counter("holdfast_forwards_sent_total", "Requests sent to the leader on behalf of this member's clients.",
+		counter("holdfast_forwards_sent_total", "Number of requests forwarded to the leader.",
 			func(s *scrape) uint64 { return s.member.ForwardsSent }),
 	},
-	boundedRefusing("holdfast_forwards", "", "Requests sent to the leader and not yet answered.",
+	boundedRefusing("holdfast_forwards", "", "Number of forwarded requests awaiting a response.",
 		func(s *scrape) replica.Gauge { return s.member.Forwards }),
-	boundedRefusing("holdfast_forward_backlog", "bytes", "Bytes of requests that wait to be sent to the leader; beyond the limit requests are refused.",
+	boundedRefusing("holdfast_forward_backlog", "bytes", "Size of the requests waiting to be forwarded to the leader.",
 		func(s *scrape) replica.Gauge { return s.member.ForwardUnsent }),
-	boundedRefusing("holdfast_forward_server_connections", "", "Connections on which other members forward requests.",
+	boundedRefusing("holdfast_forward_server_connections", "", "Number of incoming connections for forwarded requests.",
 		func(s *scrape) replica.Gauge { return s.member.ForwardConns }),
-	boundedRefusing("holdfast_forward_server_backlog", "bytes", "Bytes of answers that wait on the fullest of them; beyond the limit it is broken.",
+	boundedRefusing("holdfast_forward_server_backlog", "bytes", "Size of the largest backlog of unsent responses on a forwarding connection.",
 		func(s *scrape) replica.Gauge { return s.member.AnswerUnsent }),
 )

@@ -19,13 +19,12 @@ import (
 var (
 	// ErrNoMember means that no member has accepted the request: nothing was done, and it may be
 	// sent again.
-	ErrNoMember = errors.New("no member can answer: nothing was done")
+	ErrNoMember = errors.New("no member is available: the request was not processed")
 	// ErrClearText is an ErrNoMember for a request that arrived over TLS when no member serves TLS.
-	ErrClearText = fmt.Errorf("%w: the request arrived over TLS and is not forwarded in clear text; "+
-		"add an https:// URL to the members' --advertise-client-urls", ErrNoMember)
+	ErrClearText = fmt.Errorf("%w: a request received over TLS cannot be forwarded unencrypted; add an https:// URL to the members' --advertise-client-urls", ErrNoMember)
 	// ErrNoResponse means that a member has received the request, but its response is not known. Only
 	// a read may be sent again.
-	ErrNoResponse = errors.New("no response from the member that got the request")
+	ErrNoResponse = errors.New("no response from the member that received the request")
 )
 
 const (
@@ -100,9 +99,9 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 	}
 	release := p.acquire(ctx, fair.Client{Host: r.Origin})
 	if release == nil {
-		return nil, fmt.Errorf("%w (too many requests under way)", ErrNoMember)
+		return nil, fmt.Errorf("%w (too many requests in progress)", ErrNoMember)
 	}
-	why := errors.New("no other member is known")
+	why := errors.New("no other members are known")
 	for _, member := range p.inOrder(members) {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			why = ctx.Err()
@@ -215,12 +214,12 @@ func (p *Client) ask(ctx context.Context, member string, r *Request) (*http.Resp
 	resp, err := c.exchange(r)
 	if err != nil {
 		c.close()
-		return nil, fmt.Errorf("ask %s: %w", member, err)
+		return nil, fmt.Errorf("proxy to %s: %w", member, err)
 	}
 	if resp.Header.Get(MarkHeader) != "" {
 		why, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason))
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("ask %s: %s", member, bytes.TrimSpace(why))
+		return nil, fmt.Errorf("proxy to %s: %s", member, bytes.TrimSpace(why))
 	}
 	return resp, nil
 }

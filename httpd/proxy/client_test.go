@@ -256,7 +256,7 @@ func TestMemberWithTLS(t *testing.T) {
 	secured := "https" + strings.TrimPrefix(a.url, "http")
 	client := newClient(t, network)
 	_, err := client.Do(t.Context(), []string{secured}, newRequest("GET", ""))
-	require.ErrorContains(t, err, "this node has no certificates for TLS")
+	require.ErrorContains(t, err, "this node has no TLS certificates")
 	client.cfg.Networks.HTTPS = network.Host("other")
 	client.failed = map[string]time.Time{}
 	resp, err := client.Do(t.Context(), []string{secured, b.url}, newRequest("GET", ""))

@@ -42,7 +42,7 @@ func (p *Client) connect(ctx context.Context, member string) (*conn, error) {
 
 func (p *Client) dial(ctx context.Context, member string) (*conn, error) {
 	if !p.mayDial(member) {
-		return nil, fmt.Errorf("%s was unreachable a moment ago", member)
+		return nil, fmt.Errorf("%s was recently unreachable", member)
 	}
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

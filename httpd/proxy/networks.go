@@ -26,7 +26,7 @@ func (n Networks) Dial(ctx context.Context, member string) (net.Conn, error) {
 	case u.Scheme != "https":
 		return n.HTTP.Dial(ctx, u.Host)
 	case n.HTTPS == nil:
-		return nil, fmt.Errorf("%s: this node has no certificates for TLS; start it with --trusted-ca-file", member)
+		return nil, fmt.Errorf("cannot connect to %s: this node has no TLS certificates; start it with --trusted-ca-file", member)
 	}
 	return n.HTTPS.Dial(ctx, u.Host)
 }

@@ -24,7 +24,7 @@ func (r *Request) Open(ctx context.Context, networks Networks, member string) (*
 	resp, err := r.exchangeOn(ctx, c)
 	if err != nil {
 		_ = c.Close()
-		return nil, nil, fmt.Errorf("ask %s: %w", member, err)
+		return nil, nil, fmt.Errorf("proxy to %s: %w", member, err)
 	}
 	return resp, c, nil
 }
@@ -44,7 +44,7 @@ func (r *Request) exchangeOn(ctx context.Context, c net.Conn) (*http.Response, e
 	}
 	if resp.Header.Get(MarkHeader) != "" {
 		why, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason))
-		return nil, fmt.Errorf("refused: %s", bytes.TrimSpace(why))
+		return nil, fmt.Errorf("request rejected: %s", bytes.TrimSpace(why))
 	}
 	return resp, c.SetDeadline(time.Time{})
 }

@@ -40,11 +40,11 @@ func (b *Bootstrap) checkHere(r *request, stateBytes uint64) error {
 	node := b.describe(persistent, ephemeral)
 	if need := 2*stateBytes + ownMemory; node.TotalMemory > 0 && node.TotalMemory < need {
 		return failed(NoMemory, map[string]any{"required_memory": need, "available_memory": node.TotalMemory},
-			"this node has %d MiB of memory, and %d MiB are needed; give it more, or raise the limit of its control group", node.TotalMemory>>20, need>>20)
+			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit", node.TotalMemory>>20, need>>20)
 	}
 	if need := diskFactor*stateBytes + logBytes; node.PersistentFree > 0 && node.PersistentFree < need {
 		return failed(NoFlash, map[string]any{"required_flash": need, "available_flash": node.PersistentFree, "path": persistent},
-			"%s has room for %d MiB, and %d MiB are needed; free some, or name another persistent_path", persistent, node.PersistentFree>>20, need>>20)
+			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path", persistent, node.PersistentFree>>20, need>>20)
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (b *Bootstrap) checkAddr(addr string) error {
 	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
 		return nil
 	}
-	return wrongField("node.identity.addr", "%.80q, but the other nodes reach this one at %s; start the agent with --initial-advertise-peer-urls http://%s",
+	return wrongField("node.identity.addr", "%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
 		addr, host, net.JoinHostPort(strings.Trim(addr, "[]"), port))
 }
 
@@ -80,20 +80,20 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *request) (through string, 
 	}
 	if allowed := cmp.Or(b.MaxClockOffset, DefaultMaxClockOffset); offset.Abs() > allowed {
 		return "", failed(TimeNotSync, map[string]any{"offset_seconds": offset.Seconds(), "allowed_seconds": allowed.Seconds()},
-			"the clock of this node is %v off, and %v are allowed; start a time service, such as chrony, on all nodes", offset.Round(time.Millisecond), allowed)
+			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes", offset.Round(time.Millisecond), allowed)
 	}
 	if err := info.checkPlace(r); err != nil {
 		return "", err
 	}
 	if here, there := b.SocketDir, info.SocketDir; here != "" && there != "" && here != there {
 		return "", failed(SocketMismatch, map[string]any{"here": here, "cluster": there},
-			"--socket-dir is %s here and %s in the cluster; start this node with --socket-dir %s", here, there, there)
+			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s", here, there, there)
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
 		here, there := b.Settings[name], info.Settings[name]
 		if there != "" && here != there {
 			return "", failed(ConfigMismatch, map[string]any{"setting": name, "here": here, "cluster": there},
-				"--%s is %s here and %s in the cluster; start this node with --%s %s", name, here, there, name, there)
+				"--%s is %s on this node but %s in the cluster; start this node with --%s %s", name, here, there, name, there)
 		}
 	}
 	if err := info.checkNodes(r); err != nil {
@@ -108,16 +108,16 @@ func (info *clusterInfo) checkPlace(r *request) error {
 	if info.RackAware && id.RackID == "" {
 		racks := info.racks()
 		return failed(RackIDRequired, map[string]any{"current_rack_ids": racks},
-			"the cluster is rack-aware, and node.identity.rack_id is missing; name the rack of this node, so far there are %s", strings.Join(racks, ", "))
+			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)", strings.Join(racks, ", "))
 	}
 	lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
 	i := info.find(id.UID)
 	switch {
 	case i >= 0 && !info.Members[i].Failed:
-		return wrongField("node.identity.uid", "node %d, %s, is up; only one that is lost can be replaced", id.UID, info.Members[i].Name)
+		return wrongField("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced", id.UID, info.Members[i].Name)
 	case i >= 0 && info.RackAware && !id.OverrideRackID && !strings.EqualFold(info.Members[i].RackID, id.RackID):
 		return failed(ConfigMismatch, map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": info.Members[i].RackID},
-			"node %d was in rack %s, and this one is in %s; replace it by one in its rack, or send override_rack_id", id.UID, info.Members[i].RackID, id.RackID)
+			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id", id.UID, info.Members[i].RackID, id.RackID)
 	case i < 0 && len(lost) > 0:
 		return info.repair(lost, id.RackID)
 	}
@@ -157,7 +157,7 @@ func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 		nodes, names = append(nodes, node), append(names, fmt.Sprintf("%d (%s)", m.UID, m.Name))
 	}
 	return failed(RepairRequired, map[string]any{"failed_nodes": nodes, "replace_candidate": candidate.UID},
-		"nodes of the cluster do not answer: %s; send node.identity.uid %d to take the place of that one, or start it again", strings.Join(names, ", "), candidate.UID)
+		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node", strings.Join(names, ", "), candidate.UID)
 }
 
 // addresses returns the peer addresses of the nodes to ask.
@@ -179,7 +179,7 @@ func (b *Bootstrap) addresses(ctx context.Context, r *request) (list []string, e
 		}
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("%s is this node itself", strings.Join(names, ", "))
+		return nil, fmt.Errorf("%s is this node's own address", strings.Join(names, ", "))
 	}
 	return list, nil
 }

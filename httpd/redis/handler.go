@@ -50,28 +50,28 @@ func (b *Bootstrap) Serve(ctx *fasthttp.RequestCtx) {
 				}{b.Status(), b.localNode()})
 			}
 		case !known:
-			fail(ctx, fasthttp.StatusNotFound, "not_found", "no such action; there are create_cluster, join_cluster and recover_cluster")
+			fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown action; use create_cluster, join_cluster or recover_cluster")
 		case allows(ctx, "POST"):
 			b.act(ctx, action, isValidation)
 		}
 		return
 	}
-	fail(ctx, fasthttp.StatusNotFound, "not_found", "no such path")
+	fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown API path")
 }
 
 // act answers a POST. An idle node obeys everybody who reaches it, but no web page: a form cannot have this type, and a browser
 // names the origin of a script.
 func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bool) {
 	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != "application/json" {
-		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema", "the body must be JSON; send it with Content-Type: application/json")
+		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema", "the request body must be JSON; set Content-Type: application/json")
 		return
 	}
 	if len(ctx.Request.Header.Peek(fasthttp.HeaderOrigin)) > 0 {
-		fail(ctx, fasthttp.StatusForbidden, "forbidden", "web pages may not do this")
+		fail(ctx, fasthttp.StatusForbidden, "forbidden", "cross-origin requests are not allowed")
 		return
 	}
 	if action != joinCluster && b.Agent.JoinsAtStart() && b.Agent.Member() == nil {
-		fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", "this server was started to join a cluster; restart it without --join and --retry-join")
+		fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", "this server is already configured to join a cluster; restart it without --join and --retry-join")
 		return
 	}
 	if isValidation {
@@ -89,9 +89,9 @@ func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bo
 
 func (b *Bootstrap) conflict(ctx *fasthttp.RequestCtx) {
 	state := b.Status().State
-	text := "the bootstrap of this node is " + string(state) + "; it can be started when the state is idle or error"
+	text := "this node's bootstrap state is " + string(state) + "; a bootstrap can start only in the idle or error state"
 	if action, _, _ := strings.Cut(b.Agent.Unfinished(), " "); action != "" && state == Failed {
-		text = "this node has made a cluster that is not complete; it can only go on with " + action
+		text = "this node has not finished setting up its cluster; the only allowed action is " + action
 	}
 	fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", text)
 }
@@ -103,7 +103,7 @@ func (b *Bootstrap) validate(ctx *fasthttp.RequestCtx, action string) {
 		return
 	}
 	if !b.validating.TryLock() {
-		fail(ctx, fasthttp.StatusServiceUnavailable, "busy", "another validation runs; try again")
+		fail(ctx, fasthttp.StatusServiceUnavailable, "busy", "another validation is in progress; try again")
 		return
 	}
 	defer b.validating.Unlock()
@@ -125,7 +125,7 @@ func (b *Bootstrap) validate(ctx *fasthttp.RequestCtx, action string) {
 func (b *Bootstrap) read(ctx *fasthttp.RequestCtx, path string) {
 	m := b.Agent.Member()
 	if m == nil {
-		fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster", "this node is in no cluster yet; see docs/bootstrap-http.md")
+		fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster", "this node is not part of a cluster yet; see docs/redis-enterprise.md")
 		return
 	}
 	if !allows(ctx, "GET", "HEAD") {
@@ -143,8 +143,8 @@ func (b *Bootstrap) read(ctx *fasthttp.RequestCtx, path string) {
 func (b *Bootstrap) Deny(ctx *fasthttp.RequestCtx, status int) {
 	state := b.Status().State
 	body := map[string]any{"error_code": "unauthorized", "description": map[int]string{
-		fasthttp.StatusUnauthorized:       "the credentials are wrong or missing; send name and password of an administrator",
-		fasthttp.StatusForbidden:          "this needs a user with the role root",
+		fasthttp.StatusUnauthorized:       "invalid or missing credentials; provide an administrator's user name and password",
+		fasthttp.StatusForbidden:          "this operation requires a user with the root role",
 		fasthttp.StatusServiceUnavailable: "cannot check permissions: this node has not caught up with its cluster; try again later",
 	}[status]}
 	if !slices.Contains(ReadPaths, string(ctx.Path())) {
@@ -169,7 +169,7 @@ func allows(ctx *fasthttp.RequestCtx, methods ...string) bool {
 		return true
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderAllow, strings.Join(methods, ", "))
-	fail(ctx, fasthttp.StatusMethodNotAllowed, "method_not_allowed", "use "+strings.Join(methods, " or "))
+	fail(ctx, fasthttp.StatusMethodNotAllowed, "method_not_allowed", "method not allowed; use "+strings.Join(methods, " or "))
 	return false
 }
 

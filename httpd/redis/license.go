@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// license is what a licence allows. Only operators who set a key ask for one: see docs/bootstrap-http.md.
+// license is what a licence allows. Only operators who set a key ask for one: see docs/redis-enterprise.md.
 type license struct {
 	Cluster  string    `json:"cluster"` // "": any
 	MaxNodes int       `json:"max_nodes"`
@@ -38,11 +38,11 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	}
 	signed, err := base64.StdEncoding.DecodeString(encoded.String())
 	if err != nil || len(signed) < ed25519.SignatureSize || !ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
-		return l, violated(badSignature, "it is not signed with the key of --license-public-key; ask for another one")
+		return l, violated(badSignature, "the signature does not match --license-public-key; request a new license")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
 	if err := decoder.Decode(&l); err != nil {
-		return l, violated(badSignature, "its content cannot be read: %v; ask for another one", err)
+		return l, violated(badSignature, "cannot parse the contents: %v; request a new license", err)
 	}
 	return l, nil
 }
@@ -57,9 +57,9 @@ func (b *Bootstrap) checkLicense(r *request) (l license, err error) {
 	}
 	switch {
 	case !l.Expires.IsZero() && b.now().After(l.Expires):
-		return l, violated(expired, "it has expired on %s; ask for another one", l.Expires.Format(time.DateOnly))
+		return l, violated(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
 	case l.Cluster != "" && r.Cluster.Name != "" && !strings.EqualFold(l.Cluster, r.Cluster.Name):
-		return l, violated(otherCluster, "it is for the cluster %s, and this one is %s; ask for another one", l.Cluster, r.Cluster.Name)
+		return l, violated(otherCluster, "issued for cluster %s, not %s; request a new license", l.Cluster, r.Cluster.Name)
 	}
 	return l, nil
 }
@@ -67,7 +67,7 @@ func (b *Bootstrap) checkLicense(r *request) (l license, err error) {
 // checkNodes compares the number of nodes with that of the licence with which the cluster was created.
 func (info *clusterInfo) checkNodes(r *request) error {
 	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
-		return violated(tooManyNodes, "the cluster has %d nodes, and its licence allows %d; replace one by sending its uid, or ask for another licence", len(info.Members), info.MaxNodes)
+		return violated(tooManyNodes, "node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license", len(info.Members), info.MaxNodes)
 	}
 	return nil
 }

@@ -62,5 +62,5 @@ func problemOf(err error) *Problem {
 	case errors.As(err, &path):
 		return failed(PathFailed, map[string]any{"path": path.Path, "reason": path.Reason}, "%v", path)
 	}
-	return failed(InternalError, nil, "%v; the log of this node has more", err)
+	return failed(InternalError, nil, "%v; see this node's log for details", err)
 }

@@ -48,7 +48,7 @@ const (
 func (b *Bootstrap) Describe(r *replica.Replica) ([]byte, error) {
 	health := b.Health()
 	if !health.Serves() {
-		return nil, fmt.Errorf("its cluster is not ready: %s", health.Message())
+		return nil, fmt.Errorf("the cluster is not ready: %s", health.Message())
 	}
 	return json.Marshal(b.clusterInfo(r, &health))
 }
@@ -100,7 +100,7 @@ func (b *Bootstrap) askCluster(ctx context.Context, r *request) (info *clusterIn
 		reasons = append(reasons, a.Address+": "+a.Reason)
 	}
 	return nil, "", 0, failed(ConnectError, map[string]any{"tried": tried},
-		"no node of the cluster answers: %s; name the peer address of a node that is up, by default port 2380", strings.Join(reasons, "; "))
+		"cannot reach any node of the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
 }
 
 // cause returns the innermost error, without what was done: the address stands beside it.
@@ -128,7 +128,7 @@ func (b *Bootstrap) ask(ctx context.Context, addr string, credential cluster.Cre
 	description, err := b.Agent.DescribeCluster(ctx, addr, credential)
 	switch {
 	case errors.Is(err, cluster.ErrNoConsent):
-		return nil, 0, failed(AccessDenied, nil, "%s: the cluster refuses the credentials; send name and password of a user with the role root", addr)
+		return nil, 0, failed(AccessDenied, nil, "%s: the cluster rejected the credentials; provide the name and password of a user with the root role", addr)
 	case errors.Is(err, cluster.ErrClearText):
 		return nil, 0, wrongField("credentials", "%v", err)
 	case err != nil:
@@ -136,7 +136,7 @@ func (b *Bootstrap) ask(ctx context.Context, addr string, credential cluster.Cre
 	}
 	info = new(clusterInfo)
 	if err := json.Unmarshal(description, info); err != nil {
-		return nil, 0, fmt.Errorf("its answer is not one that this version knows: %w", err)
+		return nil, 0, fmt.Errorf("unrecognized response: %w", err)
 	}
 	// The member read its clock between the two readings here, after it had checked the password.
 	there, responded := time.Unix(0, info.UnixNano), b.now()

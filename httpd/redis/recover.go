@@ -37,7 +37,7 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *request) error {
 	path, isData, err := b.savedPath(r)
 	if m := b.Agent.Member(); m != nil {
 		if _, begun := b.unfinished(m.Replica()); begun != path {
-			return wrongField("recovery_filename", "this node has begun to recover from %s; send that again", begun)
+			return wrongField("recovery_filename", "this node has already started recovering from %s; specify the same path again", begun)
 		}
 		if isData {
 			return b.endRecovery(ctx, r)
@@ -130,7 +130,7 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *request) (*saved, error) {
 		return nil, err
 	}
 	if user := &r.Credentials; user.Username != "" && s.access.Enabled && !b.isAdministrator(s.access, user.Username, user.Password) {
-		return nil, errors.Join(failed(AccessDenied, nil, "%s: the credentials are not those of an administrator in it; send them as they were then, or none", s.path), s.close())
+		return nil, errors.Join(failed(AccessDenied, nil, "%s: the credentials do not match an administrator in the saved data; provide credentials that were valid when it was saved, or omit them", s.path), s.close())
 	}
 	return s, nil
 }
@@ -189,7 +189,7 @@ func wrongFile(path string, err error) error {
 		err = cause.Err
 	}
 	return failed(PathFailed, map[string]any{"path": path, "reason": err.Error()},
-		"%s: %v; name an archive of \"holdfast snapshot save\", or the data of a stopped member, that this node can read", path, err)
+		"%s: %v; specify a readable archive created by \"holdfast snapshot save\", or the data directory of a stopped member", path, err)
 }
 
 func (b *Bootstrap) isAdministrator(access *kernel.Access, user, password string) bool {

@@ -70,17 +70,17 @@ func (t *texts) UnmarshalJSON(b []byte) error {
 
 // ignored are the documented fields that have no effect, and why. All others that a request has not are unknown.
 var ignored = map[string]string{
-	"cluster.wait_command": "nothing has to be waited for", "cluster.dns_suffixes": "Holdfast serves no DNS",
-	"credentials.client_cert": "the certificates of members are set with --peer-cert-file", "credentials.client_key": "see client_cert",
-	"credentials.trusted_ca":          "the certificates of members are set with --peer-trusted-ca-file",
-	"node.identity.second_rack_id":    "there is one kind of rack",
-	"node.identity.name":              "the name of a member is that of the flag --name",
-	"node.identity.accept_servers":    "every voter holds all data",
-	"node.identity.use_internal_ipv6": "the address of a member is that of its peer port",
-	"node.paths.bigstore_path":        "backups are kept where --backup-dirs allows it",
-	"node.paths.ccs_persistent_path":  "snapshots are kept in persistent_path",
-	"node.bigstore_enabled":           "there is one kind of storage", "node.limits": "there are no servers of databases",
-	"policy": "there are no databases", "cnm_https_port": "nodes join through the peer port",
+	"cluster.wait_command": "Holdfast does not need to wait for a command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
+	"credentials.client_cert": "member certificates are configured with --peer-cert-file", "credentials.client_key": "member keys are configured with --peer-key-file",
+	"credentials.trusted_ca":          "the CA for member certificates is configured with --peer-trusted-ca-file",
+	"node.identity.second_rack_id":    "Holdfast supports only one rack ID per node",
+	"node.identity.name":              "the member name is configured with --name",
+	"node.identity.accept_servers":    "every voter stores all data",
+	"node.identity.use_internal_ipv6": "a member always uses its advertised peer address",
+	"node.paths.bigstore_path":        "backup locations are configured with --backup-dirs",
+	"node.paths.ccs_persistent_path":  "snapshots are stored in persistent_path",
+	"node.bigstore_enabled":           "Holdfast has only one storage engine", "node.limits": "Holdfast does not run database servers",
+	"policy": "Holdfast has no databases", "cnm_https_port": "nodes join through the peer port",
 }
 
 // refused are the fields that must be empty.
@@ -101,23 +101,23 @@ func parseRequest(action string, body []byte) (*request, []Warning, *Problem) {
 	if err := json.Unmarshal(body, r); err != nil {
 		var wrong *json.UnmarshalTypeError
 		if errors.As(err, &wrong) && wrong.Field != "" {
-			return nil, nil, wrongField(wrong.Field, "is a %s; see the documented types", wrong.Value)
+			return nil, nil, wrongField(wrong.Field, "unexpected JSON %s; see docs/redis-enterprise.md for the request format", wrong.Value)
 		}
-		return nil, nil, failed(ConfigError, nil, "the body is no JSON object: %v", err)
+		return nil, nil, failed(ConfigError, nil, "the request body is not a JSON object: %v", err)
 	}
 	var all map[string]any
 	if err := json.Unmarshal(body, &all); err != nil || all == nil {
-		return nil, nil, failed(ConfigError, nil, "the body is no JSON object; send one like in docs/bootstrap-http.md")
+		return nil, nil, failed(ConfigError, nil, "the request body is not a JSON object; see docs/redis-enterprise.md for an example")
 	}
 	for _, field := range refused {
 		if value := all[field]; !isEmpty(value) {
-			return nil, nil, wrongField(field, "is not supported; leave it out")
+			return nil, nil, wrongField(field, "not supported; omit this field")
 		}
 	}
 	warnings := r.warnings(all)
 	if omitted := len(warnings) - maxWarnings; omitted > 0 {
 		warnings = warnings[:maxWarnings]
-		warnings[maxWarnings-1].Message += fmt.Sprintf(" (%d more warnings are omitted)", omitted)
+		warnings[maxWarnings-1].Message += fmt.Sprintf(" (%d more warnings omitted)", omitted)
 	}
 	return r, warnings, r.check(action)
 }
@@ -162,7 +162,7 @@ func (r *request) warnings(all map[string]any) (list []Warning) {
 			}
 			if !isIgnored {
 				if reason = ignored[strings.TrimSuffix(prefix, ".")]; reason == "" {
-					reason = "it is not known"
+					reason = "unknown field"
 				}
 			}
 			list = append(list, Warning{"ignored_field", field + " has no effect: " + reason, map[string]any{"field": field}})
@@ -184,45 +184,45 @@ func (r *request) check(action string) *Problem {
 	user, id := &r.Credentials, &r.Node.Identity
 	switch {
 	case r.Action != "" && r.Action != action:
-		return wrongField("action", "%.40q, but the path says %s; send the same in both", r.Action, action)
+		return wrongField("action", "%.40q does not match the action in the URL (%s); use the same action in both", r.Action, action)
 	case len(r.Cluster.Name) > maxClusterName:
-		return wrongField("cluster.name", "longer than %d characters; shorten it", maxClusterName)
+		return wrongField("cluster.name", "must be at most %d characters long", maxClusterName)
 	case len(r.Cluster.Nodes) > kernel.MaxMembers:
-		return wrongField("cluster.nodes", "more than %d; name fewer", kernel.MaxMembers)
+		return wrongField("cluster.nodes", "must list at most %d nodes", kernel.MaxMembers)
 	case action == createCluster && r.Cluster.Name == "":
-		return wrongField("cluster.name", "is missing; name the new cluster")
+		return wrongField("cluster.name", "required; specify a name for the new cluster")
 	case action == createCluster && len(r.Cluster.Nodes) > 0:
-		return wrongField("cluster.nodes", "a new cluster has no nodes yet; use join_cluster to join one, or leave it empty")
+		return wrongField("cluster.nodes", "must be empty when creating a cluster; use join_cluster to join an existing cluster")
 	case action == joinCluster && r.Cluster.Name == "" && len(r.Cluster.Nodes) == 0:
-		return wrongField("cluster.nodes", "is empty; name the address of a node of the cluster")
+		return wrongField("cluster.nodes", "required; specify the address of at least one node in the cluster")
 	case action == recoverCluster && r.RecoveryFilename == "":
-		return wrongField("recovery_filename", "is missing; name an archive of \"holdfast snapshot save\"")
+		return wrongField("recovery_filename", "required; specify an archive created by \"holdfast snapshot save\"")
 	case action == createCluster && (user.Username == "" || user.Password == ""):
-		return wrongField("credentials", "username and password are missing; they become those of the first administrator")
+		return wrongField("credentials", "username and password are required to create the first administrator")
 	case user.Username != "" && user.Password == "":
-		return wrongField("credentials.password", "is missing; send the one of %.80q", user.Username)
+		return wrongField("credentials.password", "required; specify the password for %.80q", user.Username)
 	case strings.ContainsAny(user.Username, `&<>":`):
-		return wrongField("credentials.username", `contains one of & < > " :; choose another name`)
+		return wrongField("credentials.username", `must not contain any of these characters: & < > " :`)
 	case action == createCluster && !credentials.IsName(user.Username):
-		return wrongField("credentials.username", "%.80q could never be changed or removed; choose a name without /, and not . or ..", user.Username)
+		return wrongField("credentials.username", "%.80q is not a valid user name; it must not contain a slash or be \".\" or \"..\"", user.Username)
 	case len(user.Username) > kernel.MaxNameBytes || len(user.Username)+len(user.Password) > credentials.MaxBytes:
-		return wrongField("credentials", "name or password is too long; shorten it")
+		return wrongField("credentials", "the username or password is too long")
 	case id.RackID != "" && !rackID.MatchString(id.RackID):
-		return wrongField("node.identity.rack_id", "%.80q: use at most 63 letters, digits, - or _, a letter first and no - or _ last", id.RackID)
+		return wrongField("node.identity.rack_id", "%.80q is not a valid rack ID; use at most 63 letters, digits, hyphens or underscores, starting with a letter and ending with a letter or digit", id.RackID)
 	case action == createCluster && r.rackAware() && id.RackID == "":
-		return wrongField("node.identity.rack_id", "is missing; a rack-aware cluster needs the rack of each node")
+		return wrongField("node.identity.rack_id", "required for every node of a rack-aware cluster")
 	case !slices.Contains(drivers, r.Node.BigstoreDriver):
-		return wrongField("node.bigstore_driver", "%.40q; use rocksdb or speedb, or leave it out", r.Node.BigstoreDriver)
+		return wrongField("node.bigstore_driver", "unknown driver %.40q; use rocksdb or speedb, or omit this field", r.Node.BigstoreDriver)
 	case len(strings.Join(id.ExternalAddr, ",")) > kernel.MaxNameBytes:
-		return wrongField("node.identity.external_addr", "longer than %d bytes; name fewer addresses", kernel.MaxNameBytes)
+		return wrongField("node.identity.external_addr", "exceeds %d bytes in total; specify fewer addresses", kernel.MaxNameBytes)
 	case r.MaxRetries != nil && *r.MaxRetries > maxRetries:
-		return wrongField("max_retries", "more than %d; use fewer", maxRetries)
+		return wrongField("max_retries", "must be at most %d", maxRetries)
 	case r.RetryTime != nil && (*r.RetryTime < 0 || *r.RetryTime > maxRetrySecs):
-		return wrongField("retry_time", "use 0 to %d seconds", maxRetrySecs)
+		return wrongField("retry_time", "must be between 0 and %d seconds", maxRetrySecs)
 	}
 	for _, addr := range id.ExternalAddr {
 		if addr != "" && net.ParseIP(addr) == nil {
-			return wrongField("node.identity.external_addr", "%.80q is no IP address", addr)
+			return wrongField("node.identity.external_addr", "%.80q is not an IP address", addr)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func TestExamplesOfTheDocument(t *testing.T) {
 	assert.Equal(t, texts{"10.0.0.11", "10.0.0.12"}, r.Cluster.Nodes)
 	assert.Equal(t, "/path/to/persistent/storage", r.Node.Paths.Persistent)
 	require.Len(t, warnings, 1)
-	assert.Equal(t, Warning{"ignored_field", "node.paths.bigstore_path has no effect: backups are kept where --backup-dirs allows it", map[string]any{"field": "node.paths.bigstore_path"}}, warnings[0])
+	assert.Equal(t, Warning{"ignored_field", "node.paths.bigstore_path has no effect: backup locations are configured with --backup-dirs", map[string]any{"field": "node.paths.bigstore_path"}}, warnings[0])
 	_, _, problem = parseRequest(createCluster, []byte(exampleCreate))
 	require.Nil(t, problem)
 }

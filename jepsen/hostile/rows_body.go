@@ -11,7 +11,7 @@ import (
 
 const (
 	hugeBytes = 100 << 20
-	tooLong   = "413 210 Invalid POST form: the body is longer than 4194304 bytes"
+	tooLong   = "413 210 Invalid POST form: the request body is longer than 4194304 bytes"
 )
 
 func bodyRows() []Row {

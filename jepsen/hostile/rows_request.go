@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	headTooLong = "431 431 request line and headers are longer than 16384 bytes; shorten them"
+	headTooLong = "431 431 the request line and headers exceed 16384 bytes; shorten them"
 	uriTooLong  = "414 414 URI too long; shorten the key or the query"
 	noKey       = "404 100 Key not found"
 	badEscape   = `400 210 Invalid POST form: invalid URL escape "%zz"`
 	manyParents = "400 209 Invalid field: the key needs too many new parent directories; create some of them first"
-	keyTooDeep  = `413 209 Invalid field: the key is longer than 16384 bytes or deeper than 512 names`
+	keyTooDeep  = `413 209 Invalid field: the key is longer than 16384 bytes or more than 512 levels deep`
 )
 
 func requestRows() []Row {

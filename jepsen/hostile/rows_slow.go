@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-const tooSlow = "408 408 request not complete in time: 10s for its head, 30s more for a long body"
+const tooSlow = "408 408 request timed out: the limit is 10s for the headers, plus 30s for a large body"
 
 func slowRows() []Row {
 	return []Row{
