@@ -13,8 +13,9 @@ var paths = []string{
 	"/v1/operator/raft/configuration", "/v1/operator/raft/transfer-leader?id=0", "/v1/operator/raft/peer", "/v1/operator/autopilot/health",
 	"/api/v1/secrets", "/db/v1/secrets", "/api/v1/secrets/", "/api/v1/secrets/stored", "/api/v1/secrets/not%20valid", "/api/v1/secret/typo", "/api/v1/secrets/rotate",
 	"/api/v1/status", "/db/v1/status", "/api/v1/backup", "/api/v1/backups?location=file:///none", "/api/v1/restore",
+	"/v2/quota", "/v2/usage", "/v1/kv/none", "/v3/kv/range", "/v3alpha/kv/range", "/v3beta/kv/range",
 	"/version", "/health", "/none",
-	"/healthz", "/readyz", "/metrics", "/debug/kernel", "/debug/kernel?index=1",
+	"/healthz", "/livez", "/readyz", "/metrics", "/debug/pprof/", "/debug/kernel", "/debug/kernel?index=1",
 }
 
 // leavePath makes a node leave its cluster and stop. So it is requested last.
