@@ -59,7 +59,7 @@ lint: ## formatting, vet, staticcheck, and the house rules of lint_test.go
 	$(GO) tool staticcheck -tags gate,faults ./...
 	$(GO) test -count=1 .
 
-# Without optimization, which takes half of the time and finds no errors.
+# Without optimization, which costs time and finds no errors.
 cross: ## check that the daemon compiles for 32 bits
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build -trimpath -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
