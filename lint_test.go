@@ -48,6 +48,7 @@ func TestHouse(t *testing.T) {
 		assert.Empty(t, checkTopLevel(t))
 		assert.Empty(t, checkPackageDocs(files))
 		assert.Empty(t, checkLeaks(files))
+		assert.Empty(t, checkLinks(os.DirFS("."), files))
 		for name, content := range files {
 			assert.Empty(t, checkText(name, content))
 			if strings.HasSuffix(name, ".go") {
@@ -298,6 +299,7 @@ var topLevel = []string{
 	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go",
+	"lint_links_test.go",
 }
 
 // ignored are results of work, which version control ignores too.

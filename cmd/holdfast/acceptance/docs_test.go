@@ -47,6 +47,9 @@ const defaultAddresses = `export HOLDFAST_ENDPOINTS=http://127.0.0.1:2379 HOLDFA
 `
 
 var docPages = []docPage{
+	{path: "README.md", setup: defaultAddresses, replace: []string{"make run", "holdfast agent", "bin/holdfast", "holdfast"}},
+	{path: "docs/quick-start.md"},
+	{path: "docs/recipes.md", setup: defaultAddresses},
 	{path: "docs/tutorial.md", setup: defaultAddresses},
 }
 
@@ -164,7 +167,7 @@ func runShell(t *testing.T, binDir, dir, script string) (string, error) {
 	defer reader.Close()
 	shell := exec.CommandContext(ctx, "sh", "-ec", script)
 	shell.Dir, shell.Stderr = dir, writer
-	shell.Env = []string{"PATH=" + binDir + ":" + os.Getenv("PATH"), "HOME=" + dir, "HOLDFAST_TIMEOUT=1m"}
+	shell.Env = []string{"PATH=" + binDir + ":" + os.Getenv("PATH"), "HOME=" + dir, "TMPDIR=" + dir, "HOLDFAST_TIMEOUT=1m"}
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	require.NoError(t, shell.Start())
 	require.NoError(t, writer.Close())
