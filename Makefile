@@ -1,4 +1,4 @@
-# Holdfast. "make help" lists the targets; docs/testing.md has the other commands.
+# Holdfast. "make help" lists the targets; docs/testing.md describes the other commands.
 
 GO       ?= go
 FUZZTIME ?= 10s
@@ -28,7 +28,7 @@ help: ## list the available targets
 BUILDFLAGS = -trimpath -buildvcs=auto -o bin/
 BUILD      = CGO_ENABLED=0 $(GO) build $(BUILDFLAGS)
 
-build: ## build the programs into bin/
+build: ## build all executables into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
 	$(GO) mod download github.com/tetratelabs/wazero
 	CGO_ENABLED=0 GOOS= GOARCH= $(GO) run -trimpath -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
@@ -53,7 +53,7 @@ check: lint cross race sim ## run all checks required for a change (about 30 min
 
 lint: ## run gofmt, vet, staticcheck and the checks in lint_test.go
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
-	  test -z "$$unformatted" || { echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; }
+	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	$(GO) vet -tags gate,faults ./...
 	GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
 	$(GO) tool staticcheck -tags gate,faults ./...
@@ -88,7 +88,7 @@ faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	CGO_ENABLED=0 $(GO) build -trimpath -tags faults -o bin/holdfast-faults ./cmd/holdfast
 
 # Modules of their own: nothing of etcd enters Holdfast's go.mod.
-etcd35 etcd36: ## build etcd 3.5 or 3.6 from its modules, for holdfast-bench
+etcd35 etcd36: ## build etcd 3.5 or 3.6 from source, for holdfast-bench
 	@mkdir -p bin
 	cd jepsen/versus/$@ && CGO_ENABLED=0 $(GO) build -trimpath -o ../../../bin/$@ .
 
@@ -102,5 +102,5 @@ release: guest faults ## run all checks required for a release (many hours)
 	bin/holdfast-bench steady
 	bin/holdfast-bench curves
 
-clean: ## remove build output, but not data directories
+clean: ## remove bin/ and .cache/, including the data of make cluster
 	rm -rf bin .cache

@@ -28,14 +28,14 @@ func (k *rightsCheck) checkAccess() {
 		if cause := k.causeOf(&before, &s, matched); cause >= 0 {
 			matched[cause] = true
 		} else if k.run.Whole {
-			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no client asked for that with permission",
+			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, sec(s.at), before.Summary(), s.Summary())
 		}
 	}
 	for i := range k.run.Management {
 		o := &k.run.Management[i]
 		if o.Op != Manage && o.Outcome == OK && !matched[i] && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
-			k.c.add("", o.Return, "%s was confirmed; no member ever applied it in that time", k.run.describe(o))
+			k.c.add("", o.Return, "%s was acknowledged, but no member applied it during the request", k.run.describe(o))
 		}
 	}
 	for i := range k.log.restores {
@@ -94,7 +94,7 @@ func (k *rightsCheck) checkRestored(g *logged) {
 	before := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
 	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1 // checkAccess finds its cause
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
-		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, leaves %s; its archive has others", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
+		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
 	}
 }
 

@@ -56,34 +56,34 @@ func misanswered(o *Operation) string {
 	parameter, code := o.invalidParameter()
 	switch {
 	case o.Odd != "":
-		return "was answered with a contradiction: " + o.Odd
+		return "received an inconsistent response: " + o.Odd
 	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // for these see checkBackups
 		return ""
 	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkRights
 		return ""
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:
-		return fmt.Sprintf("was answered with action %q, which is not that of a read", o.Action)
+		return fmt.Sprintf("returned action %q, which is not valid for a read", o.Action)
 	case o.tooLongForURI():
 		if o.answered() || o.Status != 0 && o.Status != http.StatusRequestURITooLong && o.Status != http.StatusRequestHeaderFieldsTooLarge {
-			return fmt.Sprintf("has a URI that is too long, and was answered with status %d and code %d", o.Status, o.ErrorCode)
+			return fmt.Sprintf("has a URI that is too long, but returned status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""
 	case code != 0 && o.answered() && o.ErrorCode != code:
-		return fmt.Sprintf("has the invalid parameter %s, and was answered with code %d", parameter, o.ErrorCode)
+		return fmt.Sprintf("has the invalid parameter %s, but returned code %d", parameter, o.ErrorCode)
 	case o.tooLong():
 		if o.answered() && (o.Status != http.StatusRequestEntityTooLarge || o.ErrorCode != codeInvalidField) {
-			return fmt.Sprintf("has a value that is too long, and was answered with status %d and code %d", o.Status, o.ErrorCode)
+			return fmt.Sprintf("has a value that is too long, but returned status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""
 	case o.Unsorted:
-		return "was answered with nodes that are not sorted"
+		return "returned unsorted nodes"
 	case o.Status != 0:
-		return fmt.Sprintf("was answered with status %d, which does not go with what was answered (code %d): %s", o.Status, o.ErrorCode, o.Error)
+		return fmt.Sprintf("returned status %d, which does not match the response body (code %d): %s", o.Status, o.ErrorCode, o.Error)
 	case o.ErrorCode == 0, o.ErrorCode == code, internal(o.ErrorCode), slices.Contains(codesOf[o.Op], o.ErrorCode),
 		o.OverQuota() && o.mayGrow(), o.ErrorCode == codeRootReadOnly && o.Key == "/" && !o.Op.Reads():
 		return ""
 	}
-	return fmt.Sprintf("was refused with code %d, which there is not for such a request: %s", o.ErrorCode, o.Error)
+	return fmt.Sprintf("was rejected with code %d, which is not defined for this request: %s", o.ErrorCode, o.Error)
 }
 
 // serverError reports whether the answer says that the member could not handle the request: status

@@ -19,12 +19,12 @@ func posts(s *runBuilder) {
 
 func TestInOrderTellsApart(t *testing.T) {
 	tellsApart(t, "in-order", posts, []bend{
-		{"a name is given twice", func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node }, "was given to two"},
-		{"a name is not the index", func(s *runBuilder) { s.r.History[1].Node = "/q/7" }, "its name must be"},
+		{"a name is given twice", func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node }, "was assigned to two"},
+		{"a name is not the index", func(s *runBuilder) { s.r.History[1].Node = "/q/7" }, "expected the name"},
 		{"a later post gets an earlier name", func(s *runBuilder) {
 			h := s.r.History
 			h[0].Node, h[1].Node, h[0].ModifiedIndex, h[1].ModifiedIndex = h[1].Node, h[0].Node, h[1].ModifiedIndex, h[0].ModifiedIndex
-		}, "does not come after"},
+		}, "does not sort after"},
 		{"a value is there twice", func(s *runBuilder) { s.r.History[3].Nodes[1].Value = "v0" }, `"v0" twice`},
 	})
 }
@@ -42,14 +42,14 @@ func TestLockTellsApart(t *testing.T) {
 	tellsApart(t, "lock", locking, []bend{
 		{"two hold it at once", func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
-		}, "nothing took the key away"},
+		}, "the lock was not released"},
 		{"a token is lower than an earlier one", func(s *runBuilder) {
 			s.r.History[0].ModifiedIndex += 20
-		}, "no higher"},
+		}, "not greater"},
 		{"a fenced write goes through too late", func(s *runBuilder) {
 			o := &s.r.History[4]
 			o.PrevIndex = s.r.History[0].ModifiedIndex
-		}, "came between"},
+		}, "despite the intervening event"},
 	})
 }
 
@@ -76,7 +76,7 @@ func TestLocalReadsTellsApart(t *testing.T) {
 		{"a read lags behind a write through the same member", func(s *runBuilder) { s.r.History[9].EtcdIndex-- }, "p1's write of /r"},
 		{"a read lags behind a refusal by the same member", func(s *runBuilder) { s.r.History[7].EtcdIndex += 2 }, "p1's create of /r"},
 		{"a read lags behind an event that the same member told", func(s *runBuilder) { s.r.History[12].EtcdIndex-- }, "'s watch of /r"},
-		{"a watch begins in the past", func(s *runBuilder) { s.r.History[11].EtcdIndex-- }, "'s watch of /r through n2 from"},
+		{"a watch begins in the past", func(s *runBuilder) { s.r.History[11].EtcdIndex-- }, "'s watch of /r via n2 from"},
 	})
 	s := newRunBuilder(t)
 	localReads(s)
@@ -96,16 +96,16 @@ func TestDurableTellsApart(t *testing.T) {
 	tellsApart(t, "durable", confirmed, []bend{
 		{"a write is in no log", func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
-		}, "no member ever applied"},
+		}, "no member applied"},
 		{"a write is not found at the end", func(s *runBuilder) {
 			o := &s.r.History[4]
 			o.Missing, o.Result, o.ModifiedIndex = true, "", 0
-		}, "does not find it"},
+		}, "did not find the key"},
 		{"a listing at the end lacks a write", func(s *runBuilder) {
 			s.r.History = s.r.History[:4]
 			s.r.History[3].Nodes = nil
-		}, "does not find it"},
-		{"an older write is found at the end", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 }, "still shows index 1"},
+		}, "did not find the key"},
+		{"an older write is found at the end", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 }, "still returned index 1"},
 	})
 }
 
@@ -126,12 +126,12 @@ func TestLinearizableTellsApart(t *testing.T) {
 		{"a create finds nothing there", func(s *runBuilder) {
 			o := &s.r.History[4]
 			*o = Operation{Process: 1, Call: o.Call, Return: o.Return, Op: Create, Key: "/r", Arg: "d", Outcome: OK, ModifiedIndex: 7}
-		}, "no order of the operations on /r"},
-		{"an unknown update is lost", func(s *runBuilder) { s.r.History[3].Result, s.r.History[3].ModifiedIndex = "b", 0 }, "no order of the operations on /r"},
-		{"a listing lacks a key", func(s *runBuilder) { s.r.History[8].Nodes = nil }, "on the whole tree"},
+		}, "the operations on /r are not linearizable"},
+		{"an unknown update is lost", func(s *runBuilder) { s.r.History[3].Result, s.r.History[3].ModifiedIndex = "b", 0 }, "the operations on /r are not linearizable"},
+		{"a listing lacks a key", func(s *runBuilder) { s.r.History[8].Nodes = nil }, "on the entire tree"},
 		{"a compare met what it expected", func(s *runBuilder) {
 			s.r.History[1].Outcome, s.r.History[1].ErrorCode = Fail, 101
-		}, "no order"},
+		}, "not linearizable"},
 	})
 }
 

@@ -37,7 +37,7 @@ func checkDurable(r *Run, _ Limits) Result {
 			key = o.Node
 		}
 		if len(r.Commits) > 0 && o.Op != Refresh && !committed[change{o.ModifiedIndex, key, o.Arg}] {
-			c.add(key, o.Return, "%s was confirmed with index %d; no member ever applied that", r.describe(o), o.ModifiedIndex)
+			c.add(key, o.Return, "%s was acknowledged at index %d, but no member applied it", r.describe(o), o.ModifiedIndex)
 			continue
 		}
 		if actionOf[o.Op] == actionDelete || o.Op == CAD || o.Op == MakeDir || o.Op == SetDir || restored.undid(key, o.Dir, o.ModifiedIndex, math.MaxUint64) {
@@ -81,9 +81,9 @@ func (l looks) check(r *Run, o *Operation, key string, removed map[string]uint64
 			index, there := shownIndex(look, key)
 			switch {
 			case there && index < o.ModifiedIndex:
-				c.add(key, look.Return, "%s was confirmed with index %d; later, %s still shows index %d", r.describe(o), o.ModifiedIndex, r.describe(look), index)
+				c.add(key, look.Return, "%s was acknowledged at index %d, but later %s still returned index %d", r.describe(o), o.ModifiedIndex, r.describe(look), index)
 			case !there && !gone():
-				c.add(key, look.Return, "%s was confirmed with index %d; later, %s does not find it, and nothing took it away", r.describe(o), o.ModifiedIndex, r.describe(look))
+				c.add(key, look.Return, "%s was acknowledged at index %d, but later %s did not find the key, which was never deleted", r.describe(o), o.ModifiedIndex, r.describe(look))
 			}
 			return
 		}

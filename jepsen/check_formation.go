@@ -127,11 +127,11 @@ func checkFormed(r *Run, _ Limits) Result {
 		other, known := clusters[n.Meant]
 		switch {
 		case n.To != 0:
-			c.add("", r.End, "%s exited at %s and does not run at the end; the last fault ended at %s", n.Name, sec(n.To), sec(r.QuietAt))
+			c.add("", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s", n.Name, sec(n.To), sec(r.QuietAt))
 		case !n.Agent && !n.Votes:
 			c.add("", r.End, "server %s is not a voter at the end; the last fault ended at %s", n.Name, sec(r.QuietAt))
 		case !n.Agent && known && other.Cluster != n.Cluster:
-			c.add("", r.End, "at the end server %s is in cluster %s, and %s in cluster %s", n.Name, n.Cluster, other.Name, other.Cluster)
+			c.add("", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s", n.Name, n.Cluster, other.Name, other.Cluster)
 		case n.Meant == "" && !serves[n.Name]:
 			c.add("", r.End, "%s served no quorum read after %s; the last fault ended at %s", n.Name, sec(r.Formation.Due), sec(r.QuietAt))
 		case !n.Agent:

@@ -37,10 +37,10 @@ func checkNames(r *Run, posts []*Operation, c *collector) {
 	sort.SliceStable(posts, func(a, b int) bool { return posts[a].ModifiedIndex < posts[b].ModifiedIndex })
 	for i, o := range posts {
 		if path.Base(o.Node) != inOrderName(o.ModifiedIndex) || parent(o.Node) != o.Key {
-			c.add(o.Node, o.Return, "%s made %q at index %d; its name must be %s", r.describe(o), o.Node, o.ModifiedIndex, inOrderName(o.ModifiedIndex))
+			c.add(o.Node, o.Return, "%s created %q at index %d; expected the name %s", r.describe(o), o.Node, o.ModifiedIndex, inOrderName(o.ModifiedIndex))
 		}
 		if i > 0 && posts[i-1].Node == o.Node {
-			c.add(o.Node, o.Return, "%s was given to two: %s and %s", o.Node, r.describe(posts[i-1]), r.describe(o))
+			c.add(o.Node, o.Return, "%s was assigned to two requests: %s and %s", o.Node, r.describe(posts[i-1]), r.describe(o))
 		}
 	}
 	byCall := append([]*Operation(nil), posts...)
@@ -54,7 +54,7 @@ func checkNames(r *Run, posts []*Operation, c *collector) {
 			}
 		}
 		if last != nil && o.Node <= last.Node {
-			c.add(o.Node, o.Return, "%s made %s, which does not come after %s, made by %s before", r.describe(o), o.Node, last.Node, r.describe(last))
+			c.add(o.Node, o.Return, "%s created %s, which does not sort after %s, created earlier by %s", r.describe(o), o.Node, last.Node, r.describe(last))
 		}
 	}
 }
@@ -69,7 +69,7 @@ func checkTwice(r *Run, o *Operation, c *collector) {
 			continue
 		}
 		if before, ok := first[n.Value]; ok {
-			c.add(n.Key, o.Return, "%s shows value %q twice: in %s and in %s", r.describe(o), n.Value, before, n.Key)
+			c.add(n.Key, o.Return, "%s returned value %q twice: in %s and in %s", r.describe(o), n.Value, before, n.Key)
 		}
 		first[n.Value] = n.Key
 	}

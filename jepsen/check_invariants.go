@@ -31,7 +31,7 @@ func checkLog(entries []*Commit, c *collector) {
 		if n := uint64(len(k.Events)); n > 0 {
 			for j := range k.Events {
 				if want := k.StoreIndex - n + 1 + uint64(j); k.Events[j].Index != want {
-					c.add(k.Events[j].Key, k.At, "log index %d, applied by %s at %s, ends at store index %d with %d events; number %d of them must have index %d and has %d",
+					c.add(k.Events[j].Key, k.At, "log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
 						k.LogIndex, k.Member, sec(k.At), k.StoreIndex, n, j+1, want, k.Events[j].Index)
 					break
 				}
@@ -53,7 +53,7 @@ func checkLog(entries []*Commit, c *collector) {
 			{"the clock session", before.Session, k.Session, true},
 		} {
 			if v.then < v.was && !(v.may && k.swapsTime()) {
-				c.add("", k.At, "%s goes back along the log: %d at log index %d (%s, %s), %d at log index %d (%s, %s)",
+				c.add("", k.At, "%s decreases along the log: %d at log index %d (%s, %s), %d at log index %d (%s, %s)",
 					v.what, v.was, before.LogIndex, before.Member, sec(before.At), v.then, k.LogIndex, k.Member, sec(k.At))
 			}
 		}
@@ -82,9 +82,9 @@ func checkAgreement(r *Run, entries []*Commit, c *collector) {
 		}
 		how := "applied"
 		if k.Restored {
-			how = "restored from a snapshot"
+			how = "restored"
 		}
-		c.add("", k.At, "%s differs at log index %d: %s (life %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (life %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events",
+		c.add("", k.At, "%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events",
 			what, k.LogIndex, k.Member, k.Life, how, sec(k.At), k.Hash, k.Term, k.StoreIndex, sec(k.Now), len(k.Events),
 			e.Member, e.Life, e.LogIndex, sec(e.At), e.Hash, e.Term, e.StoreIndex, sec(e.Now), len(e.Events))
 	}
@@ -122,9 +122,9 @@ func checkProgress(r *Run, c *collector) {
 		switch {
 		case before == nil:
 		case !k.Restored && k.LogIndex <= before.LogIndex:
-			c.add("", k.At, "%s (life %d) applied log index %d at %s, and had been at %d at %s", k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
+			c.add("", k.At, "%s (incarnation %d) applied log index %d at %s after it had reached %d at %s", k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
 		case k.Restored && k.LogIndex < before.LogIndex && !rebuilt(r, k, before.At):
-			c.add("", k.At, "%s (life %d) took over a snapshot of log index %d at %s, though it had been at %d at %s: its state went back",
+			c.add("", k.At, "%s (incarnation %d) installed a snapshot of log index %d at %s after it had reached %d at %s, so its state regressed",
 				k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
 		}
 	}
@@ -153,7 +153,7 @@ func checkTerms(r *Run, c *collector) {
 		o := &r.Roles[i]
 		id := r.identity(o.Member, o.At)
 		if before := last[id]; before != nil && o.Term < before.Term {
-			c.add("", o.At, "%s (life %d) was %s in term %d at %s; it had been in term %d (life %d) at %s",
+			c.add("", o.At, "%s (incarnation %d) was %s in term %d at %s, but had already reached term %d (incarnation %d) at %s",
 				o.Member, o.Life, o.State, o.Term, sec(o.At), before.Term, before.Life, sec(before.At))
 		}
 		last[id] = o
@@ -163,7 +163,7 @@ func checkTerms(r *Run, c *collector) {
 		if other := leaders[o.Term]; other == nil {
 			leaders[o.Term] = o
 		} else if other.Member != o.Member || other.Life != o.Life {
-			c.add("", o.At, "two leaders in term %d: %s (life %d) from %s, and %s (life %d) from %s",
+			c.add("", o.At, "two leaders in term %d: %s (incarnation %d) since %s, and %s (incarnation %d) since %s",
 				o.Term, other.Member, other.Life, sec(other.At), o.Member, o.Life, sec(o.At))
 		}
 	}
@@ -182,21 +182,21 @@ func checkVotes(r *Run, c *collector) {
 		b := ballot{r.identity(v.Member, v.At), v.Term}
 		how := "voted"
 		if v.ReadBack {
-			how = "read back that it had voted"
+			how = "recovered a vote"
 		}
 		if before := given[b]; before != nil && before.Candidate != v.Candidate {
-			c.add("", v.At, "%s (life %d) %s for %s in term %d at %s; in its life %d it voted for %s in that term at %s",
+			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but in incarnation %d it voted for %s in the same term at %s",
 				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), before.Life, r.member(before.Candidate), sec(before.At))
 		} else if before == nil {
 			given[b] = v
 		}
 		if before := last[b.identity]; before != nil && v.Term < before.Term {
-			c.add("", v.At, "%s (life %d) %s for %s in term %d at %s; it had voted for %s in term %d at %s (life %d)",
+			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but it had voted for %s in term %d at %s (incarnation %d)",
 				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(before.Candidate), before.Term, sec(before.At), before.Life)
 		}
 		last[b.identity] = v
 		if len(r.Roles) > 0 && !stood[process{r.member(v.Candidate), int(v.Term)}] {
-			c.add("", v.At, "%s (life %d) %s for %s in term %d at %s; %s never was a candidate in that term",
+			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but %s was never a candidate in that term",
 				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(v.Candidate))
 		}
 	}

@@ -41,62 +41,62 @@ func last(s *runBuilder, k Kind, key string) *Operation {
 func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 	shows := func(o *Operation, v string) { o.Shown = &v }
 	tellsApart(t, "order", leavesOut, []bend{
-		{"a write has no createdIndex", func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 }, "created at index 0"},
-		{"an in-order create has no createdIndex", func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 }, "created at index 0"},
-		{"a delete has no createdIndex", func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 }, "created at index 0"},
+		{"a write has no createdIndex", func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 }, "createdIndex 0"},
+		{"an in-order create has no createdIndex", func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 }, "createdIndex 0"},
+		{"a delete has no createdIndex", func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 }, "createdIndex 0"},
 		{"a write over a key has no prevNode", func(s *runBuilder) {
 			o := last(s, Write, "/o/k")
 			o.PrevModified, o.Result = 0, ""
-		}, "replaced index 0"},
-		{"its prevNode has no value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "" }, `it replaced ""`},
-		{"its prevNode has another value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "o-0" }, `it replaced "o-0"`},
-		{"an update has no prevNode", func(s *runBuilder) { find(s, Update, OK).PrevModified = 0 }, "replaced index 0"},
-		{"a swap has no prevNode", func(s *runBuilder) { find(s, CAS, OK).PrevModified = 0 }, "replaced index 0"},
-		{"a delete has no prevNode", func(s *runBuilder) { last(s, Delete, "/o/k").PrevModified = 0 }, "replaced index 0"},
-		{"a compare-and-delete has no prevNode", func(s *runBuilder) { find(s, CAD, OK).PrevModified = 0 }, "replaced index 0"},
-		{"a refresh has no prevNode", func(s *runBuilder) { find(s, Refresh, OK).PrevModified = 0 }, "replaced index 0"},
-		{"the removal of a directory has no prevNode", func(s *runBuilder) { find(s, RemoveAll, OK).PrevModified = 0 }, "replaced index 0"},
-		{"a write shows another value", func(s *runBuilder) { shows(last(s, Write, "/o/k"), "o-1") }, `shows the value "o-1"`},
-		{"a write shows no value", func(s *runBuilder) { shows(find(s, Write, OK), "") }, `shows the value ""`},
-		{"a refresh shows another value", func(s *runBuilder) { shows(last(s, Refresh, "/o/d/x"), "") }, `shows the value ""`},
-		{"a delete shows a value", func(s *runBuilder) { shows(last(s, Delete, "/o/k"), "o-2") }, `shows the value "o-2"`},
-		{"a directory is not called one", func(s *runBuilder) { find(s, MakeDir, OK).Dir = false }, "is a directory: false"},
-		{"a change has no action", func(s *runBuilder) { find(s, Write, OK).Action = "" }, `says action ""`},
-		{"a change has no key", func(s *runBuilder) { find(s, Write, OK).Node = "/" }, "says key /"},
-		{"an in-order create shows the directory", func(s *runBuilder) { find(s, InOrder, OK).Node = "" }, "says key /q"},
-		{"a change has no X-Etcd-Index", func(s *runBuilder) { find(s, Write, OK).EtcdIndex = 0 }, "X-Etcd-Index is 0"},
-		{"a change has no modifiedIndex", func(s *runBuilder) { find(s, Write, OK).ModifiedIndex = 0 }, "confirmed without an index"},
-		{"a read has no X-Etcd-Index", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 0 }, "answered without an index"},
-		{"a refusal has no index", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 }, "answered without an index"},
-		{"a read has no modifiedIndex", func(s *runBuilder) { find(s, Read, OK).ModifiedIndex = 0 }, "of index 0 (created"},
+		}, "replacing index 0"},
+		{"its prevNode has no value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "" }, `reports replacing ""`},
+		{"its prevNode has another value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "o-0" }, `reports replacing "o-0"`},
+		{"an update has no prevNode", func(s *runBuilder) { find(s, Update, OK).PrevModified = 0 }, "replacing index 0"},
+		{"a swap has no prevNode", func(s *runBuilder) { find(s, CAS, OK).PrevModified = 0 }, "replacing index 0"},
+		{"a delete has no prevNode", func(s *runBuilder) { last(s, Delete, "/o/k").PrevModified = 0 }, "replacing index 0"},
+		{"a compare-and-delete has no prevNode", func(s *runBuilder) { find(s, CAD, OK).PrevModified = 0 }, "replacing index 0"},
+		{"a refresh has no prevNode", func(s *runBuilder) { find(s, Refresh, OK).PrevModified = 0 }, "replacing index 0"},
+		{"the removal of a directory has no prevNode", func(s *runBuilder) { find(s, RemoveAll, OK).PrevModified = 0 }, "replacing index 0"},
+		{"a write shows another value", func(s *runBuilder) { shows(last(s, Write, "/o/k"), "o-1") }, `has the value "o-1"`},
+		{"a write shows no value", func(s *runBuilder) { shows(find(s, Write, OK), "") }, `has the value ""`},
+		{"a refresh shows another value", func(s *runBuilder) { shows(last(s, Refresh, "/o/d/x"), "") }, `has the value ""`},
+		{"a delete shows a value", func(s *runBuilder) { shows(last(s, Delete, "/o/k"), "o-2") }, `has the value "o-2"`},
+		{"a directory is not called one", func(s *runBuilder) { find(s, MakeDir, OK).Dir = false }, "the response has dir=false"},
+		{"a change has no action", func(s *runBuilder) { find(s, Write, OK).Action = "" }, `has action ""`},
+		{"a change has no key", func(s *runBuilder) { find(s, Write, OK).Node = "/" }, "has key /"},
+		{"an in-order create shows the directory", func(s *runBuilder) { find(s, InOrder, OK).Node = "" }, "has key /q"},
+		{"a change has no X-Etcd-Index", func(s *runBuilder) { find(s, Write, OK).EtcdIndex = 0 }, "has X-Etcd-Index 0"},
+		{"a change has no modifiedIndex", func(s *runBuilder) { find(s, Write, OK).ModifiedIndex = 0 }, "acknowledged without an index"},
+		{"a read has no X-Etcd-Index", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 0 }, "a response without an index"},
+		{"a refusal has no index", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 }, "a response without an index"},
+		{"a read has no modifiedIndex", func(s *runBuilder) { find(s, Read, OK).ModifiedIndex = 0 }, "from index 0 (created"},
 		{"a read has no createdIndex", func(s *runBuilder) { find(s, LocalRead, OK).CreatedIndex = 0 }, "(created at 0)"},
-		{"a read shows another key", func(s *runBuilder) { find(s, Read, OK).Node = "/o" }, "another node"},
-		{"a listing is not called a directory", func(s *runBuilder) { last(s, List, "/o/d").Dir = false }, "shows a directory: false"},
-		{"a failed swap does not say what it met", func(s *runBuilder) { find(s, CAS, Fail).Result = "" }, "said to have met"},
-		{"a failed delete does not say what it met", func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 }, "said to have met"},
-		{"a directory shows a ttl that it has not", func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 }, "it had none"},
-		{"a listing shows a ttl of a directory that has none", func(s *runBuilder) {
+		{"a read shows another key", func(s *runBuilder) { find(s, Read, OK).Node = "/o" }, "a different node"},
+		{"a listing is not called a directory", func(s *runBuilder) { last(s, List, "/o/d").Dir = false }, "returned dir=false"},
+		{"a failed swap does not say what it met", func(s *runBuilder) { find(s, CAS, Fail).Result = "" }, "reported the current value as"},
+		{"a failed delete does not say what it met", func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 }, "reported the current value as"},
+		{"a directory shows a ttl that it has not", func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 }, "the key had no TTL"},
+		{"a listing a TTL of a directory that has none", func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
 			for i := range o.Nodes {
 				o.Nodes[i].TTLLeft = 3
 			}
-		}, "it had none"},
+		}, "the key had no TTL"},
 	})
 }
 
 func TestTTLMissesWhatIsLeftOut(t *testing.T) {
 	tellsApart(t, "ttl", leavesOut, []bend{
-		{"a write shows no ttl", func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 }, "(0: none)"},
-		{"a refresh shows no ttl", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 }, "(0: none)"},
-		{"a refresh shows less than it was given", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 }, "shows a ttl of 89 s"},
-		{"a read shows no ttl", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 0 }, "are left at least"},
-		{"a read shows too little", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 }, "are left at least"},
+		{"a write shows no ttl", func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 }, "(0 if none)"},
+		{"a refresh shows no ttl", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 }, "(0 if none)"},
+		{"a refresh shows less than it was given", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 }, "a TTL of 89 s"},
+		{"a read shows no ttl", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 0 }, "of which at least"},
+		{"a read shows too little", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 }, "of which at least"},
 		{"a listing shows no ttl", func(s *runBuilder) {
 			o := last(s, List, "/o")
 			for i := range o.Nodes {
 				o.Nodes[i].TTLLeft = 0
 			}
-		}, "are left at least"},
+		}, "of which at least"},
 	})
 	s := newRunBuilder(t) // a key that may have expired need not be shown
 	s.do(Operation{Op: Write, Key: "/t", Arg: "x", TTL: 1})
@@ -136,13 +136,13 @@ func TestTTLGrantsStalls(t *testing.T) {
 
 func TestWatchMissesWhatIsLeftOut(t *testing.T) {
 	tellsApart(t, "watch", watches1, []bend{
-		{"an event has no createdIndex", func(s *runBuilder) { watchAt(s, 0).Events[0].CreatedIndex = 0 }, "the log has"},
-		{"an event has no prevNode", func(s *runBuilder) { watchAt(s, 5).Events[0].PrevIndex = 0 }, "the log has"},
+		{"an event has no createdIndex", func(s *runBuilder) { watchAt(s, 0).Events[0].CreatedIndex = 0 }, "the log contains"},
+		{"an event has no prevNode", func(s *runBuilder) { watchAt(s, 5).Events[0].PrevIndex = 0 }, "the log contains"},
 		{"the prevNode of an event has no value", func(s *runBuilder) {
 			for i := range watchAt(s, 6).Events {
 				watchAt(s, 6).Events[i].PrevValue = ""
 			}
-		}, "the log has"},
+		}, "the log contains"},
 	})
 }
 
@@ -160,15 +160,15 @@ func TestLinearizableReadsPrevNodes(t *testing.T) {
 		{"a write replaced another value", func(s *runBuilder) { s.r.History[1].Result = "z" }, "on /r"},
 		{"an update replaced another value", func(s *runBuilder) { s.r.History[2].Result = "a" }, "on /r"},
 		{"a first write replaced something", func(s *runBuilder) { s.r.History[0].Result = "z" }, "on /r"},
-		{"below a directory that is removed", func(s *runBuilder) { s.r.History[4].Result = "z" }, "on the whole tree"},
-		{"another index", func(s *runBuilder) { s.r.History[1].PrevModified++ }, "on the whole tree"},
-		{"an index of nothing", func(s *runBuilder) { s.r.History[3].PrevModified = 1 }, "on the whole tree"},
+		{"below a directory that is removed", func(s *runBuilder) { s.r.History[4].Result = "z" }, "on the entire tree"},
+		{"another index", func(s *runBuilder) { s.r.History[1].PrevModified++ }, "on the entire tree"},
+		{"an index of nothing", func(s *runBuilder) { s.r.History[3].PrevModified = 1 }, "on the entire tree"},
 	})
 }
 
 // If the last read shows no index it does not show the confirmed write.
 func TestDurableMissesAnIndex(t *testing.T) {
 	tellsApart(t, "durable", confirmed, []bend{
-		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "still shows index 0"},
+		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "still returned index 0"},
 	})
 }

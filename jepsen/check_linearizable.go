@@ -74,7 +74,7 @@ func (s *search) left() (time.Duration, bool) {
 
 func (s *search) late(key string, n int) {
 	if s.timedOut == "" {
-		s.timedOut = key + ": no verdict on " + uintString(uint64(n)) + " operations in the time allowed; use shorter histories, more keys, or a longer limit"
+		s.timedOut = key + ": timed out checking " + uintString(uint64(n)) + " operations; use shorter histories, more keys, or a longer timeout"
 	}
 }
 
@@ -90,7 +90,7 @@ func (s *search) key(key string, ops []porcupine.Operation) {
 	switch v, detail := checkOneRegister(ops, left); v {
 	case Illegal:
 		s.c.operations += len(ops)
-		s.c.add(key, lastReturn(ops), "no order of the operations on %s explains all answers (times in ns): %s", key, detail)
+		s.c.add(key, lastReturn(ops), "the operations on %s are not linearizable (times in ns): %s", key, detail)
 	case Timeout:
 		s.late(key, len(ops))
 	default:
@@ -101,17 +101,17 @@ func (s *search) key(key string, ops []porcupine.Operation) {
 func (s *search) tree(ops []porcupine.Operation) {
 	left, ok := s.left()
 	if !ok {
-		s.late("the whole tree", len(ops))
+		s.late("the entire tree", len(ops))
 		return
 	}
 	switch res, info := porcupine.CheckOperationsVerbose(treeModel(), ops, left); res {
 	case porcupine.Illegal:
 		s.c.operations += len(ops)
-		s.c.add("", lastReturn(ops), "no order of the operations on the whole tree explains all answers: %s", s.explainTree(ops, info))
+		s.c.add("", lastReturn(ops), "the operations on the entire tree are not linearizable: %s", s.explainTree(ops, info))
 	case porcupine.Ok:
 		s.c.operations += len(ops)
 	default:
-		s.late("the whole tree", len(ops))
+		s.late("the entire tree", len(ops))
 	}
 }
 

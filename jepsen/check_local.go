@@ -81,7 +81,7 @@ func (v *views) check(r *Run, c *collector) {
 			}
 		}
 		if o.EtcdIndex < most.index {
-			c.add(o.Key, o.Return, "%s went back to index %d: the same member had told index %d at %s to %s",
+			c.add(o.Key, o.Return, "%s went back to index %d; the same member had returned index %d at %s to %s",
 				r.describe(o), o.EtcdIndex, most.index, sec(most.at), r.describe(most.o))
 		}
 	}

@@ -34,7 +34,7 @@ func checkLock(r *Run, _ Limits) Result {
 		case (o.Op == CAS || o.Op == CAD) && o.PrevIndex != 0:
 			c.operations++
 			if g := l.between(touched[o.Key], o.PrevIndex, o.ModifiedIndex); g != nil {
-				c.add(o.Key, o.Return, "%s, fenced by token %d, was confirmed with index %d, though event %d (%s) came between, first applied by %s at %s",
+				c.add(o.Key, o.Return, "%s, fenced by token %d, was acknowledged at index %d despite the intervening event %d (%s), first applied by %s at %s",
 					r.describe(o), o.PrevIndex, o.ModifiedIndex, g.Index, g.Event, g.Member, sec(g.At))
 			}
 		}
@@ -62,7 +62,7 @@ func checkTokens(r *Run, l *eventLog, key string, got []*Operation, removals map
 	for i := 1; i < len(got); i++ {
 		a, b := got[i-1], got[i]
 		if b.Return < a.Call {
-			c.add(key, b.Return, "%s got token %d, and later %s got token %d, which is no higher", r.describe(b), b.ModifiedIndex, r.describe(a), a.ModifiedIndex)
+			c.add(key, b.Return, "%s got token %d, and later %s got token %d, which is not greater", r.describe(b), b.ModifiedIndex, r.describe(a), a.ModifiedIndex)
 		}
 		if len(r.Commits) == 0 {
 			continue
@@ -75,7 +75,7 @@ func checkTokens(r *Run, l *eventLog, key string, got []*Operation, removals map
 			}
 		}
 		if !released {
-			c.add(key, b.Return, "%s got token %d and %s got token %d, though nothing took the key away in between",
+			c.add(key, b.Return, "%s got token %d and %s got token %d, although the lock was not released in between",
 				r.describe(a), a.ModifiedIndex, r.describe(b), b.ModifiedIndex)
 		}
 	}

@@ -25,15 +25,15 @@ func (k *rightsCheck) managed(o *Operation) {
 	case o.Denied():
 		enabled := slices.ContainsFunc(k.rights, func(s accessState) bool { return s.Is.Enabled })
 		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return !s.allows(o) }) {
-			k.c.add("", o.Return, "%s as %s was denied with status %d; it was allowed throughout the run", k.run.describe(o), whoIs(o.User), o.Status)
+			k.c.add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run", k.run.describe(o), whoIs(o.User), o.Status)
 		}
 	case o.SavedAccess != nil && !(&Access{Is: *o.SavedAccess}).allows(o):
-		k.c.add("", o.Return, "%s as %s returned a snapshot whose own users and roles (revision %d) do not allow that",
+		k.c.add("", o.Return, "%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
 			k.run.describe(o), whoIs(o.User), o.SavedAccess.Revision)
 	case o.served() && o.User != Root:
 		from, to := k.applied.oldestUsable(k.run, o), lastUntil(k.applied.highest, o.Return).LogIndex
 		if !k.allow(o, from, to) && !k.pending(o) {
-			k.c.add("", o.Return, "%s as %s was served (status %d); its member must know log index %d, and no permissions from there to %d allow it: %s",
+			k.c.add("", o.Return, "%s as %s was served (status %d), although the member must have seen log index %d and no permissions between that index and %d allow the request: %s",
 				k.run.describe(o), whoIs(o.User), max(o.Status, http.StatusOK), from, to, k.rights.between(from, from)[0].Summary())
 		}
 	}
@@ -93,7 +93,7 @@ func (k *rightsCheck) checkRestorer(g *logged) {
 		}
 	}
 	if denied != nil && k.run.Whole {
-		k.c.add("", g.At, "%s as %s took effect as event %d, log index %d; the permissions before it do not allow it: %s",
+		k.c.add("", g.At, "%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
 			k.run.describe(denied), whoIs(denied.User), g.Index, g.LogIndex, before.Summary())
 	}
 }

@@ -81,7 +81,7 @@ func TestManagementTellsApart(t *testing.T) {
 			s.allow(&rights[0], true)
 			o := &s.r.Management[len(s.r.Management)-1]
 			o.User, o.Outcome = "", Unknown
-		}, "no client asked for that with permission"},
+		}, "no authorized client requested this change"},
 	})
 }
 

@@ -30,12 +30,12 @@ func lastOf(s *runBuilder, member string) *Commit {
 func TestInvariantsTellsApart(t *testing.T) {
 	tellsApart(t, "invariants", leaderships, []bend{
 		{"two leaders in a term", func(s *runBuilder) { s.role("n1", "leader", 3) }, "two leaders in term 3"},
-		{"a term goes back", func(s *runBuilder) { s.role("n1", "follower", 1) }, "it had been in term 2"},
-		{"two votes in a term", func(s *runBuilder) { s.vote("n1", "n3", 3, false) }, "in its life 1 it voted for n2"},
+		{"a term goes back", func(s *runBuilder) { s.role("n1", "follower", 1) }, "had already reached term 2"},
+		{"two votes in a term", func(s *runBuilder) { s.vote("n1", "n3", 3, false) }, "in incarnation 1 it voted for n2"},
 		{"two votes in a term over a restart", func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 3, false)
-		}, "in its life 1 it voted for n2"},
+		}, "in incarnation 1 it voted for n2"},
 		{"a vote is forgotten", func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 2, true)
@@ -44,7 +44,7 @@ func TestInvariantsTellsApart(t *testing.T) {
 			s.life["n1"]++
 			s.vote("n1", "n2", 4, true)
 			s.role("n2", "leader", 3)
-		}, "never was a candidate"},
+		}, "was never a candidate"},
 		{"hashes differ", func(s *runBuilder) { lastOf(s, "n2").Hash++ }, "the history hash differs"},
 		{"clocks differ", func(s *runBuilder) { lastOf(s, "n2").Now++ }, "the clock differs"},
 		{"terms of an entry differ", func(s *runBuilder) { lastOf(s, "n2").Term++ }, "the term of the entry"},
@@ -52,37 +52,37 @@ func TestInvariantsTellsApart(t *testing.T) {
 		{"a restored state has another hash", func(s *runBuilder) {
 			s.restart("n1")
 			lastOf(s, "n1").Hash++
-		}, "restored from a snapshot"},
+		}, ") restored it at"},
 		{"an entry is applied twice", func(s *runBuilder) {
 			k := *lastOf(s, "n1")
 			k.At = s.now
 			s.r.Commits = append(s.r.Commits, k)
-		}, "and had been at"},
+		}, "after it had reached"},
 		{"a state goes back", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			k := *lastOf(s, "n1")
 			s.do(Operation{Op: Write, Key: "/a", Arg: "v"})
 			k.At, k.Restored, k.Events, k.Life = s.now, true, nil, s.life["n1"]
 			s.r.Commits = append(s.r.Commits, k)
-		}, "its state went back"},
+		}, "its state regressed"},
 		{"cluster time goes back", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].Now = 0
 			}
-		}, "cluster time (ns) goes back"},
+		}, "cluster time (ns) decreases"},
 		{"the store index goes back", func(s *runBuilder) {
 			s.pass(time.Second)
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].StoreIndex = 1
 			}
-		}, "X-Etcd-Index goes back"},
+		}, "X-Etcd-Index decreases"},
 		{"events do not end at the store index", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].Events[0].Index = 2
 			}
-		}, "must have index"},
+		}, "should have index"},
 	})
 }
 
@@ -176,22 +176,22 @@ func TestWatchTellsApart(t *testing.T) {
 		{"an event is passed over", func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events[2:]...)
-		}, "the first event for it from index"},
+		}, "the first matching event at or after index"},
 		{"an event comes twice", func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events...)
-		}, "the first event for it from index"},
-		{"a poll skips the first", func(s *runBuilder) { watchAt(s, 0).Events = watchAt(s, 2).Events }, "the first event for it"},
-		{"an event is not the log's", func(s *runBuilder) { watchAt(s, 0).Events[0].Value = "other" }, "the log has"},
+		}, "the first matching event at or after index"},
+		{"a poll skips the first", func(s *runBuilder) { watchAt(s, 0).Events = watchAt(s, 2).Events }, "the first matching event"},
+		{"an event is not the log's", func(s *runBuilder) { watchAt(s, 0).Events[0].Value = "other" }, "the log contains"},
 		{"a hidden event is shown", func(s *runBuilder) {
 			o := watchAt(s, 3)
 			eachEvent(s, func(e *Event) bool { return e.Key == "/d/_x" }, func(e *Event) { o.Events = []Event{e.visible()} })
-		}, "shows event"},
+		}, "received event"},
 		{"it is broken off without a cause", func(s *runBuilder) {
 			o := watchAt(s, 0)
 			o.Outcome, o.Error, o.Events = Fail, "read events: unexpected EOF", nil
-		}, "was broken off without a cause"},
-		{"an event is shown before it happened", func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} }, "when nobody had applied it"},
+		}, "was terminated without a reason"},
+		{"an event is shown before it happened", func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} }, "before any member had applied it"},
 		{"the removal of a directory above is kept quiet", func(s *runBuilder) {
 			s.chat("", 3*time.Second) // watch 6 had a lull
 			o := watchAt(s, 5)
@@ -201,17 +201,17 @@ func TestWatchTellsApart(t *testing.T) {
 		{"a stream stops too soon", func(s *runBuilder) { silence(s, Operation{Op: Stream, Key: "/w", Recursive: true}) }, "ended without event"},
 		{"a member keeps quiet when its client reads on", func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Conduct = Pauses }, "ended without event"},
 		{"a member keeps quiet for long after a cut", func(s *runBuilder) { afterCut(s, 2500*time.Millisecond) }, "ended without event"},
-		{"401 for what the ring holds", func(s *runBuilder) { watchAt(s, 7).WaitIndex++ }, "refused with code 401: true"},
-		{"401 names another beginning of the ring", func(s *runBuilder) { watchAt(s, 7).PrevModified-- }, "was told that the ring begins"},
+		{"401 for what the ring holds", func(s *runBuilder) { watchAt(s, 7).WaitIndex++ }, "rejected with code 401: true"},
+		{"401 names another beginning of the ring", func(s *runBuilder) { watchAt(s, 7).PrevModified-- }, "was told that the history starts"},
 		{"401 by a member that was not so far", func(s *runBuilder) {
 			o := watchAt(s, 7)
 			o.WaitIndex, o.EtcdIndex = o.WaitIndex+1, 0
-		}, "no member was beyond index"},
+		}, "no member had passed index"},
 		{"no 401 for what the ring lost", func(s *runBuilder) {
 			o := watchAt(s, 7)
 			o.Outcome, o.ErrorCode = OK, 0
-		}, "refused with code 401: false"},
-		{"401 for who asked for nothing old", func(s *runBuilder) { watchAt(s, 7).WaitIndex = 0 }, "asked for nothing old"},
+		}, "rejected with code 401: false"},
+		{"401 for who asked for nothing old", func(s *runBuilder) { watchAt(s, 7).WaitIndex = 0 }, "did not request past events"},
 	})
 	for name, describe := range map[string]func(s *runBuilder){
 		"its client paused until the ring had no more of it": func(s *runBuilder) {
@@ -289,7 +289,7 @@ func TestTTLTellsApart(t *testing.T) {
 				s.now += 500 * ms
 				s.entry()
 			}
-		}, "was still there when the run ended"},
+		}, "still existed when the run ended"},
 		{"a key expires late", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
@@ -297,7 +297,7 @@ func TestTTLTellsApart(t *testing.T) {
 				s.entry()
 			}
 			s.pass(time.Second)
-		}, "was expired"},
+		}, "the key expired at"},
 		{"a key is refreshed long after its time", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
@@ -305,20 +305,20 @@ func TestTTLTellsApart(t *testing.T) {
 				s.entry()
 			}
 			s.do(Operation{Op: Refresh, Key: "/t/c", TTL: 1})
-		}, "lived on until event"},
+		}, "existed until event"},
 		{"nothing is committed, but quorum reads are confirmed", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			s.r.QuietAt = s.now
 			s.chat(at1, 6*time.Second)
-		}, "was still there when the run ended"},
+		}, "still existed when the run ended"},
 		{"nothing is committed, although the cluster must have settled", func(s *runBuilder) {
 			s.r.QuietAt = s.now
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			s.now += int64(settle) + 5000*ms
 			s.do(Operation{Op: Read, Key: "/w"})
-		}, "was still there when the run ended"},
-		{"a deadline is not what was asked for", func(s *runBuilder) { find(s, Refresh, OK).TTL = 7 }, "asked for a ttl of 7 s"},
-		{"a ttl is shown longer than asked for", func(s *runBuilder) { find(s, Read, OK).TTLLeft = 3 }, "shows a ttl of 3 s"},
+		}, "still existed when the run ended"},
+		{"a deadline is not what was asked for", func(s *runBuilder) { find(s, Refresh, OK).TTL = 7 }, "requested a TTL of 7 s"},
+		{"a ttl is shown longer than asked for", func(s *runBuilder) { find(s, Read, OK).TTLLeft = 3 }, "a TTL of 3 s"},
 	})
 }
 

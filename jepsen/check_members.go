@@ -56,11 +56,11 @@ func checkElections(r *Run, c *collector) {
 			}
 		}
 		if len(votes) <= len(voters)/2 && !unreported {
-			c.add("", o.At, "%s (life %d) leads term %d from %s on with the votes of %q; the voters in its configuration are %q",
+			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
 				o.Member, o.Life, o.Term, sec(o.At), votes, voters)
 		}
 		if committed != nil && committed.Term < o.Term && !r.mayLead(o.Member, committed, r.Configurations[:next]) {
-			c.add("", o.At, "%s (life %d) leads term %d from %s on; it is no voter since the configuration of entry %d, committed by %s: %s",
+			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
 				o.Member, o.Life, o.Term, sec(o.At), committed.Index, sec(committed.At), namesOf(r, committed.Servers))
 		}
 	}
@@ -99,7 +99,7 @@ func checkSettled(r *Run, c *collector) {
 	}
 	c.operations++
 	if want, have := namesOf(r, settledServers(r, table.Servers)), namesOf(r, settledServers(r, committed.Servers)); want != have {
-		c.add("", r.End, "the table of members has %s since log index %d, applied at %s; raft's configuration of entry %d, committed by %s, is still %s at the end",
+		c.add("", r.End, "the member table has contained %s since log index %d, applied at %s, but the Raft configuration in entry %d, committed by %s, is still %s at the end",
 			want, table.LogIndex, sec(table.At), committed.Index, sec(committed.At), have)
 	}
 	for _, s := range table.Servers {
@@ -110,7 +110,7 @@ func checkSettled(r *Run, c *collector) {
 		}
 		c.operations++
 		if want, have := namesOf(r, committed.Servers), namesOf(r, k.Servers); want != have {
-			c.add("", r.End, "%s uses the configuration %s at the end; the committed one, of entry %d, is %s", name, have, committed.Index, want)
+			c.add("", r.End, "%s uses the configuration %s at the end, but the committed configuration in entry %d is %s", name, have, committed.Index, want)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func namesOf(r *Run, list []Server) string {
 	for i, s := range list {
 		names[i] = r.member(s.Addr) + "=" + s.ID
 		if !s.Votes {
-			names[i] += " (no vote)"
+			names[i] += " (non-voter)"
 		}
 	}
 	slices.Sort(names)

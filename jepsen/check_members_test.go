@@ -31,7 +31,7 @@ func TestMembersTellsApart(t *testing.T) {
 	tellsApart(t, "members", threeVote, []bend{
 		{"a leader without a majority", func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member != "n2" })
-		}, `n2 (life 1) leads term 3`},
+		}, `n2 (incarnation 1) became leader of term 3`},
 		{"the vote of a member that has none", func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member == "n1" })
 			for i := range s.r.Configurations {
@@ -39,13 +39,13 @@ func TestMembersTellsApart(t *testing.T) {
 				list[2].Votes = false
 				s.r.Configurations[i].Servers = list
 			}
-		}, `with the votes of ["n2"]; the voters in its configuration are ["n1" "n2"]`},
+		}, `with votes from ["n2"], but the voters in its configuration are ["n1" "n2"]`},
 		{"a removed member leads", func(s *runBuilder) {
 			s.r.Configurations[0].Servers = servers("n1", "n3")
-		}, "it is no voter since the configuration of entry 1"},
+		}, "has not been a voter since the configuration in entry 1"},
 		{"the configuration does not follow the table", func(s *runBuilder) {
 			s.r.Tables[0].Servers = servers("n1", "n2")
-		}, "the table of members has n1=id of n1, n2=id of n2 since log index 4"},
+		}, "the member table has contained n1=id of n1, n2=id of n2 since log index 4"},
 		{"a member uses another configuration", func(s *runBuilder) {
 			s.r.Configurations[3].Servers = servers("n1", "n2")
 		}, "n3 uses the configuration n1=id of n1, n2=id of n2 at the end"},

@@ -42,7 +42,7 @@ func (l *eventLog) findHole(r *Run, c *collector) {
 	}
 	for i := range r.Commits {
 		if k := &r.Commits[i]; k.StoreIndex >= hole {
-			c.add("", k.At, "store index %d was never seen: %s was at index %d at %s (log index %d), but no member reported the event",
+			c.add("", k.At, "store index %d is missing: %s was at index %d at %s (log index %d), but no member reported the event",
 				hole, k.Member, k.StoreIndex, sec(k.At), k.LogIndex)
 			return
 		}
@@ -78,11 +78,11 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 			p.queries = append(p.queries, o)
 		case !asksState(o):
 			if !o.Op.Reads() && o.Outcome == OK && o.ModifiedIndex == 0 && !restoring(o.Op) {
-				c.add(o.Key, o.Return, "%s was confirmed without an index", r.describe(o))
+				c.add(o.Key, o.Return, "%s was acknowledged without an index", r.describe(o))
 			}
 		case o.EtcdIndex == 0 && o.Op == StaleSave && len(o.Nodes)+len(o.Events) == 0: // of a member that has applied nothing yet
 		case o.EtcdIndex == 0:
-			c.add(o.Key, o.Return, "%s was answered without an index", r.describe(o))
+			c.add(o.Key, o.Return, "%s received a response without an index", r.describe(o))
 		default:
 			c.operations++
 			p.queries = append(p.queries, o)
@@ -137,14 +137,14 @@ func (p *replay) run() {
 		return // the state after the missing event is unknown
 	}
 	for _, o := range p.queries {
-		p.c.add(o.Key, o.Return, "%s was answered at index %d, but no member ever got there: the last event is %d", p.r.describe(o), o.EtcdIndex, p.log.last())
+		p.c.add(o.Key, o.Return, "%s was served at index %d, which no member reached; the last event is %d", p.r.describe(o), o.EtcdIndex, p.log.last())
 	}
 }
 
 // follow checks that an event can follow the state before it.
 func (p *replay) follow(g *logged) {
 	if why := p.tree.fault(g.Event, g.nowAt()); why != "" {
-		p.c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s (log index %d), cannot follow: %s",
+		p.c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
 			g.Index, g.Event, g.Member, sec(g.At), g.LogIndex, why)
 		return
 	}
@@ -154,18 +154,18 @@ func (p *replay) follow(g *logged) {
 	}
 	if o.Op == InOrder {
 		if want := inOrderName(g.Index); !strings.HasSuffix(g.Key, "/"+want) {
-			p.c.add(g.Key, g.At, "%s made %s at index %d; the name must be %s", p.r.describe(o), g.Key, g.Index, want)
+			p.c.add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.describe(o), g.Key, g.Index, want)
 		}
 	}
 	if code := p.tree.answer(o); code != 0 && o.Outcome == OK {
-		p.c.add(g.Key, o.Return, "%s was confirmed with index %d, but at index %d it had to be refused with code %d", p.r.describe(o), g.Index, g.Index-1, code)
+		p.c.add(g.Key, o.Return, "%s was acknowledged at index %d, but at index %d it should have been rejected with code %d", p.r.describe(o), g.Index, g.Index-1, code)
 	}
 }
 
 // ask compares an answer with the model at the answer's index.
 func (p *replay) ask(o *Operation) {
 	if g := p.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		p.c.add(o.Key, o.Return, "%s shows index %d, which nobody had applied by then: %s was the first, at %s", p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
+		p.c.add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s", p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
 		return
 	}
 	switch {
@@ -188,7 +188,7 @@ func (p *replay) ask(o *Operation) {
 		}
 	}
 	if got != want {
-		p.c.add(o.Key, o.Return, "%s was answered with %s at index %d; the state there asks for %s%s", p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lately(o))
+		p.c.add(o.Key, o.Return, "%s returned %s at index %d; expected %s%s", p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lately(o))
 		return
 	}
 	if o.Outcome == OK && !o.Missing {
@@ -201,11 +201,11 @@ func (p *replay) ask(o *Operation) {
 		}
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != codeTestFailed && o.Op != Head && at != p.tree.stop(o.Key) {
-		p.c.add(o.Key, o.Return, "%s was answered with %s for %s; at index %d that was so for %s", p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
+		p.c.add(o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s", p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
 		return
 	}
 	if n := p.tree.get(o.Key); got == codeTestFailed && !metAll(o, n) {
-		p.c.add(o.Key, o.Return, "%s is said to have met %q of index %d; at index %d the key held %q of index %d%s",
+		p.c.add(o.Key, o.Return, "%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
 			p.r.describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lately(o))
 	}
 }
@@ -215,17 +215,17 @@ func (p *replay) ask(o *Operation) {
 func (p *replay) askEntry(o *Operation) {
 	k := p.log.upTo(o.RaftIndex)
 	if k == nil || k.StoreIndex != o.EtcdIndex {
-		p.c.add(o.Key, o.Return, "%s states X-Raft-Index %d (0: none) beside X-Etcd-Index %d; the store was at another index there", p.r.describe(o), o.RaftIndex, o.EtcdIndex)
+		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d (0 if missing) with X-Etcd-Index %d, but the store had a different index at that entry", p.r.describe(o), o.RaftIndex, o.EtcdIndex)
 		return
 	}
 	if saves(o.Op) {
 		return // see askSaved
 	}
 	if k.LogIndex != o.RaftIndex && !p.r.configuredAt(o.RaftIndex) {
-		p.c.add(o.Key, o.Return, "%s states X-Raft-Index %d; no member applied such an entry", p.r.describe(o), o.RaftIndex)
+		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry", p.r.describe(o), o.RaftIndex)
 	}
 	if why := p.termFault(o, k); why != "" {
-		p.c.add(o.Key, o.Return, "%s states X-Raft-Term %d; %s", p.r.describe(o), o.RaftTerm, why)
+		p.c.add(o.Key, o.Return, "%s returned X-Raft-Term %d, but %s", p.r.describe(o), o.RaftTerm, why)
 	}
 }
 
@@ -262,23 +262,23 @@ func (p *replay) askContent(o *Operation) {
 	n := p.tree.get(o.Key)
 	switch {
 	case o.Node != "":
-		p.c.add(o.Key, o.Return, "%s shows another node: %s", p.r.describe(o), o.Node)
+		p.c.add(o.Key, o.Return, "%s returned a different node: %s", p.r.describe(o), o.Node)
 		return
 	case n.dir != o.Dir:
-		p.c.add(o.Key, o.Return, "%s shows a directory: %v; at index %d it was one: %v", p.r.describe(o), o.Dir, o.EtcdIndex, n.dir)
+		p.c.add(o.Key, o.Return, "%s returned dir=%v; at index %d, the node had dir=%v", p.r.describe(o), o.Dir, o.EtcdIndex, n.dir)
 		return
 	case o.Result != n.value, o.ModifiedIndex != n.modified, o.CreatedIndex != n.created:
-		p.c.add(o.Key, o.Return, "%s shows %q of index %d (created at %d); at index %d the key held %q of index %d (created at %d)%s",
+		p.c.add(o.Key, o.Return, "%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)%s",
 			p.r.describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified, n.created, p.lately(o))
 		return
 	}
 	k := p.log.upTo(o.RaftIndex)
 	if why := p.wall.fault(k, n, o.Expires); why != "" && !saves(o.Op) {
-		p.c.add(o.Key, o.Return, "%s shows %s", p.r.describe(o), why)
+		p.c.add(o.Key, o.Return, "%s returned %s", p.r.describe(o), why)
 		return
 	}
 	if why := p.ttlFault(o, n, o.TTLLeft); why != "" {
-		p.c.add(o.Key, o.Return, "%s shows a ttl of %d s (0: none); %s%s", p.r.describe(o), o.TTLLeft, why, p.lately(o))
+		p.c.add(o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s%s", p.r.describe(o), o.TTLLeft, why, p.lately(o))
 		return
 	}
 	if n.dir {
@@ -294,26 +294,26 @@ func (p *replay) askNodes(o *Operation, dir *leaf) {
 		n := p.tree.get(shown.Key)
 		switch {
 		case n == nil || !below(shown.Key, o.Key) || !all && hiddenBelow(shown.Key, o.Key):
-			p.c.add(shown.Key, o.Return, "%s shows %s = %q of index %d, which is not to be seen at index %d%s",
+			p.c.add(shown.Key, o.Return, "%s returned %s = %q from index %d, which is not visible at index %d%s",
 				p.r.describe(o), shown.Key, shown.Value, shown.ModifiedIndex, o.EtcdIndex, p.lastEvent(shown.Key, o))
 			return
 		case shown.Value != n.value, shown.Dir != n.dir, shown.ModifiedIndex != n.modified, shown.CreatedIndex != n.created:
-			p.c.add(shown.Key, o.Return, "%s shows %s = %q of index %d (created at %d, a directory: %v); at index %d it held %q of index %d (created at %d, a directory: %v)",
+			p.c.add(shown.Key, o.Return, "%s returned %s = %q from index %d (created at %d, dir=%v); at index %d, the key held %q from index %d (created at %d, dir=%v)",
 				p.r.describe(o), shown.Key, shown.Value, shown.ModifiedIndex, shown.CreatedIndex, shown.Dir, o.EtcdIndex, n.value, n.modified, n.created, n.dir)
 			return
 		case all && shown.Deadline != n.deadline:
-			p.c.add(shown.Key, o.Return, "%s shows %s with the deadline %s (0: none); at index %d it was %s",
+			p.c.add(shown.Key, o.Return, "%s returned %s with deadline %s (0 if none); at index %d, the deadline was %s",
 				p.r.describe(o), shown.Key, sec(shown.Deadline), o.EtcdIndex, sec(n.deadline))
 			return
 		case !all && p.ttlFault(o, n, shown.TTLLeft) != "":
-			p.c.add(shown.Key, o.Return, "%s shows a ttl of %d s (0: none) for %s; %s%s",
+			p.c.add(shown.Key, o.Return, "%s returned a TTL of %d s (0 if none) for %s; %s%s",
 				p.r.describe(o), shown.TTLLeft, shown.Key, p.ttlFault(o, n, shown.TTLLeft), p.lastEvent(shown.Key, o))
 			return
 		case !all && p.wall.fault(k, n, shown.Expires) != "":
-			p.c.add(shown.Key, o.Return, "%s shows %s with %s", p.r.describe(o), shown.Key, p.wall.fault(k, n, shown.Expires))
+			p.c.add(shown.Key, o.Return, "%s returned %s with %s", p.r.describe(o), shown.Key, p.wall.fault(k, n, shown.Expires))
 			return
 		case shown.Key == last:
-			p.c.add(shown.Key, o.Return, "%s shows %s twice", p.r.describe(o), shown.Key)
+			p.c.add(shown.Key, o.Return, "%s returned %s twice", p.r.describe(o), shown.Key)
 			return
 		}
 		last = shown.Key
@@ -323,11 +323,11 @@ func (p *replay) askNodes(o *Operation, dir *leaf) {
 	}
 	for _, path := range dir.paths(o.Key, all, deep) {
 		if !slices.ContainsFunc(o.Nodes, func(n Node) bool { return n.Key == path }) {
-			p.c.add(path, o.Return, "%s shows %d nodes and leaves out %s, which is there at index %d%s", p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
+			p.c.add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s", p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
 			return
 		}
 	}
-	p.c.add(o.Key, o.Return, "%s shows %d nodes, some of them twice; at index %d there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, dir.size(all, deep))
+	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, dir.size(all, deep))
 }
 
 // ttlFault returns why an answer cannot show this remaining TTL, in seconds, for a node; "" if it
@@ -339,7 +339,7 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	case n.deadline == 0 && left == 0:
 		return ""
 	case n.deadline == 0:
-		return "at index " + uintString(o.EtcdIndex) + " it had none"
+		return "at index " + uintString(o.EtcdIndex) + ", the key had no TTL"
 	case k == nil:
 		return ""
 	}
@@ -350,7 +350,7 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	if left >= least && left <= most {
 		return ""
 	}
-	return fmt.Sprintf("at log index %d it had %d s left, and %d s a tick later", o.RaftIndex, most, least)
+	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, most, least)
 }
 
 // secondsUp converts nanoseconds to seconds, rounded up, but not less than 0.
@@ -368,7 +368,7 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 	for i := min(o.EtcdIndex, p.log.last()); i > 0; i-- {
 		g := p.log.at(i)
 		if g != nil && g.Action != actionInternal && (g.Key == key || removes(g.Action) && below(key, g.Key)) {
-			return "; its last event up to then is " + g.Event.String() + ", of index " + uintString(i) + ", first applied by " + g.Member + " at " + sec(g.At)
+			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(i) + ", first applied by " + g.Member + " at " + sec(g.At)
 		}
 	}
 	return ""
@@ -412,7 +412,7 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 			continue // a local read is true but may be old
 		}
 		if b.index < most.index || b.change && b.index == most.index {
-			c.add(b.o.Key, b.o.Return, "%s got index %d, though %s had shown index %d before", r.describe(b.o), b.index, r.describe(most.o), most.index)
+			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d", r.describe(b.o), b.index, r.describe(most.o), most.index)
 		}
 	}
 }

@@ -89,9 +89,9 @@ func TestOrderTellsApart(t *testing.T) {
 			i := s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.Commits = s.r.Commits[:len(s.r.Commits)-3]
 			s.r.History[i].Return++
-		}, "no member ever applied"},
+		}, "no member applied"},
 		{"the answer names another event", func(s *runBuilder) { find(s, CAS, OK).ModifiedIndex = 1 }, "its action is"},
-		{"the answer shows another key", func(s *runBuilder) { find(s, InOrder, OK).Node = "/q/1" }, "the answer says key /q/1"},
+		{"the answer shows another key", func(s *runBuilder) { find(s, InOrder, OK).Node = "/q/1" }, "the response has key /q/1"},
 		{"an in-order create is another event, without a key", func(s *runBuilder) {
 			index := find(s, InOrder, OK).ModifiedIndex
 			for _, k := range s.r.Commits {
@@ -106,14 +106,14 @@ func TestOrderTellsApart(t *testing.T) {
 			s.r.History = append(s.r.History, *find(s, CAD, OK))
 		}, "and so was"},
 		{"an event without a cause", func(s *runBuilder) {
-			find(s, Write, OK).Arg = "something else"
+			find(s, Write, OK).Arg = "requested a different change"
 		}, "its value is"},
 		{"a client's operation is not known", func(s *runBuilder) {
 			*find(s, Create, OK) = *find(s, Read, OK)
 		}, "has no cause"},
 		{"a refused write took effect", func(s *runBuilder) {
 			*find(s, Update, OK) = Operation{Process: 1, Op: Update, Key: "/a/k", Arg: "p1-4", Outcome: Fail, ErrorCode: 100, EtcdIndex: 4}
-		}, "was refused for certain"},
+		}, "was definitely rejected"},
 		{"a write is applied twice", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
@@ -138,15 +138,15 @@ func TestOrderTellsApart(t *testing.T) {
 		{"a confirmed write happens before its call", func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "x"})]
 			o.Call, o.Return = s.now, s.now+1
-		}, "before it was called"},
+		}, "before the call"},
 		{"a write is confirmed before anybody applied it", func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "x"})]
 			o.Return = o.Call + 1
-		}, "nobody had applied by then"},
+		}, "before any member had applied it"},
 		{"a compare with a value and an index was told of one only", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "y", PrevIndex: 1, Arg: "z"})].PrevModified = 0
-		}, "is said to have met"},
+		}, "reported the current value as"},
 		{"a value alone was compared", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			o := &s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "x", Arg: "z"})]
@@ -155,16 +155,16 @@ func TestOrderTellsApart(t *testing.T) {
 		{"a swap of what was not there", func(s *runBuilder) {
 			eachEvent(s, action(actionCAS), func(e *Event) { e.PrevValue = "p1-1" })
 			find(s, CAS, OK).Prev, find(s, CAS, OK).Result = "p1-1", "p1-1"
-		}, "cannot follow"},
+		}, "is not valid in the preceding state"},
 		{"a create over what was there", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "y"})]
 			eachEvent(s, func(e *Event) bool { return e.Value == "y" }, func(e *Event) { e.Action = actionCreate })
 			o.Op, o.Action = Create, actionCreate
-		}, "it creates what existed"},
+		}, "it creates a key that has existed"},
 		{"expiry of what had no ttl", func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire }, func(e *Event) { e.Deadline = 0 })
-		}, "no time to live"},
+		}, "had no TTL"},
 		{"expiry before the deadline", func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire }, func(e *Event) { e.Deadline *= 2 })
 		}, "deadline was cluster time"},
@@ -175,76 +175,76 @@ func TestOrderTellsApart(t *testing.T) {
 			o := s.r.History[i]
 			o.Call, o.Return = s.now, s.now+5
 			s.r.History = append(s.r.History, o)
-		}, "had shown index"},
+		}, "had already returned index"},
 		{"a ttl that is shown stands still", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 4})
 			s.pass(2 * time.Second)
 			s.r.History[s.do(Operation{Op: LocalRead, Key: "/w"})].TTLLeft = 4
-		}, "it had 2 s left"},
+		}, "the remaining TTL was 2 s"},
 		{"the ttl of a directory is shown too short", func(s *runBuilder) {
 			s.do(Operation{Op: MakeDir, Key: "/w", TTL: 4})
 			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
 			o.Nodes[len(o.Nodes)-1].TTLLeft = 3
-		}, "shows a ttl of 3 s (0: none) for /w"},
-		{"a change names another entry", func(s *runBuilder) { find(s, Write, OK).RaftIndex++ }, "the answer's X-Raft-Index is"},
-		{"a change names another term", func(s *runBuilder) { find(s, Write, OK).RaftTerm = 0 }, "the answer's X-Raft-Term is 0"},
-		{"a read names an entry of another state", func(s *runBuilder) { find(s, Read, OK).RaftIndex-- }, "the store was at another index there"},
-		{"a listing names no entry", func(s *runBuilder) { find(s, LocalList, OK).RaftIndex = 0 }, "X-Raft-Index 0 (0: none)"},
+		}, "returned a TTL of 3 s (0 if none) for /w"},
+		{"a change names another entry", func(s *runBuilder) { find(s, Write, OK).RaftIndex++ }, "the response has X-Raft-Index"},
+		{"a change names another term", func(s *runBuilder) { find(s, Write, OK).RaftTerm = 0 }, "the response has X-Raft-Term 0"},
+		{"a read names an entry of another state", func(s *runBuilder) { find(s, Read, OK).RaftIndex-- }, "the store had a different index"},
+		{"a listing names no entry", func(s *runBuilder) { find(s, LocalList, OK).RaftIndex = 0 }, "X-Raft-Index 0 (0 if missing)"},
 		{"a read shows what its index has not", func(s *runBuilder) { find(s, Read, OK).Result = "p1-4" }, "the key held"},
 		{"a read finds what is gone", func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Read, Key: "/a/k"})]
 			o.Missing, o.ErrorCode, o.Result = false, 0, "p1-14"
-		}, "was answered with success"},
+		}, "returned success"},
 		{"a read misses what is there", func(s *runBuilder) {
 			o := find(s, Read, OK)
 			o.Missing, o.Result, o.ModifiedIndex = true, "", 0
-		}, "asks for success"},
+		}, "expected success"},
 		{"a local read shows what its index has not", func(s *runBuilder) { find(s, LocalRead, OK).Result = "p1-1" }, "the key held"},
 		{"a local read is from the future", func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			i := s.do(Operation{Op: LocalRead, Key: "/w"})
 			s.r.History[i].Call, s.r.History[i].Return = 200*ms, 201*ms
-		}, "nobody had applied by then"},
+		}, "before any member had applied it"},
 		{"a listing leaves something out", func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes = o.Nodes[1:]
-		}, "leaves out /q/"},
+		}, "omitted /q/"},
 		{"a listing shows what is hidden", func(s *runBuilder) {
 			o := find(s, LocalList, OK)
 			o.Nodes = append(o.Nodes, Node{Key: "/a/_hidden", Dir: true, ModifiedIndex: 4, CreatedIndex: 4})
-		}, "not to be seen"},
-		{"a listing shows an old value", func(s *runBuilder) { find(s, List, OK).Nodes[0].Value = "old" }, "it held"},
+		}, "not visible"},
+		{"a listing shows an old value", func(s *runBuilder) { find(s, List, OK).Nodes[0].Value = "old" }, "the key held"},
 		{"a listing shows something twice", func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes[1] = o.Nodes[0]
 		}, "twice"},
-		{"a refusal that the state does not ask for", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 }, "asks for success"},
-		{"a compare that met something else", func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" }, "is said to have met"},
+		{"a refusal that the state does not ask for", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 }, "expected success"},
+		{"a compare that met something else", func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" }, "reported the current value as"},
 		{"a refusal of another kind", func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 }, "directory not empty"},
 		{"expirations are those of another wall clock", func(s *runBuilder) {
 			s.pass(5 * time.Second)
 			s.elect("n2", 3)
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 9})
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Offset += 4e9 })
-		}, "has the wall clock of a session that was opened at"},
+		}, "has a wall clock that implies a session start of"},
 		{"a refusal names another key", func(s *runBuilder) { find(s, Create, Fail).Node = "/a" }, "for /a; at index"},
 		{"a missing key is said to be another", func(s *runBuilder) {
 			s.r.History[s.do(Operation{Op: Read, Key: "/none/below"})].Node = ""
-		}, "that was so for /none"},
-		{"a watch names an entry of another state", func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 }, "the store was at another index there"},
-		{"an answer at an index that nobody reached", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 }, "no member ever got there"},
+		}, "that result applies to /none"},
+		{"a watch names an entry of another state", func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 }, "the store had a different index"},
+		{"an answer at an index that nobody reached", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 }, "which no member reached"},
 		{"an in-order key with a wrong name", func(s *runBuilder) {
 			o := find(s, InOrder, OK)
 			eachEvent(s, func(e *Event) bool { return e.Index == o.ModifiedIndex }, func(e *Event) { e.Key = "/q/1" })
 			o.Node = "/q/1"
-		}, "the name must be"},
+		}, "expected the name"},
 		{"an index that nobody saw", func(s *runBuilder) {
 			last := s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			s.r.History = append(s.r.History[:last], s.r.History[last+1:]...)
 			n := len(s.r.Commits)
 			s.r.Commits = append(s.r.Commits[:n-6], s.r.Commits[n-3:]...)
-		}, "was never seen"},
+		}, "is missing"},
 	})
 }
 

@@ -20,10 +20,10 @@ func (s *serviceCheck) checkReturns() {
 		switch idle := s.run.withoutProgress(back); {
 		case limit == 0:
 		case idle > limit:
-			s.c.add("", back.At+int64(back.Useless), "%s came back at %s, when all was healed, and applied nothing for %v although it was behind; it may take %v, of election timeouts of %v",
+			s.c.add("", back.At+int64(back.Useless), "%s returned at %s, after all faults were healed, and applied nothing for %v although it was behind; the limit is %v with an election timeout of %v",
 				back.Member, sec(back.At), idle, limit, s.run.Election)
 		case back.Useless > limit && !s.run.ShortRequests:
-			s.c.add("", back.At+int64(back.Useless), "%s came back at %s, when all was healed, and for %v had not caught up with what somebody had applied by then; it may take %v, of election timeouts of %v",
+			s.c.add("", back.At+int64(back.Useless), "%s returned at %s, after all faults were healed, and after %v had not caught up with the entries applied before its return; the limit is %v with an election timeout of %v",
 				back.Member, sec(back.At), back.Useless, limit, s.run.Election)
 		}
 	}

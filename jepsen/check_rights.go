@@ -77,7 +77,7 @@ func (k *rightsCheck) answered(o *Operation) {
 		from--
 	}
 	if !k.allow(o, from, to) {
-		k.c.add(o.Key, o.Return, "%s as %s was answered at index %d, log index %d (0: not told); the rights there do not allow it: %s",
+		k.c.add(o.Key, o.Return, "%s as %s was served at index %d, log index %d (0 if not reported), but the permissions in effect do not allow it: %s",
 			k.run.describe(o), whoIs(o.User), o.EtcdIndex, o.RaftIndex, k.rights.between(to, to)[0].Summary())
 	}
 }
@@ -102,7 +102,7 @@ func (k *rightsCheck) tookPlace(o *Operation) {
 	}
 	k.c.operations++
 	if !k.allow(o, g.LogIndex-1, g.LogIndex) {
-		k.c.add(o.Key, g.At, "%s as %s took place as event %d, log index %d; the rights there do not allow it: %s",
+		k.c.add(o.Key, g.At, "%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
 			k.run.describe(o), whoIs(o.User), g.Index, g.LogIndex, k.rights.between(g.LogIndex, g.LogIndex)[0].Summary())
 	}
 }
@@ -113,7 +113,7 @@ func (k *rightsCheck) watched(o *Operation) {
 	}
 	k.c.operations++
 	if !k.allow(o, o.RaftIndex, o.RaftIndex) {
-		k.c.add(o.Key, o.Return, "%s as %s began at log index %d; the rights there do not allow it: %s",
+		k.c.add(o.Key, o.Return, "%s as %s started at log index %d, but the permissions in effect do not allow it: %s",
 			k.run.describe(o), whoIs(o.User), o.RaftIndex, k.rights.between(o.RaftIndex, o.RaftIndex)[0].Summary())
 		return
 	}
@@ -124,7 +124,7 @@ func (k *rightsCheck) watched(o *Operation) {
 		}
 		for _, s := range k.rights.between(o.RaftIndex, g.LogIndex-1) {
 			if !s.allows(o) {
-				k.c.add(o.Key, o.Return, "%s as %s shows event %d (%s) of log index %d; since log index %d its rights did not allow it: %s",
+				k.c.add(o.Key, o.Return, "%s as %s received event %d (%s) from log index %d, but has not had permission since log index %d: %s",
 					k.run.describe(o), whoIs(o.User), g.Index, g.Event, g.LogIndex, s.from, s.Summary())
 				return
 			}
@@ -137,7 +137,7 @@ func (k *rightsCheck) refused(o *Operation) {
 	from, to := k.applied.span(k.run, o)
 	list := k.rights.between(from, to)
 	if !slices.ContainsFunc(list, func(s accessState) bool { return !s.allows(o) }) {
-		k.c.add(o.Key, o.Return, "%s as %s was refused for lack of rights; all rights that there can have been, from log index %d to %d, allow it: %s",
+		k.c.add(o.Key, o.Return, "%s as %s was denied, although all permissions in effect from log index %d to %d allow it: %s",
 			k.run.describe(o), whoIs(o.User), from, to, list[0].Summary())
 	}
 }

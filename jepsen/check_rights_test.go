@@ -103,12 +103,12 @@ func TestRightsTellsApart(t *testing.T) {
 		{"a write without the right", func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/b", Arg: "9", User: visitor}) }, "do not allow it"},
 		{"a write without the right and without an answer", func(s *runBuilder) {
 			s.forgetAnswer(s.do(Operation{Op: Write, Key: "/rights/b", Arg: "9", User: visitor})).User = visitor
-		}, "took place"},
+		}, "took effect"},
 		{"a read of a user that there is not", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: absent}) }, "do not allow it"},
 		{"a read with a revoked token", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: "token t"}) }, "do not allow it"},
 		{"who does not exist learns that there is no key", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/x", User: absent}) }, "do not allow it"},
 		{"a listing of more than may be seen", func(s *runBuilder) { s.do(Operation{Op: List, Key: "/rights", User: visitor}) }, "do not allow it"},
-		{"a watch without the right", func(s *runBuilder) { at(s, Watch, visitor).User = absent }, "began at"},
+		{"a watch without the right", func(s *runBuilder) { at(s, Watch, visitor).User = absent }, "started at"},
 		{"an event after the right was taken away", func(s *runBuilder) {
 			log := uint64(s.log)
 			s.poll(Operation{Key: "/rights/a", User: visitor, RaftIndex: log}, func() {
@@ -118,15 +118,15 @@ func TestRightsTellsApart(t *testing.T) {
 				s.watched = []Event{s.last[0].visible()}
 			})
 			s.r.History[len(s.r.History)-1].Events = s.watched
-		}, "shows event"},
-		{"a refusal in spite of the right", func(s *runBuilder) { s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor}) }, "was refused"},
-		{"a change that nobody asked for", func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] }, "no client asked"},
+		}, "received event"},
+		{"a refusal in spite of the right", func(s *runBuilder) { s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor}) }, "was denied"},
+		{"a change that nobody asked for", func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] }, "no authorized client"},
 		{"a change that did not take place", func(s *runBuilder) {
 			o := s.r.Management[3]
 			o.Call, o.Return = s.now, s.now+ms
 			s.r.Management = append(s.r.Management, o)
-		}, "no member ever applied"},
-		{"a restore that keeps the users", func(s *runBuilder) { s.r.Access = s.r.Access[:len(s.r.Access)-len(memberNames)] }, "its archive has others"},
+		}, "no member applied"},
+		{"a restore that keeps the users", func(s *runBuilder) { s.r.Access = s.r.Access[:len(s.r.Access)-len(memberNames)] }, "differs from the users and roles in its archive"},
 		{"members that disagree", func(s *runBuilder) { s.r.Access[len(s.r.Access)-1].Is.Enabled = false }, "members disagree"},
 	})
 }

@@ -43,21 +43,21 @@ func TestSavedTellsApart(t *testing.T) {
 		return func(s *runBuilder) { change(&s.r.History[3]) }
 	}
 	tellsApart(t, "order", savesStates, []bend{
-		{"without a hidden key", second(func(o *Operation) { o.Nodes = o.Nodes[:len(o.Nodes)-1] }), "leaves out"},
-		{"a key twice", second(func(o *Operation) { o.Nodes = append(o.Nodes, o.Nodes[0]) }), "shows"},
+		{"without a hidden key", second(func(o *Operation) { o.Nodes = o.Nodes[:len(o.Nodes)-1] }), "and omitted"},
+		{"a key twice", second(func(o *Operation) { o.Nodes = append(o.Nodes, o.Nodes[0]) }), "including duplicates"},
 		{"the value before", second(func(o *Operation) { o.Nodes[len(o.Nodes)-1].Value = "p1-0" }), `= "p1-0"`},
 		{"without a deadline", second(func(o *Operation) {
 			for i := range o.Nodes {
 				o.Nodes[i].Deadline = 0
 			}
-		}), "with the deadline"},
-		{"without events", second(func(o *Operation) { o.Events = nil }), "has 0 events"},
-		{"another event", second(func(o *Operation) { o.Events[0].Value = "p1-0" }), "in its history where event 1 is"},
-		{"another term", second(func(o *Operation) { o.RaftTerm++ }), "no member applied such an entry"},
+		}), "with deadline"},
+		{"without events", second(func(o *Operation) { o.Events = nil }), "contains 0 events"},
+		{"another event", second(func(o *Operation) { o.Events[0].Value = "p1-0" }), "in its history, but event 1 is"},
+		{"another term", second(func(o *Operation) { o.RaftTerm++ }), "no member applied that entry"},
 		{"an old state", func(s *runBuilder) {
 			o, old := &s.r.History[len(s.r.History)-1], s.r.History[3]
 			o.EtcdIndex, o.RaftIndex, o.Nodes, o.Events = old.EtcdIndex, old.RaftIndex, old.Nodes, old.Events
-		}, "had shown index"},
+		}, "had already returned index"},
 	})
 }
 

@@ -170,9 +170,9 @@ func (s *serviceCheck) quiet(from, to int64) bool {
 
 // Kinds of requests that a member handles in different ways.
 const (
-	toChange = "its changes"
-	toRead   = "its quorum reads"
-	toLook   = "reads of its own view"
+	toChange = "writes"
+	toRead   = "quorum reads"
+	toLook   = "local reads"
 	toWatch  = "watches"
 )
 
@@ -263,13 +263,13 @@ func (s *serviceCheck) outage(list []*Operation) string {
 	took := last.Return - first.Call
 	switch {
 	case withoutHead(list) >= headlessWatches:
-		return "a watch is told at once where it begins"
+		return "a watch must receive its starting index immediately"
 	case len(list) < failures:
 		return ""
 	case took >= int64(outage):
-		return fmt.Sprintf("that may last for %v at most", outage)
+		return fmt.Sprintf("an outage may last at most %v", outage)
 	case took >= int64(quietOutage) && s.quiet(first.Call, last.Return):
-		return "no member had a new role, a new life or another state meanwhile"
+		return "no member changed roles, restarted, or changed state during that time"
 	}
 	return ""
 }
@@ -286,6 +286,6 @@ func withoutHead(list []*Operation) (n int) {
 
 func (s *serviceCheck) describe(at row, list []*Operation, why string) {
 	first, last := list[0], list[len(list)-1]
-	s.c.add(last.Key, last.Return, "p%d got no answer to %d requests in a row for %s from %s, from %s to %s, though all was healed at %s; %s. The last: %s: %s",
+	s.c.add(last.Key, last.Return, "p%d got no response to %d consecutive requests for %s on %s between %s and %s, although all faults were healed at %s; %s. Last request: %s: %s",
 		at.process, len(list), at.service, at.member, sec(first.Call), sec(last.Return), sec(s.run.QuietAt), why, s.run.describe(last), last.Error)
 }

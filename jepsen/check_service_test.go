@@ -157,18 +157,18 @@ func TestServiceTellsApart(t *testing.T) {
 		}
 	}
 	tellsApart(t, "service", served, []bend{
-		{"a member that does not take writes", row(Operation{Op: Write, Key: "/s", Arg: "x"}, 4, 600*time.Millisecond), "3 requests in a row for its changes"},
+		{"a member that does not take writes", row(Operation{Op: Write, Key: "/s", Arg: "x"}, 4, 600*time.Millisecond), "3 consecutive requests for writes"},
 		{"a queue that is always full", func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, time.Second, 300).Error = overloaded
 			}
-		}, "for its changes"},
+		}, "for writes"},
 		{"a member that never gets a place at its leader", func(s *runBuilder) {
 			for range 12 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 600*time.Millisecond, 300).Error = overloaded
 				s.do(Operation{Op: Read, Key: "/s", Process: 2})
 			}
-		}, "for its quorum reads from n2"},
+		}, "for quorum reads on n2"},
 		{"a member that counts watches that have ended", func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
@@ -178,58 +178,58 @@ func TestServiceTellsApart(t *testing.T) {
 			for range 4 {
 				s.fail(Operation{Op: Save, Key: "/"}, time.Second, 0).Error = tooManySaves
 			}
-		}, "for its quorum reads"},
-		{"a member that does not read", row(Operation{Op: List, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "for its quorum reads from n2"},
-		{"a member that never shows its own view", row(Operation{Op: LocalRead, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "reads of its own view from n2"},
-		{"a member that is never ready for watches", row(Operation{Op: Watch, Key: "/s", Member: at2}, 20, 100*time.Millisecond), "for watches from n2"},
-		{"long impatience", row(Operation{Op: Read, Key: "/s"}, 20, 100*time.Millisecond), "in a row"},
+		}, "for quorum reads"},
+		{"a member that does not read", row(Operation{Op: List, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "for quorum reads on n2"},
+		{"a member that never shows its own view", row(Operation{Op: LocalRead, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "local reads on n2"},
+		{"a member that is never ready for watches", row(Operation{Op: Watch, Key: "/s", Member: at2}, 20, 100*time.Millisecond), "for watches on n2"},
+		{"long impatience", row(Operation{Op: Read, Key: "/s"}, 20, 100*time.Millisecond), "consecutive requests"},
 		{"elections without end", func(s *runBuilder) {
 			for range 8 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 700*time.Millisecond, 300)
 				s.role("n2", "candidate", 3)
 			}
-		}, "may last for 5s at most"},
+		}, "may last at most 5s"},
 		{"pauses that are not long", func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Read, Key: "/s"}, 400*time.Millisecond, 300)
 				s.now += 1900 * ms
 			}
-		}, "to 3 requests in a row for its quorum reads"},
+		}, "to 3 consecutive requests for quorum reads"},
 		{"a member that is silent to one thing after another", func(s *runBuilder) {
 			for range 3 { // much time between two requests of the same kind
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: LocalRead, Key: "/s"}, 1200*time.Millisecond, 0)
 			}
-		}, "to 3 requests in a row for its changes"},
+		}, "to 3 consecutive requests for writes"},
 		{"silence goes on after a pause", func(s *runBuilder) {
 			write := row(Operation{Op: Write, Key: "/s", Arg: "x"}, 2, time.Second)
 			write(s)
 			s.pass(3 * time.Second)
 			write(s)
 			write(s)
-		}, "to 3 requests in a row for its changes"},
-		{"watches without a head", headlessOf(Watch, Watch), "to 2 requests in a row for watches"},
-		{"streams without a head", headlessOf(Stream, Stream), "told at once"},
-		{"a watch and a stream without a head", headlessOf(Watch, Stream), "told at once"},
+		}, "to 3 consecutive requests for writes"},
+		{"watches without a head", headlessOf(Watch, Watch), "to 2 consecutive requests for watches"},
+		{"streams without a head", headlessOf(Stream, Stream), "starting index immediately"},
+		{"a watch and a stream without a head", headlessOf(Watch, Stream), "starting index immediately"},
 		{"a watch without a head, one broken off, one without a head", func(s *runBuilder) {
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 0, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
-		}, "told at once"},
+		}, "starting index immediately"},
 		{"polls without X-Etcd-Index", func(s *runBuilder) {
 			for range 2 {
 				s.fail(Operation{Op: Watch, Key: "/s"}, 3*time.Second, 0).Outcome = OK
 			}
-		}, "told at once"},
-		{"a client that pauses, but waits for the answer", row(Operation{Op: Read, Key: "/s", Conduct: Pauses}, 4, 600*time.Millisecond), "for its quorum reads"},
+		}, "starting index immediately"},
+		{"a client that pauses, but waits for the answer", row(Operation{Op: Read, Key: "/s", Conduct: Pauses}, 4, 600*time.Millisecond), "for quorum reads"},
 		{"others are not served while a client does not read", func(s *runBuilder) {
 			for range 3 {
 				s.fail(Operation{Op: Read, Key: "/s", Process: 2, Conduct: NeverReads}, 0, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 0)
 			}
-		}, "p1 got no answer to 3 requests in a row for its quorum reads"},
-		{"who was destroyed is asked for after all", func(s *runBuilder) { s.r.Absent = nil }, "from n3"},
+		}, "p1 got no response to 3 consecutive requests for quorum reads"},
+		{"who was destroyed is asked for after all", func(s *runBuilder) { s.r.Absent = nil }, "on n3"},
 	})
 }
 
@@ -242,23 +242,23 @@ func TestAnswersTellsApart(t *testing.T) {
 		}
 	}
 	tellsApart(t, "answers", served, []bend{
-		{"a write finds nothing", refused(Write, 100), "code 100, which there is not"},
-		{"a write compares", refused(Write, 101), "code 101, which there is not"},
-		{"a write finds something", refused(Write, 105), "code 105, which there is not"},
-		{"a write to the root", refused(Write, 107), "code 107, which there is not"},
-		{"a create finds nothing", refused(Create, 100), "code 100, which there is not"},
-		{"a post finds something", refused(InOrder, 105), "code 105, which there is not"},
-		{"a delete finds a directory that is not empty", refused(Delete, 108), "code 108, which there is not"},
-		{"a read of a directory", refused(Read, 102), "code 102, which there is not"},
-		{"a read of cleared events", refused(Read, 401), "code 401, which there is not"},
-		{"a refresh without a ttl", refused(Refresh, 212), "code 212, which there is not"},
-		{"an invalid field", refused(CAS, 209), "code 209, which there is not"},
-		{"an invalid parameter is ignored", func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" }, "invalid parameter ttl=1s, and was answered with code 0"},
+		{"a write finds nothing", refused(Write, 100), "code 100, which is not defined"},
+		{"a write compares", refused(Write, 101), "code 101, which is not defined"},
+		{"a write finds something", refused(Write, 105), "code 105, which is not defined"},
+		{"a write to the root", refused(Write, 107), "code 107, which is not defined"},
+		{"a create finds nothing", refused(Create, 100), "code 100, which is not defined"},
+		{"a post finds something", refused(InOrder, 105), "code 105, which is not defined"},
+		{"a delete finds a directory that is not empty", refused(Delete, 108), "code 108, which is not defined"},
+		{"a read of a directory", refused(Read, 102), "code 102, which is not defined"},
+		{"a read of cleared events", refused(Read, 401), "code 401, which is not defined"},
+		{"a refresh without a ttl", refused(Refresh, 212), "code 212, which is not defined"},
+		{"an invalid field", refused(CAS, 209), "code 209, which is not defined"},
+		{"an invalid parameter is ignored", func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" }, "invalid parameter ttl=1s, but returned code 0"},
 		{"another parameter is blamed", func(s *runBuilder) {
 			refused(Read, 202)(s)
 			s.r.History[0].Ways = "prevIndex=-1"
-		}, "invalid parameter prevIndex=-1, and was answered with code 202"},
-		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = longForm("a", longestSent) }, "has a value that is too long, and was answered with status 0 and code 0"},
+		}, "invalid parameter prevIndex=-1, but returned code 202"},
+		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = longForm("a", longestSent) }, "has a value that is too long, but returned status 0 and code 0"},
 		{"a value that is too long is refused for its key", func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Arg = longForm("a", longestSent)
@@ -266,15 +266,15 @@ func TestAnswersTellsApart(t *testing.T) {
 		{"a URI that is too long is accepted", func(s *runBuilder) {
 			s.r.History[0].Op, s.r.History[0].Prev = CAD, longForm("a", 20_000)
 		}, "has a URI that is too long"},
-		{"a watch of what is missing", refused(Watch, 100), "code 100, which there is not"},
+		{"a watch of what is missing", refused(Watch, 100), "code 100, which is not defined"},
 		{"a refusal with the status of a member in trouble", func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Status = 500
-		}, "status 500, which does not go with what was answered (code 102)"},
+		}, "status 500, which does not match the response body (code 102)"},
 		{"nothing found, and too slow", func(s *runBuilder) {
 			refused(Delete, 100)(s)
 			s.r.History[0].Status = 408
-		}, "status 408, which does not go with what was answered (code 100)"},
+		}, "status 408, which does not match the response body (code 100)"},
 		{"an unknown change that was refused", func(s *runBuilder) {
 			s.fail(Operation{Op: CAS, Key: "/s", Prev: "a", Arg: "b"}, 0, 101).Status = 503
 		}, "status 503"},
@@ -282,7 +282,7 @@ func TestAnswersTellsApart(t *testing.T) {
 		{"a local read that expires", func(s *runBuilder) { find(s, LocalRead, OK).Action = "expire" }, `action "expire"`},
 		{"a listing with another word", func(s *runBuilder) { find(s, List, OK).Action = "list" }, `action "list"`},
 		{"a local listing that creates", func(s *runBuilder) { find(s, LocalList, OK).Action = "create" }, `action "create"`},
-		{"a listing that is not sorted", func(s *runBuilder) { find(s, List, OK).Unsorted = true }, "not sorted"},
+		{"a listing that is not sorted", func(s *runBuilder) { find(s, List, OK).Unsorted = true }, "unsorted nodes"},
 		{"a status that does not fit", func(s *runBuilder) { find(s, Write, OK).Status = 201 }, "status 201"},
 		{"no answer of the API", func(s *runBuilder) { s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 0, 0).Status = 404 }, "status 404"},
 	})

@@ -19,7 +19,7 @@ func (w *wallClock) follow(g *logged, c *collector) {
 		*w = wallClock{} // the time of the archive goes on with the same wall clock
 		return
 	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0:
-		c.add(g.Key, g.At, "event %d (%s) has a wall clock that is %s ahead of the one before it, in the same clock session, of term %d",
+		c.add(g.Key, g.At, "event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
 			g.Index, g.Event, sec(g.Offset-w.offset), g.Session)
 	}
 	*w = wallClock{g.Session, g.Offset}
@@ -46,7 +46,7 @@ func (p *replay) checkOpening(g *logged) {
 		off += s.To - s.From
 	}
 	if opened := g.Offset + p.log.entries[i].Now - p.r.Epoch; opened < from-off || opened > to+off {
-		p.c.add(g.Key, g.At, "event %d (%s) has the wall clock of a session that was opened at %s; it was between %s and %s, in term %d",
+		p.c.add(g.Key, g.At, "event %d (%s) has a wall clock that implies a session start of %s, but the session started between %s and %s, in term %d",
 			g.Index, g.Event, sec(opened), sec(from), sec(to), g.Session)
 	}
 }
@@ -57,11 +57,11 @@ func (w *wallClock) fault(k *Commit, n *leaf, expires int64) string {
 	want := n.deadline + w.offset
 	switch {
 	case (n.deadline == 0) != (expires == 0):
-		return fmt.Sprintf("an expiration: %v; it had one: %v", expires != 0, n.deadline != 0)
+		return fmt.Sprintf("expiration present=%v; expected %v", expires != 0, n.deadline != 0)
 	case n.deadline == 0 || k == nil || w.session == 0 || w.session != k.Session || expires == want:
 		return ""
 	}
-	return fmt.Sprintf("the expiration %s of Unix time; it was %s", sec(expires), sec(want))
+	return fmt.Sprintf("the expiration time %s (Unix time); expected %s", sec(expires), sec(want))
 }
 
 // termFault returns why a read cannot state its X-Raft-Term; "" if it can. It is that of its member: not before that of
@@ -69,9 +69,9 @@ func (w *wallClock) fault(k *Commit, n *leaf, expires int64) string {
 func (p *replay) termFault(o *Operation, k *Commit) string {
 	switch {
 	case o.RaftTerm < k.Term:
-		return fmt.Sprintf("that of its entry is %d", k.Term)
+		return fmt.Sprintf("the term of its entry is %d", k.Term)
 	case p.newestTerm != 0 && o.RaftTerm > p.newestTerm:
-		return fmt.Sprintf("the newest of all terms was %d", p.newestTerm)
+		return fmt.Sprintf("the highest term was %d", p.newestTerm)
 	}
 	return ""
 }

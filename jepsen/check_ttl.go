@@ -133,7 +133,7 @@ func (t *ttlCheck) checkClock() {
 			from, at = k.Now, k.At
 		}
 		if bound := from + int64(float64(k.At-at)*(1+t.run.Rho)) + int64(time.Millisecond); k.Now > bound {
-			t.c.add("", k.At, "cluster time was %s when only %s had passed since %s, the beginning or the last restore, by more than clocks may err (%g): %s, log index %d, session of term %d",
+			t.c.add("", k.At, "cluster time was %s when only %s had elapsed since %s (the start or the last restore), which exceeds the allowed clock drift (%g): %s, log index %d, session of term %d",
 				sec(k.Now), sec(k.At-at), sec(from), t.run.Rho, k.Member, k.LogIndex, k.Session)
 			return
 		}
@@ -205,7 +205,7 @@ func (t *ttlCheck) checkDeadline(g *logged) {
 		t.c.operations++
 	}
 	if want := g.deadlineFor(o.TTL); g.Deadline != want {
-		t.c.add(g.Key, g.At, "%s asked for a ttl of %d s; event %d, applied by %s at %s and cluster time %s, set its deadline to cluster time %s",
+		t.c.add(g.Key, g.At, "%s requested a TTL of %d s, but event %d, applied by %s at %s and cluster time %s, set its deadline to cluster time %s",
 			t.run.describe(o), o.TTL, g.Index, g.Member, sec(g.At), sec(g.nowAt()), sec(g.Deadline))
 	}
 }
@@ -218,7 +218,7 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 	if end != nil && end.Action == actionExpire && o != nil {
 		t.c.operations++
 		if least := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < least {
-			t.c.add(set.Key, end.At, "expired early: %s asked for a ttl of %s (event %d), and event %d expired it at %s (%s, log index %d), %s after the call; it had to live for %s at least",
+			t.c.add(set.Key, end.At, "expired early: %s requested a TTL of %s (event %d), and event %d expired the key at %s (%s, log index %d), %s after the call; expected at least %s",
 				t.run.describe(o), sec(int64(ttl)), set.Index, end.Index, sec(end.At), end.Member, end.LogIndex, sec(end.At-o.Call), sec(least))
 			return
 		}
@@ -228,16 +228,16 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 		return
 	}
 	if granted := t.granted(set.At, at); at > due+granted {
-		how := "was still there when the run ended"
+		how := "still existed when the run ended"
 		switch {
 		case end != nil && end.Action == actionExpire:
-			how = "was expired"
+			how = "expired"
 		case end != nil:
-			how = "lived on until event " + uintString(end.Index) + " (" + end.Event.String() + ")"
+			how = "existed until event " + uintString(end.Index) + " (" + end.Event.String() + ")"
 		case at != t.end:
-			how = "lived on until its directory went"
+			how = "existed until its directory was removed"
 		}
-		t.c.add(set.Key, at, "expired late: event %d (%s), first applied by %s at %s, gave it a ttl of %s; it %s at %s, and had to be gone by %s (of that %s for stalls and changes of leader)",
+		t.c.add(set.Key, at, "expired late: event %d (%s), first applied by %s at %s, set a TTL of %s; the key %s at %s, but should have expired by %s (including %s allowed for stalls and leader changes)",
 			set.Index, set.Event, set.Member, sec(set.At), sec(int64(ttl)), how, sec(at), sec(due+granted), sec(granted))
 	}
 }
@@ -274,10 +274,10 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 		asked = (g.Deadline - g.nowAt() + int64(time.Second) - 1) / int64(time.Second)
 	}
 	if left > asked {
-		t.c.add(key, o.Return, "%s shows a ttl of %d s for %s; its last change (event %d) gave it %d s", t.run.describe(o), left, key, index, asked)
+		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s", t.run.describe(o), left, key, index, asked)
 	}
 	if least := t.leastLeft(o, g); left*int64(time.Second) < least {
-		t.c.add(key, o.Return, "%s shows a ttl of %d s for %s (0: none); its last change (event %d) gave it %d s, of which %s are left at least",
+		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
 			t.run.describe(o), left, key, index, asked, sec(least))
 	}
 }

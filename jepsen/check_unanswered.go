@@ -44,7 +44,7 @@ func checkUnanswered(r *Run, _ Limits) Result {
 		}
 		c.operations++
 		if g, ok := done[o.Arg]; ok {
-			c.add(o.Key, o.Return, "%s got no answer (%s), but it was carried out: event %d (%s), first applied by %s at %s",
+			c.add(o.Key, o.Return, "%s got no response (%s), but was applied as event %d (%s), first applied by %s at %s",
 				r.describe(o), o.Error, g.Index, g.Event, g.Member, sec(g.At))
 		}
 	}

@@ -28,18 +28,18 @@ func brokenOff(s *runBuilder) {
 
 func TestUnansweredTellsApart(t *testing.T) {
 	tellsApart(t, "unanswered", brokenOff, []bend{
-		{"a patient client gets no answer", func(s *runBuilder) { s.r.History[0].GaveUp = false }, `"a" through n1 from 0.`},
+		{"a patient client gets no answer", func(s *runBuilder) { s.r.History[0].GaveUp = false }, `"a" via n1 from 0.`},
 		{"the member died before the request", func(s *runBuilder) {
 			at := s.r.History[1].Call - ms
 			s.r.Outages[0] = Outage{"n1", at, at}
-		}, "got no answer (read answer: EOF), but it was carried out: event 4"},
+		}, "got no response (read answer: EOF), but was applied as event 4"},
 		{"the leader does not know what became of its entry", func(s *runBuilder) {
 			s.pass(2 * time.Second)
 			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
 			o.GaveUp, o.ErrorCode, o.Error = false, 300, "request timed out, outcome unknown"
 			s.pass(2 * time.Second)
-		}, "outcome unknown), but it was carried out"},
-		{"another member died", func(s *runBuilder) { s.r.Outages[0].Member = "n2" }, "got no answer"},
+		}, "outcome unknown), but was applied"},
+		{"another member died", func(s *runBuilder) { s.r.Outages[0].Member = "n2" }, "got no response"},
 	})
 }
 

@@ -110,7 +110,7 @@ func (w *watchCheck) check(o *Operation) {
 		return // its start is unknown
 	}
 	if g := w.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		w.c.add(o.Key, o.Return, "%s began at index %d, which nobody had applied by then: %s was the first, at %s", w.run.describe(o), o.EtcdIndex, g.Member, sec(g.At))
+		w.c.add(o.Key, o.Return, "%s started at index %d before any member had applied it; %s applied it first, at %s", w.run.describe(o), o.EtcdIndex, g.Member, sec(g.At))
 	}
 	from := o.WaitIndex
 	if from == 0 {
@@ -120,7 +120,7 @@ func (w *watchCheck) check(o *Operation) {
 		return
 	}
 	if o.Op == Watch && len(o.Events) > 1 {
-		w.c.add(o.Key, o.Return, "%s, one long poll, shows %d events", w.run.describe(o), len(o.Events))
+		w.c.add(o.Key, o.Return, "%s is a single long poll, but returned %d events", w.run.describe(o), len(o.Events))
 		return
 	}
 	for i := range o.Events {
@@ -140,7 +140,7 @@ func (w *watchCheck) check(o *Operation) {
 // may a client that reads at once be too slow for its member.
 func (w *watchCheck) checkBreak(o *Operation) {
 	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn && o.Conduct == "" && !w.run.outageDuring(o) {
-		w.c.add(o.Key, o.Return, "%s was broken off without a cause: %s", w.run.describe(o), o.Error)
+		w.c.add(o.Key, o.Return, "%s was terminated without a reason: %s", w.run.describe(o), o.Error)
 	}
 }
 
@@ -153,16 +153,16 @@ func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	want := w.first(o, from)
 	switch {
 	case want == nil:
-		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, begun at index %d) shows event %d (%s) at %s; from index %d on the log has no event for it",
+		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the log has no matching event at or after index %d",
 			w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, sec(when), from)
 	case shown.Index != want.Index:
-		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, begun at index %d) shows event %d (%s) at %s; the first event for it from index %d on is %d (%s), first applied by %s at %s",
+		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the first matching event at or after index %d is %d (%s), first applied by %s at %s",
 			w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, sec(when), from, want.Index, want.Event, want.Member, sec(want.At))
 	case *shown != want.visible():
-		w.c.add(o.Key, when, "%s shows event %d as: %s (created at %d, a ttl of %d s, %+v); the log has: %s (created at %d, a ttl of %d s, %+v)",
+		w.c.add(o.Key, when, "%s received event %d as: %s (created at %d, TTL %d s, %+v); the log contains: %s (created at %d, TTL %d s, %+v)",
 			w.run.describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Rest, want.Event, want.CreatedIndex, want.TTLLeft, want.Rest)
 	case want.At > when:
-		w.c.add(o.Key, when, "%s shows event %d (%s) at %s, when nobody had applied it: %s was the first, at %s",
+		w.c.add(o.Key, when, "%s received event %d (%s) at %s, before any member had applied it; %s applied it first, at %s",
 			w.run.describe(o), shown.Index, shown, sec(when), want.Member, sec(want.At))
 	default:
 		return true
@@ -175,7 +175,7 @@ func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	cleared := o.ErrorCode == codeEventCleared
 	if cleared && o.WaitIndex == 0 {
-		w.c.add(o.Key, o.Return, "%s asked for nothing old and was refused with code 401", w.run.describe(o))
+		w.c.add(o.Key, o.Return, "%s did not request past events, but was rejected with code 401", w.run.describe(o))
 		return
 	}
 	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // who gives up may have read the header alone
@@ -183,12 +183,12 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	}
 	start := func(index uint64) uint64 { return w.log.ringStart(w.run, index) }
 	if o.EtcdIndex != 0 && cleared != (o.WaitIndex < start(o.EtcdIndex)) {
-		w.c.add(o.Key, o.Return, "%s asked for index %d at index %d, where the ring of %d events begins at %d; refused with code 401: %v",
+		w.c.add(o.Key, o.Return, "%s requested index %d at index %d, where the history of %d events starts at %d; rejected with code 401: %v",
 			w.run.describe(o), o.WaitIndex, o.EtcdIndex, w.run.Ring, start(o.EtcdIndex), cleared)
 		return
 	}
 	if cleared && o.EtcdIndex != 0 && o.PrevModified != start(o.EtcdIndex) {
-		w.c.add(o.Key, o.Return, "%s was told that the ring begins at index %d; at index %d it begins at %d", w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
+		w.c.add(o.Key, o.Return, "%s was told that the history starts at index %d; at index %d, it starts at %d", w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
 		return
 	}
 	if t == nil {
@@ -203,10 +203,10 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	}
 	switch {
 	case cleared && o.WaitIndex >= start(most):
-		w.c.add(o.Key, o.Return, "%s asked for index %d and was refused with code 401; until its end no member was beyond index %d, where the ring of %d events begins at %d",
+		w.c.add(o.Key, o.Return, "%s requested index %d and was rejected with code 401, but no member had passed index %d, where the history of %d events starts at %d",
 			w.run.describe(o), o.WaitIndex, most, w.run.Ring, start(most))
 	case known && !cleared && o.WaitIndex < start(least):
-		w.c.add(o.Key, o.Return, "%s asked for index %d and was not refused; from its call on %s was at index %d at least, where the ring of %d events begins at %d",
+		w.c.add(o.Key, o.Return, "%s requested index %d and was not rejected, although %s had already reached index %d, where the history of %d events starts at %d",
 			w.run.describe(o), o.WaitIndex, w.run.member(o.Member), least, w.run.Ring, start(least))
 	}
 }
@@ -232,7 +232,7 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 	if witness == nil || !t.reachable(due, witness.Return+watchSlack, o.Return) {
 		return
 	}
-	w.c.add(o.Key, o.Return, "%s (recursive: %v, waitIndex %d, begun at index %d) ended without event %d (%s), which that very member had applied at %s; it lived on, and %s was answered in between",
+	w.c.add(o.Key, o.Return, "%s (recursive: %v, waitIndex %d, started at index %d) ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
 		w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, sec(applied), w.run.describe(witness))
 }
 

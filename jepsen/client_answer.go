@@ -91,9 +91,9 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	switch kind := h.ContentType(); {
 	case o.EtcdIndex == 0 || saves(o.Op): // not from the keys API
 	case string(kind) != "application/json":
-		o.Odd = fmt.Sprintf("its type is %q", kind)
+		o.Odd = fmt.Sprintf("the content type is %q", kind)
 	case len(h.Peek("X-Etcd-Cluster-Id")) == 0:
-		o.Odd = "it names no cluster"
+		o.Odd = "the cluster ID is missing"
 	}
 }
 
@@ -108,7 +108,7 @@ func (o *Operation) answer(status int, body []byte) error {
 	o.ErrorCode = r.ErrorCode
 	if o.hides() && r.ErrorCode == 0 && status < 300 {
 		if o.hidden(&r, status); r.Node != nil || r.PrevNode != nil {
-			o.Odd = "it shows a node, and was not to"
+			o.Odd = "the response contains an unexpected node"
 		}
 		return nil
 	}

@@ -122,7 +122,7 @@ func (c *Client) forget(l *link) {
 func hostPort(endpoint string) (string, error) {
 	addr, ok := strings.CutPrefix(strings.TrimRight(endpoint, "/"), "http://")
 	if !ok || addr == "" || strings.Contains(addr, "/") {
-		return "", fmt.Errorf("endpoint: %q: no URL of a member; expect http://HOST:PORT", endpoint)
+		return "", fmt.Errorf("endpoint: %q is not a member URL; expected http://HOST:PORT", endpoint)
 	}
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), "80")

@@ -45,9 +45,9 @@ func (r *reply) odd(o *Operation, index uint64) string {
 	if r.ErrorCode == 0 {
 		switch {
 		case r.PrevNode != nil && r.PrevNode.Key != r.Node.Key:
-			return fmt.Sprintf("its node is %s, and its prevNode %s", r.Node.Key, r.PrevNode.Key)
+			return fmt.Sprintf("node is %s, but prevNode is %s", r.Node.Key, r.PrevNode.Key)
 		case r.Index != 0 || r.Message != "" || r.Cause != "":
-			return "a success has the fields of an error"
+			return "a successful response contains error fields"
 		}
 		return ""
 	}
@@ -56,7 +56,7 @@ func (r *reply) odd(o *Operation, index uint64) string {
 	case ok && r.Message != known:
 		return fmt.Sprintf("code %d has the message %q", r.ErrorCode, r.Message)
 	case r.Index != index:
-		return fmt.Sprintf("its index is %d, and its X-Etcd-Index %d", r.Index, index)
+		return fmt.Sprintf("the index in the body is %d, but X-Etcd-Index is %d", r.Index, index)
 	case !r.causeFits(o):
 		return fmt.Sprintf("code %d has the cause %q", r.ErrorCode, r.Cause)
 	}

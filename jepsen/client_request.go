@@ -11,10 +11,10 @@ import (
 
 // errNothingToCompare is the error for a compare without a condition, which etcd would apply
 // unconditionally.
-var errNothingToCompare = errors.New("neither a value nor an index to compare with; set Prev or PrevIndex")
+var errNothingToCompare = errors.New("no value or index to compare with; set Prev or PrevIndex")
 
 // errNothingSaved is the error for a Restore before any Save.
-var errNothingSaved = errors.New("no snapshot was saved; set KeepArchive and do a Save first")
+var errNothingSaved = errors.New("no snapshot was saved; set KeepArchive and run a Save first")
 
 // build appends the request for o to c.out.
 func (c *Client) build(o *Operation) error {
@@ -25,7 +25,7 @@ func (c *Client) build(o *Operation) error {
 		return fmt.Errorf("build request: %s: %w", o.Op, err)
 	}
 	if !strings.HasPrefix(o.Key, "/") && o.Op != Manage {
-		return fmt.Errorf("build request: key %q: does not begin with a slash", o.Key)
+		return fmt.Errorf("build request: key %q does not start with a slash", o.Key)
 	}
 	path := "/v2/keys" + (&url.URL{Path: o.Key}).EscapedPath()
 	if saves(o.Op) || o.Op == Restore {
@@ -110,7 +110,7 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	case Delete, CAD, RemoveDir, RemoveAll, DeleteAccess:
 		method = "DELETE"
 	default:
-		return "", errors.New("no such operation")
+		return "", errors.New("unknown operation")
 	}
 	switch o.Op {
 	case Create, MakeDir:

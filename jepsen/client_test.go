@@ -208,7 +208,7 @@ func TestAnswers(t *testing.T) {
 				got := cl.Do(context.Background(), c.ask)
 				want := c.want
 				if !header && c.status >= 400 {
-					want.Odd = "its index is 9, and its X-Etcd-Index 0"
+					want.Odd = "the index in the body is 9, but X-Etcd-Index is 0"
 				}
 				want.Process, want.Call, want.Return, want.Member = 3, 1, 2, srv.URL
 				want.RaftIndex, want.RaftTerm = 30, 2

@@ -125,31 +125,31 @@ func (r register) refusal(o *Operation) string {
 	changes := o.Op != Read
 	switch {
 	case changes && o.Result != "" && (!r.exists || r.value != o.Result):
-		return fmt.Sprintf("its answer says that it replaced %q; here the key is %s", o.Result, r)
+		return fmt.Sprintf("it reported replacing %q, but the key is %s", o.Result, r)
 	case o.Op == Read && o.Missing:
-		return fmt.Sprintf("it found the key absent; here it is %s", r)
+		return fmt.Sprintf("it did not find the key, but the key is %s", r)
 	case o.Op == Read && (!r.exists || r.value != o.Result):
-		return fmt.Sprintf("it returned %q; here the key is %s", o.Result, r)
+		return fmt.Sprintf("it returned %q, but the key is %s", o.Result, r)
 	case o.Op == Read:
-		return fmt.Sprintf("it returned index %d; here the key is %s", o.ModifiedIndex, r)
+		return fmt.Sprintf("it returned index %d, but the key is %s", o.ModifiedIndex, r)
 	case o.Op == Create && r.exists:
-		return fmt.Sprintf("it created the key; here that is %s", r)
+		return fmt.Sprintf("it created the key, but the key is already %s", r)
 	case (o.Op == CAS || o.Op == CAD) && !r.mayEqual(o), o.Op != Write && o.Op != Create && !r.exists:
-		return fmt.Sprintf("it succeeded on the condition of %s; here the key is %s", condition(o), r)
+		return fmt.Sprintf("it succeeded with a condition that requires %s, but the key is %s", condition(o), r)
 	}
-	return fmt.Sprintf("it has index %d; here the last change had one of %d at least", o.ModifiedIndex, r.index)
+	return fmt.Sprintf("it has index %d, but the last write had an index of at least %d", o.ModifiedIndex, r.index)
 }
 
 func (r register) refusedFailure(o *Operation) string {
 	switch {
 	case o.ErrorCode == codeKeyNotFound:
-		return fmt.Sprintf("it was refused because the key was absent; here it is %s", r)
+		return fmt.Sprintf("it was rejected because the key was absent, but the key is %s", r)
 	case o.ErrorCode == codeNodeExist:
-		return "it was refused because the key existed; here it is absent"
+		return "it was rejected because the key existed, but the key is absent"
 	case !r.exists || o.Result != "" && r.value != o.Result:
-		return fmt.Sprintf("it was refused because it met %q; here the key is %s", o.Result, r)
+		return fmt.Sprintf("it was rejected because the value was %q, but the key is %s", o.Result, r)
 	}
-	return fmt.Sprintf("it was refused, expecting %s; here the key is %s, and it would have been done", condition(o), r)
+	return fmt.Sprintf("it was rejected with a condition that requires %s, but the key is %s, so it should have succeeded", condition(o), r)
 }
 
 // condition describes what a change expects.
@@ -169,27 +169,27 @@ func (w whole) refusal(o *Operation) string {
 	here := "absent"
 	switch {
 	case n != nil && n.dir:
-		here = fmt.Sprintf("a directory with %s below it", strings.Join(append(n.paths(o.Key, saves(o.Op), true), "nothing more"), ", "))
+		here = fmt.Sprintf("a directory containing %s", strings.Join(append(n.paths(o.Key, saves(o.Op), true), "nothing else"), ", "))
 	case n != nil:
-		here = fmt.Sprintf("%q of index %d", n.value, n.modified)
+		here = fmt.Sprintf("%q from index %d", n.value, n.modified)
 	}
 	switch {
 	case o.Outcome == Fail && code == 0:
-		return fmt.Sprintf("it was refused with code %d; here %s is %s, and it would have been done", o.ErrorCode, o.Key, here)
+		return fmt.Sprintf("it was rejected with code %d, but %s is %s, so it should have succeeded", o.ErrorCode, o.Key, here)
 	case o.Outcome == Fail:
-		return fmt.Sprintf("it was refused with code %d; here %s is %s, which is code %d", o.ErrorCode, o.Key, here, code)
+		return fmt.Sprintf("it was rejected with code %d, but %s is %s, so the code should be %d", o.ErrorCode, o.Key, here, code)
 	case o.Missing:
-		return fmt.Sprintf("it found nothing; here %s is %s", o.Key, here)
+		return fmt.Sprintf("it found nothing, but %s is %s", o.Key, here)
 	case code != 0:
-		return fmt.Sprintf("it succeeded; here %s is %s, which is code %d", o.Key, here, code)
+		return fmt.Sprintf("it succeeded, but %s is %s, so it should have failed with code %d", o.Key, here, code)
 	case o.Op == List || o.Op == Save:
-		return fmt.Sprintf("it shows %s; here %s is %s", listed(o.Nodes), o.Key, here)
+		return fmt.Sprintf("it returned %s, but %s is %s", listed(o.Nodes), o.Key, here)
 	case o.Op == Read:
-		return fmt.Sprintf("it returned %q of index %d; here %s is %s", o.Result, o.ModifiedIndex, o.Key, here)
+		return fmt.Sprintf("it returned %q from index %d, but %s is %s", o.Result, o.ModifiedIndex, o.Key, here)
 	case o.ModifiedIndex <= w.index:
-		return fmt.Sprintf("it has index %d; here the last change had %d", o.ModifiedIndex, w.index)
+		return fmt.Sprintf("it has index %d, but the last write had index %d", o.ModifiedIndex, w.index)
 	}
-	return fmt.Sprintf("its answer says that it replaced %q of index %d (0: nothing); here %s is %s", o.Result, o.PrevModified, o.Key, here)
+	return fmt.Sprintf("it reported replacing %q from index %d (0 if none), but %s is %s", o.Result, o.PrevModified, o.Key, here)
 }
 
 // listed returns the names in a listing.
@@ -198,7 +198,7 @@ func listed(nodes []Node) string {
 	for i := range nodes {
 		names = append(names, nodes[i].Key)
 	}
-	return strings.Join(append(names, "nothing more"), ", ")
+	return strings.Join(append(names, "nothing else"), ", ")
 }
 
 // String returns the index and the number of nodes.

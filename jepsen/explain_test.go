@@ -20,17 +20,17 @@ func explained(t *testing.T, key string, h History) *Explanation {
 func TestExplain(t *testing.T) {
 	wrote := Operation{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}
 	for why, o := range map[string]Operation{
-		`it returned "b"; here the key is "a" (index = 5)`:                                            {Op: Read, Outcome: OK, Result: "b", ModifiedIndex: 6},
-		`it returned index 4; here the key is "a" (index = 5)`:                                        {Op: Read, Outcome: OK, Result: "a", ModifiedIndex: 4},
-		`it found the key absent; here it is "a" (index = 5)`:                                         {Op: Read, Outcome: OK, Missing: true},
-		`it created the key; here that is "a" (index = 5)`:                                            {Op: Create, Arg: "x", Outcome: OK, ModifiedIndex: 6},
-		`it succeeded on the condition of "z"; here the key is "a" (index = 5)`:                       {Op: CAS, Prev: "z", Arg: "x", Outcome: OK, ModifiedIndex: 6},
-		`it succeeded on the condition of index 3; here the key is "a" (index = 5)`:                   {Op: CAD, PrevIndex: 3, Outcome: OK, ModifiedIndex: 6},
-		`it has index 5; here the last change had one of 5 at least`:                                  {Op: Update, Arg: "x", Outcome: OK, ModifiedIndex: 5},
-		`its answer says that it replaced "q"; here the key is "a" (index = 5)`:                       {Op: Write, Arg: "x", Result: "q", Outcome: OK, ModifiedIndex: 6},
-		`it was refused because the key was absent; here it is "a" (index = 5)`:                       {Op: Update, Arg: "x", Outcome: Fail, ErrorCode: 100},
-		`it was refused because it met "c"; here the key is "a" (index = 5)`:                          {Op: CAS, Prev: "z", Arg: "x", Result: "c", Outcome: Fail, ErrorCode: 101},
-		`it was refused, expecting "a"; here the key is "a" (index = 5), and it would have been done`: {Op: CAS, Prev: "a", Arg: "x", Outcome: Fail, ErrorCode: 101},
+		`it returned "b", but the key is "a" (index = 5)`:                                                                 {Op: Read, Outcome: OK, Result: "b", ModifiedIndex: 6},
+		`it returned index 4, but the key is "a" (index = 5)`:                                                             {Op: Read, Outcome: OK, Result: "a", ModifiedIndex: 4},
+		`it did not find the key, but the key is "a" (index = 5)`:                                                         {Op: Read, Outcome: OK, Missing: true},
+		`it created the key, but the key is already "a" (index = 5)`:                                                      {Op: Create, Arg: "x", Outcome: OK, ModifiedIndex: 6},
+		`it succeeded with a condition that requires "z", but the key is "a" (index = 5)`:                                 {Op: CAS, Prev: "z", Arg: "x", Outcome: OK, ModifiedIndex: 6},
+		`it succeeded with a condition that requires index 3, but the key is "a" (index = 5)`:                             {Op: CAD, PrevIndex: 3, Outcome: OK, ModifiedIndex: 6},
+		`it has index 5, but the last write had an index of at least 5`:                                                   {Op: Update, Arg: "x", Outcome: OK, ModifiedIndex: 5},
+		`it reported replacing "q", but the key is "a" (index = 5)`:                                                       {Op: Write, Arg: "x", Result: "q", Outcome: OK, ModifiedIndex: 6},
+		`it was rejected because the key was absent, but the key is "a" (index = 5)`:                                      {Op: Update, Arg: "x", Outcome: Fail, ErrorCode: 100},
+		`it was rejected because the value was "c", but the key is "a" (index = 5)`:                                       {Op: CAS, Prev: "z", Arg: "x", Result: "c", Outcome: Fail, ErrorCode: 101},
+		`it was rejected with a condition that requires "a", but the key is "a" (index = 5), so it should have succeeded`: {Op: CAS, Prev: "a", Arg: "x", Outcome: Fail, ErrorCode: 101},
 	} {
 		o.Process, o.Call, o.Return, o.Key = 2, 30, 40, "/k"
 		e := explained(t, "/k", History{o, wrote})
@@ -61,7 +61,7 @@ func TestExplainTree(t *testing.T) {
 		{Process: 2, Call: 30, Return: 40, Op: List, Key: "/d", Outcome: OK, Dir: true, Nodes: []Node{{Key: "/d/b", Value: "b", ModifiedIndex: 1}}},
 	})
 	require.Len(t, e.Next, 1)
-	assert.Equal(t, "it shows /d/b, nothing more; here /d is a directory with /d/a, nothing more below it", e.Next[0].Why)
+	assert.Equal(t, "it returned /d/b, nothing else, but /d is a directory containing /d/a, nothing else", e.Next[0].Why)
 	assert.Equal(t, []string{"2 nodes (index = 1)"}, e.States)
 }
 

@@ -290,7 +290,7 @@ func (o *Operation) validate() error {
 		return fmt.Errorf("unknown outcome %q", o.Outcome)
 	}
 	if o.Key == "" {
-		return errors.New("no key")
+		return errors.New("missing key")
 	}
 	if o.Return < o.Call {
 		return fmt.Errorf("returns at %d, before its call at %d", o.Return, o.Call)
@@ -306,10 +306,10 @@ func (h History) Validate() error {
 	for i := range sorted {
 		o := sorted[i]
 		if err := o.validate(); err != nil {
-			return fmt.Errorf("%w: process %d, call %d: %w; record it anew", ErrHistory, o.Process, o.Call, err)
+			return fmt.Errorf("%w: process %d, call %d: %w; record the history again", ErrHistory, o.Process, o.Call, err)
 		}
 		if p, ok := last[o.Process]; ok && o.Call < p.Return {
-			return fmt.Errorf("%w: process %d: calls at %d while its operation of %d is under way until %d; give concurrent clients different numbers",
+			return fmt.Errorf("%w: process %d: the call at %d overlaps its operation from %d to %d; give concurrent clients different process numbers",
 				ErrHistory, o.Process, o.Call, p.Call, p.Return)
 		}
 		last[o.Process] = o
@@ -361,7 +361,7 @@ func ReadHistory(r io.Reader) (History, error) {
 		}
 		var o Operation
 		if err := json.Unmarshal(b, &o); err != nil {
-			return nil, fmt.Errorf("%w: line %d: %w; expect one JSON object a line", ErrHistory, line, err)
+			return nil, fmt.Errorf("%w: line %d: %w; expected one JSON object per line", ErrHistory, line, err)
 		}
 		h = append(h, o)
 	}

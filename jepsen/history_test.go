@@ -18,9 +18,9 @@ func TestReadHistoryRefuses(t *testing.T) {
 		{"not JSON", good + "\n{", "line 2"},
 		{"unknown op", strings.Replace(good, `"read"`, `"push"`, 1), `unknown op "push"`},
 		{"unknown outcome", strings.Replace(good, `"ok"`, `"maybe"`, 1), `unknown outcome "maybe"`},
-		{"no key", strings.Replace(good, `"/a"`, `""`, 1), "no key"},
+		{"no key", strings.Replace(good, `"/a"`, `""`, 1), "missing key"},
 		{"returns before its call", strings.Replace(good, `"return":9`, `"return":4`, 1), "before its call"},
-		{"two at once in one process", good + "\n" + strings.Replace(good, `"call":5`, `"call":7`, 1), "under way"},
+		{"two at once in one process", good + "\n" + strings.Replace(good, `"call":5`, `"call":7`, 1), "overlaps its operation"},
 		{"line too long", strings.Replace(good, `/a`, strings.Repeat("a", jepsen.MaxLineBytes), 1), "longer than"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -267,32 +267,32 @@ func answerChange(n *leaf, o *Operation) int {
 func (t *tree) fault(e *Event, now int64) string {
 	switch {
 	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.hasTable(e.Table):
-		return "the table was there, and not to be replaced"
+		return "the table already existed, and overwriting was not requested"
 	case e.Action == actionInternal, e.Action == actionRestore:
 		return ""
 	}
 	if e.Key == "" || e.Key == "/" {
-		return "it has no key that can change"
+		return "its key cannot be modified"
 	}
 	old, code := t.walk(e.Key)
 	if code == codeNotDir {
-		return "a file lies above its key"
+		return "an ancestor of its key is not a directory"
 	}
 	if old == nil && e.PrevIndex != 0 {
 		return fmt.Sprintf("it replaces index %d, but the key was absent", e.PrevIndex)
 	}
 	if old != nil && (e.PrevIndex != old.modified || e.PrevValue != old.value) {
-		return fmt.Sprintf("it replaces %q of index %d, but the key held %q of index %d", e.PrevValue, e.PrevIndex, old.value, old.modified)
+		return fmt.Sprintf("it replaces %q from index %d, but the key held %q from index %d", e.PrevValue, e.PrevIndex, old.value, old.modified)
 	}
 	switch e.Action {
 	case actionSet:
 		return faultSet(old, e)
 	case actionCreate:
 		if old != nil {
-			return fmt.Sprintf("it creates what existed since index %d", old.created)
+			return fmt.Sprintf("it creates a key that has existed since index %d", old.created)
 		}
 		if e.CreatedIndex != e.Index {
-			return fmt.Sprintf("it says that the key was created at index %d", e.CreatedIndex)
+			return fmt.Sprintf("it reports that the key was created at index %d", e.CreatedIndex)
 		}
 		return ""
 	case actionUpdate, actionCAS, actionDelete, actionCAD, actionExpire:
@@ -301,7 +301,7 @@ func (t *tree) fault(e *Event, now int64) string {
 		}
 		return faultChange(old, e, now)
 	}
-	return "no such action"
+	return "unknown action"
 }
 
 func faultSet(old *leaf, e *Event) string {
@@ -309,11 +309,11 @@ func faultSet(old *leaf, e *Event) string {
 	case old != nil && old.dir:
 		return "a directory cannot be set"
 	case e.CreatedIndex != e.Index:
-		return fmt.Sprintf("it says that the key was created at index %d", e.CreatedIndex)
+		return fmt.Sprintf("it reports that the key was created at index %d", e.CreatedIndex)
 	case e.Refresh && old == nil:
-		return "it refreshes what was absent"
+		return "it refreshes a key that does not exist"
 	case e.Refresh && !e.Dir && e.Value != old.value:
-		return fmt.Sprintf("a refresh turned %q into %q", old.value, e.Value)
+		return fmt.Sprintf("a refresh changed %q to %q", old.value, e.Value)
 	}
 	return ""
 }
@@ -321,17 +321,17 @@ func faultSet(old *leaf, e *Event) string {
 func faultChange(old *leaf, e *Event, now int64) string {
 	switch {
 	case e.Dir != old.dir:
-		return fmt.Sprintf("it calls the node a directory: %v; it was one: %v", e.Dir, old.dir)
+		return fmt.Sprintf("it reports dir=%v, but the node had dir=%v", e.Dir, old.dir)
 	case e.CreatedIndex != old.created:
-		return fmt.Sprintf("it says that the key was created at index %d; it was at index %d", e.CreatedIndex, old.created)
+		return fmt.Sprintf("it reports that the key was created at index %d instead of %d", e.CreatedIndex, old.created)
 	case old.dir && (e.Action == actionCAS || e.Action == actionCAD):
-		return "a directory cannot be compared with"
+		return "a directory has no value to compare"
 	case e.Action == actionExpire && old.deadline == 0:
-		return "the key had no time to live"
+		return "the key had no TTL"
 	case e.Action == actionExpire && old.deadline > now:
-		return fmt.Sprintf("the key's deadline was cluster time %s, it was taken away at %s", sec(old.deadline), sec(now))
+		return fmt.Sprintf("the key's deadline was cluster time %s, but it was removed at %s", sec(old.deadline), sec(now))
 	case e.Refresh && e.Value != old.value:
-		return fmt.Sprintf("a refresh turned %q into %q", old.value, e.Value)
+		return fmt.Sprintf("a refresh changed %q to %q", old.value, e.Value)
 	}
 	return ""
 }

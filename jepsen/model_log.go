@@ -75,7 +75,7 @@ func newEventLog(r *Run, c *collector) *eventLog {
 // the log grow without bound.
 func (l *eventLog) add(e *Event, k *Commit, limit uint64, c *collector) {
 	if e.Index == 0 || e.Index > limit {
-		c.add(e.Key, k.At, "%s applied an event of store index %d at %s (log index %d), but no more than %d can have been given out",
+		c.add(e.Key, k.At, "%s applied an event with store index %d at %s (log index %d), but at most %d indexes can have been assigned",
 			k.Member, e.Index, sec(k.At), k.LogIndex, limit)
 		return
 	}

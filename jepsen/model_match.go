@@ -13,20 +13,20 @@ func (e *Event) String() string {
 	case e.Action == actionInternal:
 		return e.Action
 	case e.Action == actionRestore:
-		what := "the state"
+		what := "the store"
 		if e.Table != "" {
 			what = "table " + e.Table
 		}
-		return "restore of " + what + " of index " + uintString(e.Archive)
+		return "restore of " + what + " from index " + uintString(e.Archive)
 	case e.Dir:
-		what += " (a directory)"
+		what += " (directory)"
 	case e.Refresh:
-		what += " (a refresh)"
+		what += " (refresh)"
 	case !removes(e.Action):
 		what += fmt.Sprintf(" = %q", e.Value)
 	}
 	if e.PrevIndex != 0 {
-		what += fmt.Sprintf(" in place of %q of index %d", e.PrevValue, e.PrevIndex)
+		what += fmt.Sprintf(" replacing %q from index %d", e.PrevValue, e.PrevIndex)
 	}
 	return what
 }
@@ -59,13 +59,13 @@ func mismatch(o *Operation, e *Event) string {
 	}
 	if o.Op == InOrder {
 		if parent(e.Key) != o.Key {
-			return fmt.Sprintf("its key %s does not lie in %s", e.Key, o.Key)
+			return fmt.Sprintf("its key %s is not in %s", e.Key, o.Key)
 		}
 	} else if e.Key != o.Key {
 		return fmt.Sprintf("its key is %s", e.Key)
 	}
 	if e.Refresh != (o.Op == Refresh) {
-		return fmt.Sprintf("it is a mere refresh: %v", e.Refresh)
+		return fmt.Sprintf("it has refresh=%v", e.Refresh)
 	}
 	switch o.Op {
 	case Write, Create, Update, CAS, InOrder:
@@ -74,11 +74,11 @@ func mismatch(o *Operation, e *Event) string {
 		}
 	case MakeDir, SetDir:
 		if !e.Dir {
-			return "it is no directory"
+			return "it is not a directory"
 		}
 	case Delete:
 		if e.Dir {
-			return "it takes a directory away"
+			return "it removes a directory"
 		}
 	}
 	if o.compares() {
@@ -103,32 +103,32 @@ func misquote(o *Operation, g *logged) string {
 	shows := !o.hides()
 	switch {
 	case o.Action != e.Action:
-		return fmt.Sprintf("the answer says action %q", o.Action)
+		return fmt.Sprintf("the response has action %q", o.Action)
 	case !shows && o.Missing != (e.PrevIndex == 0):
-		return fmt.Sprintf("the status says that the key was new: %v", o.Missing)
+		return fmt.Sprintf("the response status indicates created=%v", o.Missing)
 	case !shows: // only the headers follow
 	case key != e.Key:
-		return fmt.Sprintf("the answer says key %s", key)
+		return fmt.Sprintf("the response has key %s", key)
 	case o.Dir != e.Dir:
-		return fmt.Sprintf("the answer says that it is a directory: %v", o.Dir)
+		return fmt.Sprintf("the response has dir=%v", o.Dir)
 	case o.CreatedIndex != e.CreatedIndex:
-		return fmt.Sprintf("the answer says created at index %d (0: nothing), the event %d", o.CreatedIndex, e.CreatedIndex)
+		return fmt.Sprintf("the response has createdIndex %d (0 if missing), but the event has %d", o.CreatedIndex, e.CreatedIndex)
 	case o.PrevModified != e.PrevIndex:
-		return fmt.Sprintf("the answer says it replaced index %d (0: nothing)", o.PrevModified)
+		return fmt.Sprintf("the response reports replacing index %d (0 if none)", o.PrevModified)
 	case o.Result != e.PrevValue:
-		return fmt.Sprintf("the answer says it replaced %q", o.Result)
+		return fmt.Sprintf("the response reports replacing %q", o.Result)
 	case o.Shown != nil:
-		return fmt.Sprintf("the answer shows the value %q", *o.Shown)
+		return fmt.Sprintf("the response has the value %q", *o.Shown)
 	case o.TTLLeft != e.TTLLeft || o.Rest != e.Rest:
-		return fmt.Sprintf("the answer shows a ttl of %d s and %+v, the event has %d s and %+v", o.TTLLeft, o.Rest, e.TTLLeft, e.Rest)
+		return fmt.Sprintf("the response has a TTL of %d s and %+v, but the event has %d s and %+v", o.TTLLeft, o.Rest, e.TTLLeft, e.Rest)
 	}
 	switch {
 	case o.EtcdIndex != e.Index:
-		return fmt.Sprintf("the answer's X-Etcd-Index is %d", o.EtcdIndex)
+		return fmt.Sprintf("the response has X-Etcd-Index %d", o.EtcdIndex)
 	case o.RaftIndex != g.LogIndex:
-		return fmt.Sprintf("the answer's X-Raft-Index is %d (0: none), the entry's %d", o.RaftIndex, g.LogIndex)
+		return fmt.Sprintf("the response has X-Raft-Index %d (0 if missing), but the entry has %d", o.RaftIndex, g.LogIndex)
 	case o.RaftTerm != g.Term:
-		return fmt.Sprintf("the answer's X-Raft-Term is %d (0: none), the entry's %d", o.RaftTerm, g.Term)
+		return fmt.Sprintf("the response has X-Raft-Term %d (0 if missing), but the entry has %d", o.RaftTerm, g.Term)
 	}
 	return ""
 }
@@ -198,12 +198,12 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	g := l.at(o.ModifiedIndex)
 	if g == nil {
 		if len(r.Commits) > 0 {
-			c.add(o.Key, o.Return, "%s was confirmed with index %d, but no member ever applied such an event: the last one is %d", r.describe(o), o.ModifiedIndex, l.last())
+			c.add(o.Key, o.Return, "%s was acknowledged at index %d, but no member applied that event; the last event is %d", r.describe(o), o.ModifiedIndex, l.last())
 		}
 		return
 	}
 	if other := m.of[o.ModifiedIndex-1]; other >= 0 {
-		c.add(o.Key, o.Return, "%s was confirmed with index %d, and so was %s", r.describe(o), o.ModifiedIndex, r.describe(&r.History[other]))
+		c.add(o.Key, o.Return, "%s was acknowledged at index %d, and so was %s", r.describe(o), o.ModifiedIndex, r.describe(&r.History[other]))
 		return
 	}
 	m.pair(i, o.ModifiedIndex)
@@ -213,11 +213,11 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	}
 	switch {
 	case why != "":
-		c.add(o.Key, o.Return, "%s was confirmed with index %d, but the event there is: %s; %s", r.describe(o), o.ModifiedIndex, g.Event, why)
+		c.add(o.Key, o.Return, "%s was acknowledged at index %d, but the event at that index is: %s; %s", r.describe(o), o.ModifiedIndex, g.Event, why)
 	case g.At < o.Call:
-		c.add(o.Key, o.Call, "%s was confirmed with index %d, which %s had applied before it was called, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
+		c.add(o.Key, o.Call, "%s was acknowledged at index %d, which %s had applied before the call, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
 	case g.At > o.Return:
-		c.add(o.Key, o.Return, "%s was confirmed with index %d, which nobody had applied by then: %s was the first, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
+		c.add(o.Key, o.Return, "%s was acknowledged at index %d before any member had applied it; %s applied it first, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
 	}
 }
 
@@ -270,10 +270,10 @@ func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *col
 			earlier = m.event[i]
 		case o.Outcome == Fail:
 			if why == "" {
-				why = r.describe(o) + " was refused for certain, and yet its value is there"
+				why = r.describe(o) + " was definitely rejected, but its value was stored"
 			}
 		case fault != "":
-			why = r.describe(o) + " asked for something else: " + fault
+			why = r.describe(o) + " requested a different change: " + fault
 		case g.At < o.Call:
 			m.pair(i, g.Index)
 			c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called", g.Index, g.Event, g.Member, sec(g.At), r.describe(o))
@@ -290,7 +290,7 @@ func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *col
 	case why != "":
 		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s: %s", g.Index, g.Event, g.Member, sec(g.At), why)
 	case r.Whole:
-		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client asked for it", g.Index, g.Event, g.Member, sec(g.At))
+		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client requested it", g.Index, g.Event, g.Member, sec(g.At))
 	}
 }
 
@@ -310,10 +310,10 @@ func (m *causes) matchSilent(r *Run, g *logged, ops []int, c *collector) {
 	}
 	switch {
 	case late >= 0 && r.Whole:
-		c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called, and nobody else can have caused it",
+		c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called, and no other request can have caused it",
 			g.Index, g.Event, g.Member, sec(g.At), r.describe(&r.History[late]))
 	case r.Whole:
-		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: every client that asked for such a thing has another event, or was refused",
+		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: every matching request produced another event or was rejected",
 			g.Index, g.Event, g.Member, sec(g.At))
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // The order checker accepts the kernel's rejections, and finds a store that enforces another quota than it reports.
 func TestQuotaModel(t *testing.T) {
-	for reported, want := range map[int64]string{2000: "", 1000: "beyond its quota of 1000", 9000: "answered with code 1005"} {
+	for reported, want := range map[int64]string{2000: "", 1000: "beyond its quota of 1000", 9000: "returned code 1005"} {
 		s := newRunBuilder(t)
 		s.entry(kernel.RaiseFeatureLevel(kernel.QuotaLevel, kernel.Lineage{1}), kernel.SetQuota(2000))
 		for _, o := range []Operation{{Op: Write, Key: "/d/a", Arg: "a~1400"}, {Op: InOrder, Key: "/d", Arg: "b"}, {Op: Update, Key: "/d/a", Arg: "c~1700"}} {

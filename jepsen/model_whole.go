@@ -138,7 +138,7 @@ func (s *search) explainTree(ops []porcupine.Operation, info porcupine.Lineariza
 		_, state = state.step(o)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "the longest order explains %d of %d and ends at index %d; none of the next can follow:", len(longest), len(ops), state.index)
+	fmt.Fprintf(&b, "the longest valid ordering covers %d of %d operations and ends at index %d; no remaining operation can come next:", len(longest), len(ops), state.index)
 	const shown = 5
 	n := 0
 	for _, p := range ops {

@@ -70,7 +70,7 @@ func CheckRegister(h History, perKey time.Duration) (Report, error) {
 			rep.TimedOut = append(rep.TimedOut, k)
 			if rep.Verdict == Legal {
 				rep.Verdict, rep.Key = Timeout, k
-				rep.Detail = fmt.Sprintf("key %s: no verdict on %d operations within %v; use shorter histories or more keys", k, len(ops), perKey)
+				rep.Detail = fmt.Sprintf("key %s: checking %d operations timed out after %v; use shorter histories or more keys", k, len(ops), perKey)
 			}
 		}
 	}
@@ -367,7 +367,7 @@ func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string
 		placed[calledBy(&o)]++
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "the longest order explains %d of %d operations and ends in %s; none of the next can follow:", len(longest), len(ops), state)
+	fmt.Fprintf(&b, "the longest valid ordering covers %d of %d operations and ends in state %s; no remaining operation can come next:", len(longest), len(ops), state)
 	const shown = 5
 	n := 0
 	for _, p := range ops {

@@ -43,7 +43,7 @@ func TestRegisterTellsGoodFromBad(t *testing.T) {
 			assert.Equal(t, want, rep.Verdict, rep.Detail)
 			if want == jepsen.Illegal {
 				assert.Equal(t, "/r/1", rep.Key)
-				assert.Contains(t, rep.Detail, "can follow")
+				assert.Contains(t, rep.Detail, "can come next")
 			}
 			seen[rep.Verdict]++
 		})

@@ -161,11 +161,11 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 // matchRestore checks that a restore has a cause, and a backup of one moment.
 func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
-		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s; no client asked for it, or each of them has another event, or was refused",
+		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event or was rejected",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
 	}
 	if why := l.notOneMoment(g.Event, r.Tick); g.Table != "" && why != "" {
-		c.add("", g.At, "event %d (%s), first applied by %s at %s, has a backup of cluster time %s; %s", g.Index, g.Event, g.Member, sec(g.At), sec(g.ArchiveNow), why)
+		c.add("", g.At, "event %d (%s), first applied by %s at %s, restores a backup from cluster time %s, but %s", g.Index, g.Event, g.Member, sec(g.At), sec(g.ArchiveNow), why)
 	}
 }
 
@@ -173,7 +173,7 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 func (m *causes) missRestores(r *Run, c *collector) {
 	for i := range r.History {
 		if o := &r.History[i]; restoring(o.Op) && o.Outcome == OK && m.event[i] == 0 {
-			c.add(o.Key, o.Return, "%s of the archive of index %d was confirmed; no member ever applied it in that time", r.describe(o), o.Archive)
+			c.add(o.Key, o.Return, "%s of the archive from index %d was acknowledged, but no member applied it during the request", r.describe(o), o.Archive)
 		}
 	}
 }

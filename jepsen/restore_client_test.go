@@ -24,7 +24,7 @@ func TestClientRestores(t *testing.T) {
 
 	early := do(restore)
 	require.Equal(t, jepsen.Fail, early.Outcome)
-	require.Contains(t, early.Error, "do a Save first")
+	require.Contains(t, early.Error, "run a Save first")
 
 	require.Equal(t, jepsen.OK, do(jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "saved"}).Outcome)
 	saved := do(jepsen.Operation{Op: jepsen.Save, Key: "/"})

@@ -74,20 +74,20 @@ func TestRestoresTellApart(t *testing.T) {
 	good := func(s *runBuilder) { restores1(s) }
 	for checker, bends := range map[string][]bend{
 		"order": {
-			{"one that was refused", func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail }, "no client asked for it"},
-			{"another archive", func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ }, "no member ever applied it"},
+			{"one that was refused", func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail }, "has no cause: every matching request"},
+			{"another archive", func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ }, "no member applied it"},
 			{"one that was not carried out", func(s *runBuilder) {
 				o, _ := restoreAt(s)
 				again := *o
 				again.Call, again.Return = s.now, s.now+ms
 				s.r.History = append(s.r.History, again)
-			}, "no member ever applied it"},
+			}, "no member applied it"},
 			{"twice", func(s *runBuilder) {
 				at := s.restore(s.archive())
 				s.r.History = slices.Delete(s.r.History, at, at+1)
-			}, "no client asked for it"},
-			{"a key keeps its value", func(s *runBuilder) { _, after := restoreAt(s); after[0].Result = "undone" }, `shows "undone"`},
-			{"an old index in an answer", func(s *runBuilder) { _, after := restoreAt(s); after[0].EtcdIndex = 7 }, "had shown index"},
+			}, "has no cause: every matching request"},
+			{"a key keeps its value", func(s *runBuilder) { _, after := restoreAt(s); after[0].Result = "undone" }, `returned "undone"`},
+			{"an old index in an answer", func(s *runBuilder) { _, after := restoreAt(s); after[0].EtcdIndex = 7 }, "had already returned index"},
 		},
 		"watch": {
 			{"a watch from before goes on", func(s *runBuilder) {
@@ -96,13 +96,13 @@ func TestRestoresTellApart(t *testing.T) {
 					s.restore(s.archive())
 					s.chat("", 3*time.Second)
 				})
-			}, "restore of the state of index"},
+			}, "restore of the store from index"},
 			{"events from before", func(s *runBuilder) {
 				s.poll(Operation{Key: "/k", WaitIndex: uint64(s.k.Index()) - 1}, func() {})
 				o := &s.r.History[len(s.r.History)-1]
 				s.restore(s.archive())
 				o.Call, o.Return, o.EtcdIndex = s.now, s.now+ms, uint64(s.k.Index())
-			}, "refused with code 401: false"},
+			}, "rejected with code 401: false"},
 		},
 		"ttl": {
 			{"a leader keeps its clock", func(s *runBuilder) {
@@ -120,7 +120,7 @@ func TestRestoresTellApart(t *testing.T) {
 					s.now += 500 * ms
 					s.entry()
 				}
-			}, "was still there when the run ended"},
+			}, "still existed when the run ended"},
 		},
 		"lock": {
 			{"a lock is given away", func(s *runBuilder) {
@@ -128,7 +128,7 @@ func TestRestoresTellApart(t *testing.T) {
 				o := s.r.History[len(s.r.History)-1]
 				o.Call, o.Return, o.ModifiedIndex = s.now, s.now+ms, o.ModifiedIndex+1
 				s.r.History = append(s.r.History, o)
-			}, "nothing took the key away"},
+			}, "the lock was not released"},
 		},
 	} {
 		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, good, bends) })

@@ -99,14 +99,14 @@ func (a *Access) rolesOf(user string) (roles []string, known bool) {
 // Summary describes the rights of those for whom they change.
 func (a *Access) Summary() string {
 	if !a.Is.Enabled {
-		return fmt.Sprintf("revision %d, authentication is off", a.Is.Revision)
+		return fmt.Sprintf("revision %d, authentication is disabled", a.Is.Revision)
 	}
 	for _, r := range a.Is.Roles {
 		if r.Name == visitor {
 			return fmt.Sprintf("revision %d, %s may read %q and write %q", a.Is.Revision, visitor, r.Read, r.Write)
 		}
 	}
-	return fmt.Sprintf("revision %d, there is no %s", a.Is.Revision, visitor)
+	return fmt.Sprintf("revision %d, %s does not exist", a.Is.Revision, visitor)
 }
 
 // progress says which log index each member had applied at a time.

@@ -211,7 +211,7 @@ func (r *Run) describe(o *Operation) string {
 	if o.Arg != "" {
 		fmt.Fprintf(&b, " = %q", o.Arg)
 	}
-	fmt.Fprintf(&b, " through %s from %s to %s", r.member(o.Member), sec(o.Call), sec(o.Return))
+	fmt.Fprintf(&b, " via %s from %s to %s", r.member(o.Member), sec(o.Call), sec(o.Return))
 	switch {
 	case o.Outcome != OK && o.ErrorCode != 0:
 		fmt.Fprintf(&b, " (%s, code %d)", o.Outcome, o.ErrorCode)

@@ -109,11 +109,11 @@ func (l *eventLog) notOneMoment(e *Event, tick time.Duration) string {
 	case at == nil:
 		return ""
 	case at.StoreIndex != e.Archive:
-		return "an entry ends with index " + uintString(at.StoreIndex) + ", and none with that"
+		return "the log entry ends at index " + uintString(at.StoreIndex) + ", so the backup captured only part of it"
 	case e.ArchiveNow < at.nowAt():
-		return "it was later then: " + sec(at.nowAt())
+		return "the archived state is from a later time, " + sec(at.nowAt())
 	case next != nil && next.Action != actionRestore && e.ArchiveNow > next.nowAt()+int64(tick):
-		return "it was earlier then: the next change was at " + sec(next.nowAt())
+		return "the archived state had already changed at " + sec(next.nowAt())
 	}
 	return ""
 }
@@ -124,7 +124,7 @@ func (p *replay) askTables(o *Operation) {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
 	})
 	if got := slices.Sorted(slices.Values(o.Saved)); !slices.Equal(got, want) {
-		p.c.add(o.Key, o.Return, "%s has the tables %s; at index %d there are %s", p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
+		p.c.add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s", p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
 	}
 }
 

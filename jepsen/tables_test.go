@@ -98,19 +98,19 @@ func TestTableRestoresTellApart(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]bend{
 		"order": {
-			{"one that was refused", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail }, "no client asked for it"},
-			{"another table", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Table = "b" }, "no member ever applied it"},
-			{"one that must not replace", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists }, "no client asked for it"},
-			{"a table that was there", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.Overwrite = false }) }, "not to be replaced"},
-			{"a key keeps its value", func(s *runBuilder) { _, after := s.first(RestoreTable); after[1].Result = "undone" }, `shows "undone"`},
+			{"one that was refused", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail }, "has no cause: every matching request"},
+			{"another table", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Table = "b" }, "no member applied it"},
+			{"one that must not replace", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists }, "has no cause: every matching request"},
+			{"a table that was there", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.Overwrite = false }) }, "overwriting was not requested"},
+			{"a key keeps its value", func(s *runBuilder) { _, after := s.first(RestoreTable); after[1].Result = "undone" }, `returned "undone"`},
 			{"a newer key stays", func(s *runBuilder) {
 				_, after := s.first(RestoreTable)
 				after[2].Missing, after[2].ErrorCode, after[2].Result = false, 0, "undone, too"
-			}, "was answered with success"},
-			{"another table goes back", func(s *runBuilder) { _, after := s.first(RestoreTable); after[3].Result = "b1" }, `shows "b1"`},
-			{"a table is missing in the backup", func(s *runBuilder) { o, _ := s.first(Backup); o.Saved = o.Saved[1:] }, "has the tables a, b"},
-			{"an old backup", func(s *runBuilder) { o, _ := s.first(Backup); o.EtcdIndex -= 2 }, "had shown index"},
-			{"a backup of no moment", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow += int64(time.Minute) }) }, "it was earlier then"},
+			}, "returned success"},
+			{"another table goes back", func(s *runBuilder) { _, after := s.first(RestoreTable); after[3].Result = "b1" }, `returned "b1"`},
+			{"a table is missing in the backup", func(s *runBuilder) { o, _ := s.first(Backup); o.Saved = o.Saved[1:] }, "contains the tables a, b"},
+			{"an old backup", func(s *runBuilder) { o, _ := s.first(Backup); o.EtcdIndex -= 2 }, "had already returned index"},
+			{"a backup of no moment", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow += int64(time.Minute) }) }, "had already changed"},
 		},
 		"ttl": {
 			{"a key lives as if it were new", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow -= int64(3 * time.Second) }) }, "expired early"},
@@ -118,13 +118,13 @@ func TestTableRestoresTellApart(t *testing.T) {
 		"lock": {
 			{"a change from before the backup came between", func(s *runBuilder) {
 				s.eachSwap(func(e *Event) { e.Table = "b" })
-			}, "came between"},
+			}, "despite the intervening event"},
 		},
 		"backups": {
 			{"a confirmed one is gone", func(s *runBuilder) {
 				o, _ := s.first(RestoreTable)
 				o.Outcome, o.Status, o.Error = Fail, 400, refusal
-			}, "had been confirmed"},
+			}, "had been acknowledged"},
 			{"one that failed is there", func(s *runBuilder) { o, _ := s.first(Backup); o.Outcome, o.Status = Fail, 500 }, "had failed"},
 			{"one that failed leaves files", func(s *runBuilder) {
 				o, _ := s.first(Backup)
@@ -132,7 +132,7 @@ func TestTableRestoresTellApart(t *testing.T) {
 				again := *o
 				again.Call, again.Return, again.Status, again.Error = o.Return+1, o.Return+2, 400, strings.Replace(refusal, "not found", "already exists", 1)
 				s.r.History = append(s.r.History, again)
-			}, "must have left nothing"},
+			}, "should have left no files"},
 		},
 	} {
 		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, restoresTables, bends) })

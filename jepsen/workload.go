@@ -145,7 +145,7 @@ func findWorkload(name string) (workload, error) {
 			return w, nil
 		}
 	}
-	return workload{}, fmt.Errorf("workload %q: not known; choose of %v", name, Workloads())
+	return workload{}, fmt.Errorf("unknown workload %q; valid values: %v", name, Workloads())
 }
 
 // PauseFor returns the Pause with which that many clients make about perSecond steps a second
@@ -183,12 +183,12 @@ func RunWorkload(ctx context.Context, name string, env Env) error {
 func (env *Env) complete() error {
 	switch {
 	case len(env.Endpoints) == 0:
-		return errors.New("no endpoints; name one at least")
+		return errors.New("no endpoints; specify at least one")
 	case env.Clients < 1 || env.Process < 0 || env.Keys < 0 || env.Operations < 0 || env.Pause < 0 || env.Ring < 0:
-		return fmt.Errorf("%d clients from process %d, %d keys, %d operations, pause %v; expect one client at least, and nothing negative",
+		return fmt.Errorf("invalid configuration: %d clients from process %d, %d keys, %d operations, pause %v; expected at least one client and no negative values",
 			env.Clients, env.Process, env.Keys, env.Operations, env.Pause)
 	case env.Now == nil || env.Recorder == nil:
-		return errors.New("no clock or no recorder; set Now and Recorder")
+		return errors.New("missing clock or recorder; set Now and Recorder")
 	}
 	if env.Ring == 0 {
 		env.Ring = kernel.DefaultHistoryEvents

@@ -183,9 +183,9 @@ func TestReplayPunctual(t *testing.T) {
 		return rep, d, head
 	}
 	late, _, head := play(false)
-	assert.NotContains(t, head, "nobody late")
+	assert.NotContains(t, head, "no delayed wake-ups")
 	punctual, log, head := play(true)
-	assert.Contains(t, head, ", nobody late")
+	assert.Contains(t, head, ", no delayed wake-ups")
 	assert.NotEqual(t, late.Hash, punctual.Hash)
 	o := toyOptions(6, "good")
 	o.Decisions = log

@@ -56,7 +56,7 @@ func (p *process) watchHang() {
 	m, w, since, storing := p.m, p.m.w, p.m.w.now, p.storing
 	w.at(since+int64(replacedWithin), func() {
 		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.now && w.onlyHung(m, since) {
-			w.violate("%s: it still leads, although its disk has not answered for %v", m.name, replacedWithin)
+			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.name, replacedWithin)
 		}
 	})
 }

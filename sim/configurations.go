@@ -113,10 +113,10 @@ func (w *world) checkSingleChange(p *process, c *jepsen.Configuration) {
 		return
 	}
 	if !w.configurations.terms[c.Term] {
-		w.violate("%s: as the leader of term %d it changes the configuration with entry %d, before any entry of this term is committed", p.m.name, c.Term, c.Index)
+		w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.name, c.Term, c.Index)
 	}
 	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 && !w.configurations.applied[logEntry{own.stored[n-1].Index, own.stored[n-1].Term}] {
-		w.violate("%s: as the leader of term %d it changes the configuration with entry %d, while the change of entry %d is not committed", p.m.name, c.Term, c.Index, own.stored[n-1].Index)
+		w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.name, c.Term, c.Index, own.stored[n-1].Index)
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *world) checkUndone(p *process, first uint64) {
 	own.stored = own.stored[:kept]
 	w.reached(probeUndone)
 	if kept > 0 && own.stored[kept-1].Index > 0 && !slices.Equal(own.used, own.stored[kept-1].Servers) {
-		w.violate("%s: it has deleted entry %d with a configuration, and still uses %s; the one before, of entry %d, is %s",
+		w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
 			p.m.name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index, serversText(own.stored[kept-1].Servers))
 	}
 }
@@ -196,7 +196,7 @@ func serversText(list []jepsen.Server) string {
 		}
 		text += s.Addr
 		if !s.Votes {
-			text += " (no voter)"
+			text += " (non-voter)"
 		}
 	}
 	return text

@@ -79,11 +79,11 @@ func TestChangesOneByOne(t *testing.T) {
 	r.members[0].m.configurations.leads = 3
 	r.configured(0, jepsen.Stored, 7, 3, 0, 1, 2)
 	require.Len(t, r.violations, 1)
-	assert.Contains(t, r.violations[0], "before any entry of this term is committed")
+	assert.Contains(t, r.violations[0], "before committing an entry of its own term")
 	r.leads(0, 3)
 	r.configured(0, jepsen.Stored, 8, 3, 0, 2)
 	require.Len(t, r.violations, 2)
-	assert.Contains(t, r.violations[1], "while the change of entry 7 is not committed")
+	assert.Contains(t, r.violations[1], "while the change in entry 7 was uncommitted")
 	r.configured(0, jepsen.Applied, 8, 3, 0, 2)
 	r.configured(0, jepsen.Stored, 9, 3, 0, 1, 2)
 	r.configured(1, jepsen.Stored, 8, 3, 0, 2)

@@ -31,7 +31,7 @@ type Decisions struct {
 }
 
 // ErrDecisions is wrapped by errors about a decision log that cannot be played.
-var ErrDecisions = errors.New("bad decision log")
+var ErrDecisions = errors.New("invalid decision log")
 
 const decisionsFormat = "holdfast-sim decisions 2"
 
@@ -102,7 +102,7 @@ func ReadDecisions(r io.Reader) (*Decisions, error) {
 	for sc.Scan() {
 		line++
 		if ended {
-			return nil, fail(errors.New("more after the end"), "remove it")
+			return nil, fail(errors.New("unexpected data after the end record"), "remove it")
 		}
 		var err error
 		switch text := sc.Bytes(); {
@@ -120,7 +120,7 @@ func ReadDecisions(r io.Reader) (*Decisions, error) {
 			}
 		}
 		if err != nil {
-			return nil, fail(err, "expect what run --log wrote, with faults left out or changed")
+			return nil, fail(err, "use a file written by run --log, in which faults may be removed or edited")
 		}
 		_, _ = sum.Write(append(sc.Bytes(), '\n')) // never fails
 	}
@@ -128,7 +128,7 @@ func ReadDecisions(r io.Reader) (*Decisions, error) {
 		return nil, fail(err, "shorten the line")
 	}
 	if line == 0 {
-		return nil, fmt.Errorf("%w: it is empty; expect what run --log wrote", ErrDecisions)
+		return nil, fmt.Errorf("%w: the file is empty; use a file written by run --log", ErrDecisions)
 	}
 	return d, d.check()
 }
@@ -151,7 +151,7 @@ func (d *Decisions) readHead(text []byte) error {
 		return err
 	}
 	if head.Format != decisionsFormat {
-		return fmt.Errorf("format %q, not %q", head.Format, decisionsFormat)
+		return fmt.Errorf("the format is %q, expected %q", head.Format, decisionsFormat)
 	}
 	seed, err := strconv.ParseUint(head.Seed, 0, 64)
 	if err != nil {
@@ -183,7 +183,7 @@ func (d *Decisions) check() error {
 	for i := range d.Faults {
 		f := &d.Faults[i]
 		if seen[f.ID] {
-			return fmt.Errorf("%w: fault %d: there are two of this id; give one of them another", ErrDecisions, f.ID)
+			return fmt.Errorf("%w: fault %d: duplicate ID; give each fault a unique ID", ErrDecisions, f.ID)
 		}
 		seen[f.ID] = true
 		if err := f.check(&d.Plan); err != nil {
@@ -203,13 +203,13 @@ func (f *Fault) check(p *Plan) error {
 	last := max(k.lo, k.hi-1) // as draws.between has it
 	switch {
 	case f.At < 0 || f.At >= p.QuietAtNanos || f.For < 0 || f.For > p.QuietAtNanos-f.At:
-		return fmt.Errorf("%w: fault %d: at %d ns for %d ns; it must end by %d ns", ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
+		return fmt.Errorf("%w: fault %d: starts at %d ns and lasts %d ns, but must end by %d ns", ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
 	case !knownMember(f.Member, p.machines()) || f.Other != "" && !knownMember(f.Other, p.machines()):
-		return fmt.Errorf("%w: fault %d: member %q, %q; expect m1 to m%d", ErrDecisions, f.ID, f.Member, f.Other, p.machines())
+		return fmt.Errorf("%w: fault %d: invalid member %q or %q; expected m1 to m%d", ErrDecisions, f.ID, f.Member, f.Other, p.machines())
 	case !k.fits(p.Forms()):
-		return fmt.Errorf("%w: fault %d: %s does not fit the formation of the plan; remove it", ErrDecisions, f.ID, f.Kind)
+		return fmt.Errorf("%w: fault %d: %s is not compatible with the plan's formation; remove the fault", ErrDecisions, f.ID, f.Kind)
 	case f.N < k.lo || f.N > last:
-		return fmt.Errorf("%w: fault %d: n=%d; expect %d to %d of %s", ErrDecisions, f.ID, f.N, k.lo, last, k.name)
+		return fmt.Errorf("%w: fault %d: n=%d is out of range; expected %d to %d for %s", ErrDecisions, f.ID, f.N, k.lo, last, k.name)
 	}
 	return nil
 }

@@ -61,21 +61,21 @@ func TestBadDecisions(t *testing.T) {
 	good := b.String()
 	head, rest, _ := strings.Cut(good, "\n")
 	for want, text := range map[string]string{
-		"it is empty":                    "",
-		"line 1":                         "not json\n",
-		"format \"x\"":                   `{"format":"x","seed":"1","module":"","plan":{}}` + "\n",
-		"seed \"one\"":                   strings.Replace(good, `"seed":"0x1"`, `"seed":"one"`, 1),
-		"line 2":                         head + "\n{}garbage\n",
-		"unknown field":                  head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","what":1}` + "\n",
-		"unknown kind \"hit\"":           head + "\n" + `{"id":1,"kind":"hit","at":3,"member":"m1"}` + "\n",
-		"must end by":                    head + "\n" + `{"id":1,"kind":"kill","at":99000000000,"member":"m1"}` + "\n",
-		"expect m1 to m3":                head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m4"}` + "\n",
-		"n=-1":                           head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":-1}` + "\n",
-		"n=300; expect 0 to 299 of kill": head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":300}` + "\n",
-		"n=1; expect 0 to 0 of pause":    head + "\n" + `{"id":1,"kind":"pause","at":3,"member":"m1","n":1}` + "\n",
-		"fault 7: there are two":         head + "\n" + strings.Repeat(`{"id":7,"kind":"kill","at":3,"member":"m1"}`+"\n", 2),
-		"more after the end":             good + "{}\n",
-		"plan: nodes: 9":                 strings.Replace(head, `"nodes":3`, `"nodes":9`, 1) + "\n" + rest,
+		"the file is empty":    "",
+		"line 1":               "not json\n",
+		"format is \"x\"":      `{"format":"x","seed":"1","module":"","plan":{}}` + "\n",
+		"seed \"one\"":         strings.Replace(good, `"seed":"0x1"`, `"seed":"one"`, 1),
+		"line 2":               head + "\n{}garbage\n",
+		"unknown field":        head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","what":1}` + "\n",
+		"unknown kind \"hit\"": head + "\n" + `{"id":1,"kind":"hit","at":3,"member":"m1"}` + "\n",
+		"must end by":          head + "\n" + `{"id":1,"kind":"kill","at":99000000000,"member":"m1"}` + "\n",
+		"expected m1 to m3":    head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m4"}` + "\n",
+		"n=-1":                 head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":-1}` + "\n",
+		"n=300 is out of range; expected 0 to 299 for kill": head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":300}` + "\n",
+		"n=1 is out of range; expected 0 to 0 for pause":    head + "\n" + `{"id":1,"kind":"pause","at":3,"member":"m1","n":1}` + "\n",
+		"fault 7: duplicate ID":                             head + "\n" + strings.Repeat(`{"id":7,"kind":"kill","at":3,"member":"m1"}`+"\n", 2),
+		"unexpected data after the end":                     good + "{}\n",
+		"plan: nodes: 9":                                    strings.Replace(head, `"nodes":3`, `"nodes":9`, 1) + "\n" + rest,
 	} {
 		_, err := ReadDecisions(strings.NewReader(text))
 		require.ErrorIs(t, err, ErrDecisions, want)

@@ -12,7 +12,7 @@ import (
 // the host sees, and what the member reported about itself and sent to others.
 func (w *world) logState() {
 	for _, m := range w.machines {
-		w.log(m.name, "stands", m.status())
+		w.log(m.name, "state", m.status())
 		if text := m.cond.problems(w.now); text != "" {
 			w.log(m.name, "condition", text)
 		}
@@ -20,14 +20,14 @@ func (w *world) logState() {
 			continue // the machine of the clients, not a member
 		}
 		if r := w.lastRole(m.name); r != nil {
-			w.log(m.name, "role", fmt.Sprintf("%s of term %d since %s%s", r.State, r.Term, moment(r.At), m.ofAnotherLife(r.Life)))
+			w.log(m.name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.ofAnotherLife(r.Life)))
 		}
 		if c := w.lastCommit(m.name); c != nil {
-			w.log(m.name, "applied", fmt.Sprintf("log index %d of term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
+			w.log(m.name, "applied", fmt.Sprintf("log index %d in term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
 				c.LogIndex, c.Term, c.StoreIndex, c.Hash, moment(c.At), m.ofAnotherLife(c.Life)))
 		}
 		if h := w.recording.logStatusOf(m.index); h.At > 0 {
-			w.log(m.name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, as told and heard by %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
+			w.log(m.name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
 		}
 		if v := w.lastVote(m.name); v != nil {
 			w.log(m.name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.ofAnotherLife(v.Life)))
@@ -56,7 +56,7 @@ func (m *machine) status() string {
 			unread += len(s.inbox)
 		}
 	}
-	return fmt.Sprintf("incarnation %d, own time %.9f s, wall clock %v off, %d sockets: %d listening, %d connecting, %d established, %d broken; %d bytes unread",
+	return fmt.Sprintf("incarnation %d, local time %.9f s, wall clock offset %v, %d sockets: %d listening, %d connecting, %d established, %d broken; %d bytes unread",
 		m.incarnation, float64(p.local)/1e9, time.Duration(m.clock.wall(p.local)-epochNanos-p.local).Round(time.Microsecond),
 		p.sockets.open, is[listening], is[connecting], is[established], is[dead], unread)
 }
@@ -77,18 +77,18 @@ func (c *health) problems(now int64) string {
 			parts = append(parts, fmt.Sprintf(format, args...))
 		}
 	}
-	add(c.poweredOff, "without power")
+	add(c.poweredOff, "powered off")
 	add(c.destroyed != "", "lost: %s", c.destroyed)
 	add(c.pausedUntil > now, "paused until %s", moment(c.pausedUntil))
-	add(c.lagNanos > 0, "each turn %v late", time.Duration(c.lagNanos))
+	add(c.lagNanos > 0, "each turn delayed by %v", time.Duration(c.lagNanos))
 	add(c.syncFactor > 0, "fsync takes %d times longer", c.syncFactor)
-	add(c.hungUntil > now, "its disk hangs until %s", moment(c.hungUntil))
-	add(c.failing, "disk operation %d from now fails", c.failAfter)
-	add(c.full, "its disk is full")
+	add(c.hungUntil > now, "disk hung until %s", moment(c.hungUntil))
+	add(c.failing, "disk fails after %d more operations", c.failAfter)
+	add(c.full, "disk full")
 	if a := c.trigger; a != nil {
-		add(true, "dies %d host calls after it works on %s", a.calls, a.path)
+		add(true, "crashes %d host calls after accessing %s", a.calls, a.path)
 	}
-	add(c.excuse != "" && c.excuseUntil >= now, "excused until %s: %s", moment(c.excuseUntil), c.excuse)
+	add(c.excuse != "" && c.excuseUntil >= now, "allowed to exit until %s: %s", moment(c.excuseUntil), c.excuse)
 	return strings.Join(parts, "; ")
 }
 

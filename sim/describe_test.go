@@ -41,17 +41,17 @@ func TestDescribe(t *testing.T) {
 	rec.logStatus[1].received(&Frame{Kind: FrameAppend, Term: 3, Index: 41, Entries: 2, Commit: 40}, 1_950_000_000)
 	w.logState()
 	assert.Equal(t, strings.TrimPrefix(`
-    2.000000  m1    stands      incarnation 2, own time 1.999999000 s, wall clock 5ms off, 2 sockets: 1 listening, 0 connecting, 1 established, 0 broken; 6 bytes unread
-    2.000000  m1    condition   paused until 3.000000 s; fsync takes 7 times longer; dies 4 host calls after it works on /stable/
-    2.000000  m1    role        leader of term 3 since 1.500000 s
-    2.000000  m1    applied     log index 41 of term 2, X-Etcd-Index 30, history hash 000000000000beef, at 1.200000 s, in incarnation 1
-    2.000000  m1    log         commit index 40, last index 43, term 3, as told and heard by 1.900000 s
+    2.000000  m1    state       incarnation 2, local time 1.999999000 s, wall clock offset 5ms, 2 sockets: 1 listening, 0 connecting, 1 established, 0 broken; 6 bytes unread
+    2.000000  m1    condition   paused until 3.000000 s; fsync takes 7 times longer; crashes 4 host calls after accessing /stable/
+    2.000000  m1    role        leader in term 3 since 1.500000 s
+    2.000000  m1    applied     log index 41 in term 2, X-Etcd-Index 30, history hash 000000000000beef, at 1.200000 s, in incarnation 1
+    2.000000  m1    log         commit index 40, last index 43, term 3, according to messages up to 1.900000 s
     2.000000  m1    vote        for m1 in term 3, at 1.400000 s
     2.000000  m1    link        to m2: cut, slow
-    2.000000  m2    stands      down, after incarnation 1, until 4.000000 s
-    2.000000  m2    condition   without power; lost: a wiped disk
-    2.000000  m2    role        follower of term 2 since 1.000000 s, in incarnation 1
-    2.000000  m2    log         commit index 40, last index 0, term 0, as told and heard by 1.950000 s
-    2.000000  c1    stands      down, after incarnation 1
+    2.000000  m2    state       down, after incarnation 1, until 4.000000 s
+    2.000000  m2    condition   powered off; lost: a wiped disk
+    2.000000  m2    role        follower in term 2 since 1.000000 s, in incarnation 1
+    2.000000  m2    log         commit index 40, last index 0, term 0, according to messages up to 1.950000 s
+    2.000000  c1    state       down, after incarnation 1
 `, "\n"), out.String())
 }

@@ -30,7 +30,7 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
 	case p.logFailure != "":
-		p.m.w.violate("%s: it goes on with its log after %s has failed", p.m.name, p.logFailure)
+		p.m.w.violate("%s: kept using its log after %s failed", p.m.name, p.logFailure)
 		p.logFailure = ""
 	default:
 		p.logFailure = (opDisk + opcode(op)).String() + " of " + file
@@ -56,7 +56,7 @@ func (n *nemesis) failOne(f *Fault, op disk.Op, name string, after int64) (strin
 		return "", nil
 	}
 	m.cond.failing, m.cond.failOp, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, after, n.chance(f), f
-	return fmt.Sprintf("%s %d from now fails", name, after), func() {
+	return fmt.Sprintf("%s number %d from now fails", name, after), func() {
 		if m.cond.failure == f { // and not a later fault of either kind
 			m.cond.failing = false
 		}
@@ -71,7 +71,7 @@ func (n *nemesis) fullDisk(f *Fault) (string, func()) {
 	m.cond.full = true
 	on := m.disk // the machine may have another disk when this ends
 	on.SetCapacity(on.Used() + f.N)
-	return fmt.Sprintf("%d bytes left", f.N), func() {
+	return fmt.Sprintf("%d bytes free", f.N), func() {
 		m.cond.full = false
 		on.SetCapacity(disk.MaxBytes)
 	}

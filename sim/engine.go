@@ -44,7 +44,7 @@ func NewEngine(ctx context.Context, o *Options) (*Engine, error) {
 	if o.CacheDir != "" {
 		cache, err := wazero.NewCompilationCacheWithDir(o.CacheDir)
 		if err != nil {
-			return nil, fmt.Errorf("compilation cache: %s: %w; name another directory", o.CacheDir, err)
+			return nil, fmt.Errorf("compilation cache: %s: %w; specify a different directory", o.CacheDir, err)
 		}
 		e.cache = cache
 	}

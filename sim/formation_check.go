@@ -91,7 +91,7 @@ func (f *formation) checkOldData(m *machine) {
 		content, _ := m.disk.ReadFile(path)
 		return bytes.HasPrefix(content, old)
 	}) {
-		f.w.violate("%s: it has deleted its data up to log index %d to rejoin, before it has received a new copy", m.name, n.applied)
+		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy", m.name, n.applied)
 	}
 }
 

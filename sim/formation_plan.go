@@ -99,7 +99,7 @@ func (p *Plan) formationBounds() []bound {
 
 func (p *Plan) checkFormation() error {
 	if p.Forms() && (!slices.Contains(FormationModes(), p.Formation.Mode) || p.Spares > 0 || len(p.Upgrades) > 0 || len(p.Workloads) == 0) {
-		return fmt.Errorf("%w: plan: formation: %v; expect what run --formation wrote", ErrDecisions, &p.Formation)
+		return fmt.Errorf("%w: plan: formation: %v; use the values written by run --formation", ErrDecisions, &p.Formation)
 	}
 	return nil
 }

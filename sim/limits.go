@@ -54,14 +54,14 @@ func (p *Plan) checkLimits() error {
 	for i, v := range p.Limits {
 		at := limits.ByName(v.Limit)
 		if at < 0 {
-			return fmt.Errorf("%w: plan: limits: %q: there is none such", ErrDecisions, v.Limit)
+			return fmt.Errorf("%w: plan: limits: unknown limit %q", ErrDecisions, v.Limit)
 		}
 		if l := limits.All()[at]; v.Value < l.Low || v.Value > l.High || !l.Drawn() {
-			return fmt.Errorf("%w: plan: limits: %s: %d; expect %d to %d", ErrDecisions, v.Limit, v.Value, l.Low, l.High)
+			return fmt.Errorf("%w: plan: limits: %s: %d is out of range; expected %d to %d", ErrDecisions, v.Limit, v.Value, l.Low, l.High)
 		}
 		for _, other := range p.Limits[:i] {
 			if other.Limit == v.Limit {
-				return fmt.Errorf("%w: plan: limits: %s: twice; leave one out", ErrDecisions, v.Limit)
+				return fmt.Errorf("%w: plan: limits: %s is listed twice; remove the duplicate", ErrDecisions, v.Limit)
 			}
 		}
 	}

@@ -329,12 +329,12 @@ func (m *machine) powerCut(chance disk.Chance) {
 	if loss.Sectors+loss.Zeroed+loss.Names > 0 {
 		m.w.counts.LossyPowerCuts++
 	}
-	text := fmt.Sprintf("%s: %d sectors lost, %d zeroed, %d names", loss.Mode, loss.Sectors, loss.Zeroed, loss.Names)
+	text := fmt.Sprintf("%s: %d sectors lost, %d zeroed, %d directory changes lost", loss.Mode, loss.Sectors, loss.Zeroed, loss.Names)
 	if loss.Torn {
-		text += ", a write torn"
+		text += ", one torn write"
 		m.w.reached(probeTornWrite)
 	}
-	m.w.log(m.name, "dark", text)
+	m.w.log(m.name, "power-off", text)
 }
 
 // rot flips bits at up to three places of the member's data, most likely in its log. It reports

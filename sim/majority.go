@@ -51,9 +51,9 @@ func (w *world) checkMajority(p *process, e logEntry) {
 	switch ok, had := w.configurations.stored(w, w.holders[e]); {
 	case len(w.plan.Upgrades) > 0:
 	case !ok:
-		w.violate("%s: it applies entry %d of term %d, which %s had to store", p.m.name, e.index, e.term, had)
+		w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.name, e.index, e.term, had)
 	case !w.committedInSomeTerm(e):
-		w.violate("%s: it applies entry %d of term %d, which reached a majority only in a later term, before any entry of that term did", p.m.name, e.index, e.term)
+		w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority", p.m.name, e.index, e.term)
 	}
 	delete(w.holders, e)
 }

@@ -24,7 +24,7 @@ func TestMajority(t *testing.T) {
 	assert.Empty(t, w.violations)
 	w.checkMajority(members[0], logEntry{4, 2})
 	require.Len(t, w.violations, 1)
-	assert.Contains(t, w.violations[0], "entry 4 of term 2, which 2 of 5 members")
+	assert.Contains(t, w.violations[0], "entry 4 of term 2 when only 2 of 5 members")
 	assert.Error(t, w.notedStoring(members[0], "1 x"))
 	w.plan.Upgrades = []int64{0}
 	w.checkMajority(members[0], logEntry{5, 2})

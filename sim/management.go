@@ -28,13 +28,13 @@ func (n *nemesis) revokeKill(f *Fault) (string, func()) {
 		}
 		m.cond.onRevoke = nil
 		w.hit(f)
-		w.log(m.name, "trouble", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		w.log(m.name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
 		m.cond.downUntil = w.now + revokeDown
 		m.killAfter(f.N, nil)
 		_, undo = n.isolate(f)
 		w.at(w.now+revokeAlone, func() { n.end(f) })
 	}
-	return "when it has enabled authentication or revoked a token with the role root", func() { undo() }
+	return "after it enables authentication or revokes a token with the root role", func() { undo() }
 }
 
 // revokes reports whether a change of users and roles enables authentication or revokes a token with the role root.

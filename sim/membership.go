@@ -82,7 +82,7 @@ func (s *scenario) joinArgs(m *machine) []string {
 }
 
 func (s *scenario) removed(m *machine) {
-	s.w.log(m.name, "removed", "from the table of members, id "+m.membership.id)
+	s.w.log(m.name, "removed", "from the member table, ID "+m.membership.id)
 	if m == s.w.leader {
 		s.w.reached(probeLeaderRemoved)
 	}
@@ -100,7 +100,7 @@ func (s *scenario) added(m *machine, id string) {
 	own.id, own.outside, own.waits = id, false, true
 	own.joins++
 	after := s.w.draws.between(forMembers, uint64(m.index), uint64(own.joins), joinShortest, joinLongest)
-	s.w.log(m.name, "added", fmt.Sprintf("to the table of members, id %s; it starts %v later", id, time.Duration(after).Round(time.Microsecond)))
+	s.w.log(m.name, "added", fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
 	at, waited := s.w.now, m.blank()
 	s.w.at(at+after, func() {
 		switch {
@@ -152,7 +152,7 @@ func (s *scenario) stray(m *machine, wait int64) {
 	others := append([]*machine{s.client}, s.operators...)
 	s.nemesis.cutFrom(others, m, true)
 	heard := s.w.outage(m, s.w.now)
-	s.w.log(m.name, "stray", "it begins as a member of another cluster")
+	s.w.log(m.name, "foreign", "starts as a member of another cluster")
 	s.w.reached(probeStray)
 	s.startIfDown(m)
 	m.membership.endStray = func() {
@@ -208,9 +208,9 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	switch {
 	case r.Outcome != operator.Done || r.ID == "":
 	case r.Op == operator.Remove && known:
-		w.violate("%s: the cluster has confirmed that it removed member %s at %s, which is in its table", p.m.name, r.ID, r.Addr)
+		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table", p.m.name, r.ID, r.Addr)
 	case r.Op == operator.Add && !ever:
-		w.violate("%s: the cluster has confirmed that it added %s as member %s, which was never in its table", p.m.name, r.Addr, r.ID)
+		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table", p.m.name, r.Addr, r.ID)
 	}
 	return nil
 }

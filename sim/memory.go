@@ -21,7 +21,7 @@ func (ms *memories) take() (*memory, error) {
 		m, ms.idle = ms.idle[last], ms.idle[:last]
 	}
 	if err := m.resize(len(ms.image)); err != nil {
-		return nil, errors.Join(fmt.Errorf("memory of a process: %w", err), m.release())
+		return nil, errors.Join(fmt.Errorf("allocate process memory: %w", err), m.release())
 	}
 	copy(m.bytes, ms.image)
 	return m, nil

@@ -19,7 +19,7 @@ func (m *memory) resize(size int) (err error) {
 	if m.bytes == nil {
 		all, err := unix.Mmap(-1, 0, reachBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 		if err != nil {
-			return fmt.Errorf("reserve 8 GiB of addresses: %w; remove the limit of ulimit -v", err)
+			return fmt.Errorf("reserve 8 GiB of address space: %w; remove the ulimit -v limit", err)
 		}
 		_ = unix.Madvise(all, unix.MADV_HUGEPAGE) // a system without large pages is only slower
 		m.bytes = all[:0]

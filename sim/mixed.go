@@ -64,11 +64,11 @@ func drawUpgrades(d draws, p *Plan) []int64 {
 // checkUpgrades returns an error for times that no run can have.
 func (p *Plan) checkUpgrades() error {
 	if n := len(p.Upgrades); n != 0 && n != p.Nodes {
-		return fmt.Errorf("%w: plan: upgrades: %d of them; expect one of each member, %d, or none", ErrDecisions, n, p.Nodes)
+		return fmt.Errorf("%w: plan: got %d upgrades; expected none or one per member (%d)", ErrDecisions, n, p.Nodes)
 	}
 	for i, at := range p.Upgrades {
 		if at < Never || at > int64(MaxDuration) {
-			return fmt.Errorf("%w: plan: upgrades: %d of %s; expect %d to %d", ErrDecisions, at, memberName(i), Never, int64(MaxDuration))
+			return fmt.Errorf("%w: plan: upgrades: %d is out of range for %s; expected %d to %d", ErrDecisions, at, memberName(i), Never, int64(MaxDuration))
 		}
 	}
 	return nil
@@ -116,15 +116,15 @@ func (m *machine) earlier() bool {
 func (m *machine) versionText() string {
 	switch all := m.w.plan.Upgrades; {
 	case m.isForeign():
-		return ", of another cluster"
+		return ", in another cluster"
 	case m.index >= len(all):
 		return ""
 	case m.earlier():
-		return ", the earlier version"
+		return ", earlier version"
 	case m.earlierLives > 0 && m.earlierLives == m.incarnation:
 		return ", upgraded"
 	}
-	return ", the present version"
+	return ", current version"
 }
 
 // version returns the version of the process as its first step records it.
@@ -163,21 +163,21 @@ func (n *nemesis) upgrade(m *machine) {
 		down = min(down, w.plan.QuietAtNanos-w.now)
 		m.cond.downUntil = w.now + down
 		m.killAfter(0, nil)
-		w.log(m.name, "upgrade", fmt.Sprintf("its process of the earlier version ends, and the next one begins %v later", time.Duration(down).Round(time.Microsecond)))
+		w.log(m.name, "upgrade", fmt.Sprintf("the earlier version stops, and the current version starts %v later", time.Duration(down).Round(time.Microsecond)))
 	}
 }
 
 // Probes of runs with mixed versions.
 const (
 	probeEarlierStart    = "start of the earlier version"
-	probeUpgrade         = "upgrade with a disk of the earlier version"
-	probeVoteAcross      = "vote of the earlier version read back"
-	probeSnapshotAcross  = "snapshot of the earlier version read back"
-	probeUpgradedLeader  = "upgraded member that leads"
-	probeEarlierLeads    = "earlier version leads the present one"
-	probePresentLeads    = "present version leads the earlier one"
-	probeInstallForward  = "install across, by the present version"
-	probeInstallBackward = "install across, by the earlier version"
+	probeUpgrade         = "upgrade with data from the earlier version"
+	probeVoteAcross      = "vote from the earlier version read back"
+	probeSnapshotAcross  = "snapshot from the earlier version read back"
+	probeUpgradedLeader  = "upgraded member becomes leader"
+	probeEarlierLeads    = "earlier version leads the current version"
+	probePresentLeads    = "current version leads the earlier version"
+	probeInstallForward  = "cross-version snapshot install by the current version"
+	probeInstallBackward = "cross-version snapshot install by the earlier version"
 )
 
 // MixedProbes lists the names of the probes that only runs with mixed versions can reach, in

@@ -74,9 +74,9 @@ func TestMixedRun(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, first.Verdict, first.Detail)
 	for _, line := range []string{
-		"0.000000  m1    start       incarnation 1, the earlier version\n", "0.030000  m2    start       incarnation 1, the earlier version\n",
-		"0.060000  m3    start       incarnation 1, the present version\n", "1.000000  c1    start       incarnation 1\n", "5.000000  m1    upgrade     ",
-		"m1    restart     incarnation 2, upgraded\n", "m1    restart     incarnation 3, the present version\n",
+		"0.000000  m1    start       incarnation 1, earlier version\n", "0.030000  m2    start       incarnation 1, earlier version\n",
+		"0.060000  m3    start       incarnation 1, current version\n", "1.000000  c1    start       incarnation 1\n", "5.000000  m1    upgrade     ",
+		"m1    restart     incarnation 2, upgraded\n", "m1    restart     incarnation 3, current version\n",
 	} {
 		assert.Contains(t, timeline.String(), line)
 	}
@@ -130,7 +130,7 @@ func TestBadUpgrades(t *testing.T) {
 	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrOptions)
 	for want, upgrades := range map[string][]int64{
-		"upgrades: 2 of them; expect one of each member, 3": {0, 0}, "upgrades: -2 of m2": {0, -2, 0}, "upgrades: 86400000000001 of m3": {0, 0, int64(MaxDuration) + 1},
+		"got 2 upgrades; expected none or one per member (3)": {0, 0}, "upgrades: -2 is out of range for m2": {0, -2, 0}, "upgrades: 86400000000001 is out of range for m3": {0, 0, int64(MaxDuration) + 1},
 	} {
 		p := drawn(1, 3).Plan
 		p.Upgrades = upgrades

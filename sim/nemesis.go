@@ -125,7 +125,7 @@ func (n *nemesis) attempt(f Fault, first int64) {
 func (n *nemesis) end(f *Fault) {
 	if undo, w := n.undo[f.ID], n.s.w; undo != nil {
 		delete(n.undo, f.ID)
-		w.log(f.Member, "mend", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		w.log(f.Member, "heal", fmt.Sprintf("%s #%d", f.Kind, f.ID))
 		w.recording.mended(f.ID, w.now)
 		undo()
 	}
@@ -202,7 +202,7 @@ func (n *nemesis) kill(f *Fault) (string, func()) {
 	}
 	m.cond.downUntil = n.s.w.now + f.For
 	m.killAfter(f.N, nil)
-	return fmt.Sprintf("at its host call %d from now", f.N), nil
+	return fmt.Sprintf("after %d more host calls", f.N), nil
 }
 
 // powerCut cuts the power of the machine. Its disk loses data that was not durable.
@@ -212,7 +212,7 @@ func (n *nemesis) powerCut(f *Fault) (string, func()) {
 		return "", nil
 	}
 	n.cutPower(m, f, f.For)
-	return fmt.Sprintf("at its host call %d from now", f.N), nil
+	return fmt.Sprintf("after %d more host calls", f.N), nil
 }
 
 func (n *nemesis) cutPower(m *machine, f *Fault, down int64) {
@@ -250,7 +250,7 @@ func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string
 		a.die = func() { and(m) }
 	}
 	m.cond.trigger = a
-	return fmt.Sprintf("%d host calls after it works on %s", a.calls, a.path), nil
+	return fmt.Sprintf("%d host calls after accessing %s", a.calls, a.path), nil
 }
 
 // voteKill causes an election by isolating the leader, and kills one of the other members soon
@@ -267,7 +267,7 @@ func (n *nemesis) voteKill(f *Fault) (string, func()) {
 	}
 	voter.cond.trigger = a
 	_, mend := n.isolate(f)
-	return fmt.Sprintf("from all other members, and %s dies %d host calls after its vote", voter.name, a.calls), mend
+	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.name, a.calls), mend
 }
 
 // blackout cuts the power of all members. Each comes back at its own time.
@@ -298,7 +298,7 @@ func (n *nemesis) pause(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.cond.pausedUntil = max(m.cond.pausedUntil, n.s.w.now+f.For)
-	return "no turns", nil
+	return "process paused", nil
 }
 
 func (n *nemesis) slowProcess(f *Fault) (string, func()) {
@@ -307,7 +307,7 @@ func (n *nemesis) slowProcess(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.cond.lagNanos = f.N * 1000
-	return fmt.Sprintf("each turn %v late", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
+	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
 }
 
 // slowStart kills a process and starts it again before the leader notices, but makes it slow, like
@@ -325,7 +325,7 @@ func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	}
 	m.cond.downUntil, m.cond.lagNanos = n.s.w.now+slowStartDown, f.N*1000
 	m.killAfter(0, nil)
-	return fmt.Sprintf("killed, back at once, then each turn %v late", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
+	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
 }
 
 // absence kills a process and keeps it down for longer than any other fault does, until its leader
@@ -358,7 +358,7 @@ func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.cond.hungUntil = n.s.w.now + f.For
-	return "fsync does not return", nil
+	return "fsync blocks", nil
 }
 
 // hungLeader ends all other faults, so that nothing prevents an election, and lets the disk of the leader hang a little
@@ -371,10 +371,10 @@ func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 	w.at(w.now+healedBefore, func() {
 		if w.leader != nil && !over {
 			w.leader.cond.hungUntil = ends
-			w.log(w.leader.name, "hung", "fsync does not return")
+			w.log(w.leader.name, "hung", "fsync blocks")
 		}
 	})
-	return "all else is mended, and soon the disk of the leader hangs", func() { over = true }
+	return "all other faults are healed, and the leader's disk hangs shortly afterward", func() { over = true }
 }
 
 // healedBefore is the time that the members have for an election before the disk of the leader hangs.

@@ -25,14 +25,14 @@ func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
 	disk := Fault{ID: f.ID, Kind: f.Kind, Member: m.name, N: after}
 	switch f.N % troublesOfBackups {
 	case 0:
-		return fmt.Sprintf("killed %d host calls after it works on a backup", after), nil
+		return fmt.Sprintf("killed %d host calls after accessing a backup", after), nil
 	case 1:
 		chance := n.chance(f)
 		a.die = func() { m.powerCut(chance) }
-		return fmt.Sprintf("its power fails %d host calls after it works on a backup", after), nil
+		return fmt.Sprintf("loses power %d host calls after accessing a backup", after), nil
 	case 2:
 		a.instead = func() { n.diskError(&disk) }
-		return fmt.Sprintf("a disk operation fails, %d after it works on a backup", after), nil
+		return fmt.Sprintf("the disk fails %d operations after a backup is accessed", after), nil
 	}
 	disk.N *= bytesLeft
 	a.instead = func() {
@@ -50,7 +50,7 @@ func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
 			}
 		})
 	}
-	return fmt.Sprintf("%d bytes are left on its disk when it works on a backup", disk.N), nil
+	return fmt.Sprintf("the disk has %d bytes free when a backup is accessed", disk.N), nil
 }
 
 // bytesLeft is the unit of what is left then. A shard has some hundred bytes.

@@ -16,7 +16,7 @@ func (n *nemesis) clockRate(f *Fault) (string, func()) {
 // clockStall stops the clocks of a member; then they catch up.
 func (n *nemesis) clockStall(f *Fault) (string, func()) {
 	n.stall(n.machine(f.Member), f.For)
-	return "its monotonic clock stands still", nil
+	return "the monotonic clock stops", nil
 }
 
 // stall stops the clocks of a member and records it: keys with a TTL may live longer by that time.

@@ -38,7 +38,7 @@ func (n *nemesis) rot(f *Fault) (string, func()) {
 		return n.rotOfLast(f, leader)
 	}
 	n.rotDown(m, f, f.For, (*machine).rot)
-	return "a bit of its log flips while it is down", nil
+	return "a bit in its log flips while it is down", nil
 }
 
 // ofLast reports whether the fault flips bits of the last entries.
@@ -90,7 +90,7 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 		free = n.cutAll(func(from, to int) bool { return from == leader.index || to == leader.index })
 	})
 	f.For = lastGathers + lastAlone
-	return "bits of its last entries, which only a bare majority has, flip while it is down; then the leader is cut off", func() {
+	return "while it is down, bits flip in its last entries, which only a bare majority has stored; then the leader is isolated", func() {
 		if !struck {
 			struck = true
 			n.destroyed--
@@ -124,7 +124,7 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 		m.cond.destroyed = wiped
 		m.disk.Wipe(m.name + ".data")
 	})
-	return "its disk is replaced by an empty one", nil
+	return "its disk is replaced with an empty disk", nil
 }
 
 // destroyAgain is the pause until a destruction is tried again that the cluster cannot afford at

@@ -50,7 +50,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		}
 	}
 	look()
-	return "down until the others, on empty disks, are another cluster, or not yet", func() {
+	return "down while the other members start forming a new cluster on empty disks", func() {
 		over = true
 		clients()
 		for _, one := range others {
@@ -79,7 +79,7 @@ func (n *nemesis) clone(f *Fault) (string, func()) {
 	place.runForeign(m.disk.Copy(), args)
 	clients := n.cutClients((*machine).isForeign)
 	members := n.cutAll(func(from, to int) bool { return from == m.index || to == m.index })
-	return "cut off, and a copy of its disk runs on the machine of " + place.name, func() {
+	return "isolated while a copy of its disk runs on the machine of " + place.name, func() {
 		clients()
 		place.endForeign()
 		members()

@@ -41,7 +41,7 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 			w.log(m.name, "procedure", what)
 			steps(f, fault, m, func() { f.busy = false })
 		})
-		return "once the cluster is complete, " + what, nil
+		return "after the cluster has formed, " + what, nil
 	}
 }
 
@@ -274,7 +274,7 @@ func (n *nemesis) creatorKill(f *Fault) (string, func()) {
 			m.killAfter(f.N, nil)
 		}}
 	}
-	return fmt.Sprintf("the first server that writes a log dies %d host calls later", f.N), nil
+	return fmt.Sprintf("the first server to write a log crashes %d host calls later", f.N), nil
 }
 
 // slowCluster pauses the first servers of a cluster that grows, just before the new servers start.
@@ -290,11 +290,11 @@ func (n *nemesis) slowCluster(f *Fault) (string, func()) {
 			}
 		})
 	}
-	return "if the cluster grows, its servers pause when the new ones start", nil
+	return "if the cluster grows, the existing servers pause when the new servers start", nil
 }
 
 func (n *nemesis) dnsOutage(*Fault) (string, func()) {
 	f := n.s.w.formation
 	f.dnsOutages++
-	return "no name resolves", func() { f.dnsOutages-- }
+	return "DNS lookups fail", func() { f.dnsOutages-- }
 }

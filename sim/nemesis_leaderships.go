@@ -41,7 +41,7 @@ func (n *nemesis) shortLeaderships(f *Fault) (string, func()) {
 			return
 		}
 		mend()
-		w.timeline.line(w.now, m.name, "short-leaderships", fmt.Sprintf("cut off #%d", f.ID))
+		w.timeline.line(w.now, m.name, "short-leaderships", fmt.Sprintf("isolated #%d", f.ID))
 		mend = n.cutAll(func(from, to int) bool { return from == m.index || to == m.index })
 	}
 	var look func()
@@ -74,7 +74,7 @@ func (n *nemesis) shortLeaderships(f *Fault) (string, func()) {
 		}
 	}})
 	look()
-	return fmt.Sprintf("this leader and each later one are cut off within %v of their election, or at the first commit", time.Duration(f.N)*time.Microsecond), func() {
+	return fmt.Sprintf("this leader and every later leader are isolated within %v of their election, or at their first commit", time.Duration(f.N)*time.Microsecond), func() {
 		over = true
 		w.applying = slices.DeleteFunc(w.applying, func(one applyWatch) bool { return one.fault == f.ID })
 		mend()

@@ -61,7 +61,7 @@ func (n *nemesis) addMember(f *Fault) (string, func()) {
 	if m == nil || !n.operate(f, toAdd(m)) {
 		return "", nil
 	}
-	return n.begin(f, m, "an operator adds it")
+	return n.begin(f, m, "an operator adds the member")
 }
 
 // strayMember adds a member whose machine first runs a member of another cluster.
@@ -71,7 +71,7 @@ func (n *nemesis) strayMember(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.membership.strays = f.For / 2
-	return n.begin(f, m, "an operator adds it, and starts a member of another cluster there first")
+	return n.begin(f, m, "an operator adds the member, but first starts a member of another cluster at its address")
 }
 
 func (n *nemesis) removeMember(f *Fault) (string, func()) {
@@ -79,7 +79,7 @@ func (n *nemesis) removeMember(f *Fault) (string, func()) {
 	if m == nil || !n.mayRemove(1) || !n.operate(f, toRemove(m)) {
 		return "", nil
 	}
-	return n.begin(f, m, "an operator removes it")
+	return n.begin(f, m, "an operator removes the member")
 }
 
 func (n *nemesis) replaceMember(f *Fault) (string, func()) {
@@ -87,7 +87,7 @@ func (n *nemesis) replaceMember(f *Fault) (string, func()) {
 	if m == nil || !n.mayRemove(1) || !n.operate(f, toRemove(m), toAdd(m)) {
 		return "", nil
 	}
-	return n.begin(f, m, "an operator removes it, and adds it again with an empty disk")
+	return n.begin(f, m, "an operator removes the member and adds it back with an empty disk")
 }
 
 // replaceDisk is replaceMember after the member has lost its disk. All others must be there.
@@ -137,7 +137,7 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 	}
 	m.cond.destroyed, m.cond.downUntil = wiped, 1<<62
 	m.killAfter(0, nil)
-	return m, "its disk is lost; an operator removes it, and adds it again with an empty one"
+	return m, "the disk is lost; an operator removes the member and adds it back with an empty disk"
 }
 
 // pairsOfChanges is how many kinds of two changes at one time there are.
@@ -174,5 +174,5 @@ func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 	if removals > 0 && !n.mayRemove(removals) || !n.operate(f, a) || !n.operate(f, b) {
 		return "", nil
 	}
-	return fmt.Sprintf("two operators at one time: %s %s, and %s %s", a.Op, a.Addr, b.Op, b.Addr), nil
+	return fmt.Sprintf("two concurrent membership changes: %s %s and %s %s", a.Op, a.Addr, b.Op, b.Addr), nil
 }

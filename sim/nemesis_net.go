@@ -48,9 +48,9 @@ func (n *nemesis) isolate(f *Fault) (string, func()) {
 func (n *nemesis) oneWay(f *Fault) (string, func()) {
 	v := n.machine(f.Member).index
 	if f.N == 0 {
-		return "it receives nothing", n.cutAll(func(_, to int) bool { return to == v })
+		return "incoming traffic is dropped", n.cutAll(func(_, to int) bool { return to == v })
 	}
-	return "the others receive nothing from it", n.cutAll(func(from, _ int) bool { return from == v })
+	return "outgoing traffic is dropped", n.cutAll(func(from, _ int) bool { return from == v })
 }
 
 // split divides the members into two groups by the bits of N.
@@ -68,14 +68,14 @@ func (n *nemesis) split(f *Fault) (string, func()) {
 	if sides[0] == 0 || sides[1] == 0 {
 		return n.isolate(f)
 	}
-	return "these from the others:" + text, n.cutAll(func(from, to int) bool { return side(from) != side(to) })
+	return "separating from the rest:" + text, n.cutAll(func(from, to int) bool { return side(from) != side(to) })
 }
 
 // ring lets each member see a majority, but no two members the same one. Three members form a
 // chain.
 func (n *nemesis) ring(f *Fault) (string, func()) {
 	nodes := len(n.s.members)
-	return "each sees its neighbours only", n.cutAll(func(from, to int) bool {
+	return "each member can reach only its neighbors", n.cutAll(func(from, to int) bool {
 		apart := (from - to + nodes) % nodes
 		if nodes == 3 {
 			return (from+int(f.N))%3+(to+int(f.N))%3 == 1 // between the first two
@@ -88,7 +88,7 @@ func (n *nemesis) ring(f *Fault) (string, func()) {
 func (n *nemesis) bridge(f *Fault) (string, func()) {
 	v, nodes := n.machine(f.Member).index, len(n.s.members)
 	side := func(i int) int { return 2 * ((i - v + nodes) % nodes) / (nodes + 1) }
-	return "it alone sees both halves", n.cutAll(func(from, to int) bool { return from != v && to != v && side(from) != side(to) })
+	return "only this member can reach both halves", n.cutAll(func(from, to int) bool { return from != v && to != v && side(from) != side(to) })
 }
 
 // link returns the two ends of the link that a fault strikes.
@@ -116,7 +116,7 @@ func (n *nemesis) change(from, to *machine, set, unset func(c *condition)) func(
 // clog delays everything that is sent on one link.
 func (n *nemesis) clog(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("what it sends to %s waits", to.name),
+	return fmt.Sprintf("traffic to %s is held back", to.name),
 		n.clogged(from, to)
 }
 
@@ -151,7 +151,7 @@ func (n *nemesis) flaky(f *Fault) (string, func()) {
 
 func (n *nemesis) lossy(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("to %s: %d of 1000 segments are sent again", to.name, f.N),
+	return fmt.Sprintf("to %s: %d of 1000 segments are retransmitted", to.name, f.N),
 		n.change(from, to, func(c *condition) { c.LossPerMille = int(f.N) }, func(c *condition) { c.LossPerMille = 0 })
 }
 

@@ -46,7 +46,7 @@ func (n *nemesis) restoreKill(f *Fault) (string, func()) {
 		}
 		done()
 		w.hit(f)
-		w.log(leader.name, "trouble", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		w.log(leader.name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
 		leader.cond.downUntil = w.now + f.For/8
 		calls := f.N / 2
 		if step == restoreApplied {
@@ -54,7 +54,7 @@ func (n *nemesis) restoreKill(f *Fault) (string, func()) {
 		}
 		leader.killAfter(calls, nil)
 	}
-	return [...]string{"when a member is asked for a restore", "when it has applied a restore"}[at], done
+	return [...]string{"when a member receives a restore request", "after it applies a restore"}[at], done
 }
 
 // countRestoreProbes finds restores during which another leader was elected, and members that got the

@@ -11,18 +11,18 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	v, halfway := m.index, w.now+f.For*6/10
 	switch f.N {
 	case 1, 4:
-		return "clock stopped; it receives late answers, and the others receive nothing from it", n.lateAnswers(m, halfway, f.For)
+		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.lateAnswers(m, halfway, f.For)
 	case lateAsked, lateAsked + 1:
-		return "clock stopped; clients of its successor reach it, then late answers, and the others receive nothing from it",
+		return "clock stopped; it receives requests from its successor's clients and then delayed responses, and its outgoing traffic is dropped",
 			n.lateQuestions(m, f)
 	}
 	n.stall(m, f.For)
 	both := func(from, to int) bool { return from == v || to == v }
 	switch f.N {
 	case 0:
-		return "clock stopped; cut off", n.cutAll(both)
+		return "clock stopped; isolated", n.cutAll(both)
 	case 2:
-		return "clock stopped; cut off for a shorter time", n.until(halfway, n.cutAll(both))
+		return "clock stopped; briefly isolated", n.until(halfway, n.cutAll(both))
 	case metFresh, 10, 11:
 		late := w.now + f.For*78/100
 		mend, clients := n.cutAll(both), n.withoutClients(m, late+successorFirst)
@@ -30,12 +30,12 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 			mend()
 			n.delayConns(m, oldConns)
 		})
-		return "clock stopped; cut off, also from clients, for a shorter time", func() { members(); clients() }
+		return "clock stopped; briefly isolated from both members and clients", func() { members(); clients() }
 	}
 	members, clients := n.cutAll(both), n.cutClients(func(other *machine) bool { return other != m })
-	text := "clock stopped; cut off, and clients reach only this member"
+	text := "clock stopped; isolated, and clients can reach only this member"
 	if f.N == 5 {
-		members, text = n.until(halfway, members), "clock stopped; cut off for a shorter time, and clients reach only this member"
+		members, text = n.until(halfway, members), "clock stopped; briefly isolated, and clients can reach only this member"
 	}
 	return text, func() { members(); clients() }
 }

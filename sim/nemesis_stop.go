@@ -31,7 +31,7 @@ func (n *nemesis) stop(f *Fault) (string, func()) {
 	}
 	m.cond.onChange = ask
 	w.at(w.now+longestAim, ask)
-	return fmt.Sprintf("asked to stop at its next change, back in %v", time.Duration(f.For).Round(time.Millisecond)), nil
+	return fmt.Sprintf("told to shut down during its next write, and restarted after %v", time.Duration(f.For).Round(time.Millisecond)), nil
 }
 
 // longestAim is how long a stop waits for a change.
@@ -77,10 +77,10 @@ const stopWithin = 8_000_000_000
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
 		if m.proc != nil && m.cond.stopAsked > 0 && (m.node == nil || !m.node.held) { // a node that leaves may take longer
-			s.w.violate("%s: it was asked to stop, and has not ended", m.name)
+			s.w.violate("%s: did not exit after being told to shut down", m.name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos {
-			s.w.violate("%s: its member was removed, and has not ended", m.name)
+			s.w.violate("%s: did not exit after being removed from the cluster", m.name)
 		}
 	}
 }

@@ -64,11 +64,11 @@ func (t trouble) String() string {
 	}
 	who := "the leader"
 	if !t.leader {
-		who = "that member"
+		who = "the affected member"
 	}
-	how := map[way]string{killed: "is killed", withoutPower: "loses its power", cutOff: "is cut off"}[t.way]
+	how := map[way]string{killed: "is killed", withoutPower: "loses power", cutOff: "is isolated"}[t.way]
 	when := map[memberStep]string{
-		stepAsked: "when the operator asks", stepTable: "when the table has changed",
+		stepAsked: "when the operator sends the request", stepTable: "when the member table changes",
 		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
 	}[t.at]
 	return fmt.Sprintf("; %s %s %s", who, how, when)
@@ -88,7 +88,7 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 		if change.at != step || m == nil || n.member(&Fault{Member: m.name}) == nil || m.isForeign() {
 			continue
 		}
-		n.s.w.log(m.name, "trouble", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
+		n.s.w.log(m.name, "fault", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
 		n.goWrong(change, m)
 		change.at = 0
 	}

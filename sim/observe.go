@@ -48,7 +48,7 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedAccess(p, b)
 	}
 	if err != nil {
-		w.violate("%s: a note that cannot be read: %v", p.m.name, err)
+		w.violate("%s: cannot parse a note: %v", p.m.name, err)
 	}
 }
 
@@ -66,7 +66,7 @@ func (w *world) notedRole(p *process, text string) error {
 	w.mixedRole(p, r.State)
 	w.timeline.line(p.local, p.m.name, r.State, fmt.Sprintf("term %d", r.Term))
 	if p.m.cond.destroyed == wiped {
-		w.violate("%s: its disk was wiped, and yet it takes part again, as %s of term %d", p.m.name, r.State, r.Term)
+		w.violate("%s: rejoined the cluster as %s in term %d although its disk was wiped", p.m.name, r.State, r.Term)
 	}
 	switch {
 	case r.State == "leader":
@@ -87,7 +87,7 @@ func (w *world) notedProbe(p *process, name string) error {
 		return nil
 	}
 	if !slices.Contains(replica.Probes(), replica.Probe(name)) && name != string(replica.ProbeFeatureLevel) {
-		return fmt.Errorf("probe %.64q: there is none such", name)
+		return fmt.Errorf("unknown probe %.64q", name)
 	}
 	w.reached(name)
 	w.timeline.line(p.local, p.m.name, "probe", name)
@@ -135,11 +135,11 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	c.Events = jepsen.EventsOf(a.Events, a.Swapped)
 	w.commits = append(w.commits, c)
 	if a.Swapped != nil {
-		what := "restored that of"
+		what := "restored the store from"
 		if a.Swapped.Table != "" {
-			what = "restored table " + a.Swapped.Table + " of"
+			what = "restored table " + a.Swapped.Table + " from"
 		}
-		w.timeline.line(p.local, p.m.name, "archive", fmt.Sprintf("%s X-Etcd-Index %d, as index %d", what, a.Swapped.From, a.Swapped.Index))
+		w.timeline.line(p.local, p.m.name, "archive", fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
 		w.onRestore(restoreApplied, p.m)
 	}
 	w.mixedCommit(p, c.Restored)
@@ -153,7 +153,7 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	}
 	a.Member, a.Life, a.At = p.m.name, p.m.incarnation, p.local
 	if !slices.ContainsFunc(w.access, func(known jepsen.Access) bool { return known.Is.Revision >= a.Is.Revision }) {
-		w.timeline.line(p.local, p.m.name, "rights", a.Summary())
+		w.timeline.line(p.local, p.m.name, "auth", a.Summary())
 	}
 	if p.m.cond.onRevoke != nil && slices.ContainsFunc(w.access, func(known jepsen.Access) bool {
 		return known.Is.Revision+1 == a.Is.Revision && revokes(&known.Is, &a.Is)

@@ -25,9 +25,9 @@ const (
 
 var (
 	// ErrOptions is wrapped by errors about invalid options.
-	ErrOptions = errors.New("bad option")
+	ErrOptions = errors.New("invalid option")
 	// ErrModule is wrapped by errors about a guest module that cannot be run.
-	ErrModule = errors.New("bad module")
+	ErrModule = errors.New("invalid module")
 )
 
 // Options describes a run. Seed, Nodes, Duration, Workloads, Faults, Formation, Schedule, OpsPerSecond, Pace,
@@ -84,53 +84,53 @@ type Options struct {
 func (o *Options) check() error {
 	switch {
 	case len(o.Module) == 0 || len(o.Module) > MaxModuleBytes:
-		return fmt.Errorf("%w: %d bytes; expect 1 to %d", ErrModule, len(o.Module), MaxModuleBytes)
+		return fmt.Errorf("%w: the size is %d bytes; expected 1 to %d", ErrModule, len(o.Module), MaxModuleBytes)
 	case len(o.Before) > MaxModuleBytes:
-		return fmt.Errorf("%w: of the earlier version: %d bytes; expect %d at most", ErrModule, len(o.Before), MaxModuleBytes)
+		return fmt.Errorf("%w: the earlier version is %d bytes; expected at most %d", ErrModule, len(o.Before), MaxModuleBytes)
 	case o.Decisions != nil && o.Decisions.Mixed() && len(o.Before) == 0:
-		return fmt.Errorf("%w: before: none, and the log has members of an earlier version; give its module, %s", ErrOptions, o.Decisions.Before)
+		return fmt.Errorf("%w: before: the log includes members of an earlier version; provide module %s", ErrOptions, o.Decisions.Before)
 	case o.UntilStep > 0 && o.Log != nil:
-		return fmt.Errorf("%w: decision log: the run is to stop at step %d, and a log is of a whole one; leave out one of the two", ErrOptions, o.UntilStep)
+		return fmt.Errorf("%w: decision log: a log covers a complete run, but this run stops at step %d; omit one of the two options", ErrOptions, o.UntilStep)
 	case o.Engine != nil && (o.Engine.lost || !o.Engine.Runs(o)):
-		return fmt.Errorf("%w: engine: it is of the module %s, or lost; make one of the modules to be run", ErrOptions, o.Engine.module.hash)
+		return fmt.Errorf("%w: engine: it was created for module %s or is no longer usable; create an engine for the modules of this run", ErrOptions, o.Engine.module.hash)
 	case o.Decisions != nil:
 		return o.Decisions.check()
 	case o.Nodes < MinNodes || o.Nodes > MaxNodes:
-		return fmt.Errorf("%w: nodes: %d; choose %d to %d", ErrOptions, o.Nodes, MinNodes, MaxNodes)
+		return fmt.Errorf("%w: nodes: %d; must be between %d and %d", ErrOptions, o.Nodes, MinNodes, MaxNodes)
 	case o.Duration < MinDuration || o.Duration > MaxDuration:
-		return fmt.Errorf("%w: duration: %v; choose %v to %v", ErrOptions, o.Duration, MinDuration, MaxDuration)
+		return fmt.Errorf("%w: duration: %v; must be between %v and %v", ErrOptions, o.Duration, MinDuration, MaxDuration)
 	}
 	if o.Pace < 0 || o.Pace > MaxPace {
-		return fmt.Errorf("%w: %v between faults; choose up to %v", ErrOptions, o.Pace, MaxPace)
+		return fmt.Errorf("%w: %v between faults; must be at most %v", ErrOptions, o.Pace, MaxPace)
 	}
 	if o.OpsPerSecond < 0 || o.OpsPerSecond > maxOpsPerSecond {
-		return fmt.Errorf("%w: %d operations a second; choose up to %d", ErrOptions, o.OpsPerSecond, maxOpsPerSecond)
+		return fmt.Errorf("%w: %d operations per second; must be at most %d", ErrOptions, o.OpsPerSecond, maxOpsPerSecond)
 	}
 	if len(o.Workloads) > maxWorkloads {
-		return fmt.Errorf("%w: workloads: %d of them; choose up to %d", ErrOptions, len(o.Workloads), maxWorkloads)
+		return fmt.Errorf("%w: %d workloads; must be at most %d", ErrOptions, len(o.Workloads), maxWorkloads)
 	}
 	for _, name := range o.Workloads {
 		if !slices.Contains(workloadNames(), name) {
-			return fmt.Errorf("%w: workload: %q; choose of %s", ErrOptions, name, strings.Join(workloadNames(), " "))
+			return fmt.Errorf("%w: workload: %q; valid values: %s", ErrOptions, name, strings.Join(workloadNames(), " "))
 		}
 	}
 	if s := o.Schedule; s != "" && s != ScheduleUniform && s != SchedulePriority {
-		return fmt.Errorf("%w: schedule: %q; choose of %s %s", ErrOptions, s, ScheduleUniform, SchedulePriority)
+		return fmt.Errorf("%w: schedule: %q; use %s or %s", ErrOptions, s, ScheduleUniform, SchedulePriority)
 	}
 	for _, name := range o.Faults {
 		if faultKind(name) == nil {
-			return fmt.Errorf("%w: fault: %q; choose of %s", ErrOptions, name, strings.Join(FaultKinds(), " "))
+			return fmt.Errorf("%w: fault: %q; valid values: %s", ErrOptions, name, strings.Join(FaultKinds(), " "))
 		}
 		if !faultKind(name).fits(o.Formation != "") {
-			return fmt.Errorf("%w: fault: %q does not fit formation %q; see docs/simulator.md", ErrOptions, name, o.Formation)
+			return fmt.Errorf("%w: fault: %q is not compatible with formation %q; see docs/simulator.md", ErrOptions, name, o.Formation)
 		}
 	}
 	switch {
 	case o.Formation == "":
 	case !slices.Contains(FormationModes(), o.Formation):
-		return fmt.Errorf("%w: formation: %q; choose of %s", ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
+		return fmt.Errorf("%w: formation: %q; valid values: %s", ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
 	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 || slices.Contains(o.Workloads, jepsen.RightsWorkload):
-		return fmt.Errorf("%w: formation: it needs clients without users, and a single version; change the workloads, or leave out the earlier version", ErrOptions)
+		return fmt.Errorf("%w: formation: not supported with authenticated clients or mixed versions; change the workloads, or omit the earlier version", ErrOptions)
 	}
 	return nil
 }

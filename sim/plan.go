@@ -391,7 +391,7 @@ func (p *Plan) Lines() []string {
 		fmt.Sprintf("fsync=%v..%v wall-offset=±%v rate=±%dppm", d(p.SyncMinNanos), d(p.SyncMaxNanos), d(p.WallOffsetNanos), p.RatePPM),
 		fmt.Sprintf("election=%v tick=%v ring=%d snapshot=%d entries trailing=%d bytes segment=%d bytes",
 			k.ElectionTimeout, k.Tick, k.HistoryEvents, k.SnapshotEntries, k.TrailingBytes, k.SegmentBytes),
-		fmt.Sprintf("workloads=%s at %d operations a second, timeout=%v bulk=%d bytes",
+		fmt.Sprintf("workloads=%s at %d operations per second, timeout=%v bulk=%d bytes",
 			strings.Join(work, ","), p.OpsPerSecond, d(p.TimeoutNanos), p.BulkBytes),
 		fmt.Sprintf("quiet=%v end=%v schedule=%v", d(p.QuietAtNanos), d(p.EndNanos), p.scheduled()),
 	}
@@ -399,7 +399,7 @@ func (p *Plan) Lines() []string {
 		lines = append(lines, p.Formation.String())
 	}
 	if p.RoundNanos > 0 {
-		lines = append(lines, fmt.Sprintf("clients begin their operations together, every %v", d(p.RoundNanos)))
+		lines = append(lines, fmt.Sprintf("clients start operations in bursts, every %v", d(p.RoundNanos)))
 	}
 	if p.Spares > 0 {
 		lines = append(lines, fmt.Sprintf("spare machines=%d", p.Spares))
@@ -411,13 +411,13 @@ func (p *Plan) Lines() []string {
 		lines = append(lines, fmt.Sprintf("quota=%d bytes", k.QuotaBytes))
 	}
 	if p.LongestValues {
-		lines = append(lines, "a few values as long as the limit, and one byte longer")
+		lines = append(lines, "some values are at the size limit or one byte over it")
 	}
 	if p.Restores {
 		lines = append(lines, "clients restore snapshots")
 	}
 	if p.Backups {
-		lines = append(lines, "clients back up tables and restore them")
+		lines = append(lines, "clients back up and restore tables")
 	}
 	if p.ClientWindow > 0 {
 		lines = append(lines, fmt.Sprintf("client-window=%d bytes", p.ClientWindow))
@@ -432,10 +432,10 @@ func (p *Plan) Lines() []string {
 func (p *Plan) scheduled() string {
 	text := p.Priorities.String()
 	if p.Punctual {
-		text += ", nobody late"
+		text += ", no delayed wake-ups"
 	}
 	if p.WorkTakesTime {
-		text += ", work takes time"
+		text += ", computation takes virtual time"
 	}
 	return text
 }

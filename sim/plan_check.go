@@ -44,26 +44,26 @@ type bound struct {
 func (p *Plan) check() error {
 	for _, b := range append(p.bounds(), p.formationBounds()...) {
 		if b.is < b.lo || b.is > b.hi {
-			return fmt.Errorf("%w: plan: %s: %d; expect %d to %d", ErrDecisions, b.name, b.is, b.lo, b.hi)
+			return fmt.Errorf("%w: plan: %s: %d is out of range; expected %d to %d", ErrDecisions, b.name, b.is, b.lo, b.hi)
 		}
 	}
 	if len(p.Workloads) > maxWorkloads {
-		return fmt.Errorf("%w: plan: workloads: %d of them; expect %d at most", ErrDecisions, len(p.Workloads), maxWorkloads)
+		return fmt.Errorf("%w: plan: got %d workloads; expected at most %d", ErrDecisions, len(p.Workloads), maxWorkloads)
 	}
 	for _, w := range p.Workloads {
 		if !slices.Contains(workloadNames(), w.Name) || w.Clients < 1 || w.Clients > maxClients {
-			return fmt.Errorf("%w: plan: workload %q with %d clients; expect a known one with 1 to %d", ErrDecisions, w.Name, w.Clients, maxClients)
+			return fmt.Errorf("%w: plan: workload %q with %d clients; expected a known workload with 1 to %d clients", ErrDecisions, w.Name, w.Clients, maxClients)
 		}
 	}
 	if err := errors.Join(p.checkUpgrades(), p.checkLimits(), p.checkFormation()); err != nil {
 		return err
 	}
 	if len(p.Skips) > maxSkips {
-		return fmt.Errorf("%w: plan: skips: %d of them; expect %d at most", ErrDecisions, len(p.Skips), maxSkips)
+		return fmt.Errorf("%w: plan: got %d skips; expected at most %d", ErrDecisions, len(p.Skips), maxSkips)
 	}
 	for _, s := range p.Skips {
 		if s.Client < 0 || s.Client >= maxWorkloads*maxClients || s.From < 0 || s.To <= s.From || s.To > maxOperations {
-			return fmt.Errorf("%w: plan: skip of client %d from %d to %d; expect a client of the plan and operations in order, up to %d",
+			return fmt.Errorf("%w: plan: invalid skip for client %d from %d to %d; expected a client in the plan and an ascending range of operations up to %d",
 				ErrDecisions, s.Client, s.From, s.To, maxOperations)
 		}
 	}

@@ -65,7 +65,7 @@ func TestRecordingBeginsAnew(t *testing.T) {
 // A fault that waits for an event has no hits before it. Unknown IDs are ignored.
 func TestRecordingOfAnArmedFault(t *testing.T) {
 	rec := &Recording{}
-	rec.struck(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after it works on /log/")
+	rec.struck(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
 	assert.Empty(t, rec.Faults[0].Hits)
 	rec.hit(3, 25)
 	rec.hit(4, 30)

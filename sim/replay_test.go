@@ -35,7 +35,7 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 		rep := play(c.recorded, c.now)
 		assert.Equal(t, c.want, rep.Verdict, "%q, then %q", c.recorded, c.now)
 		if c.want == VerdictOK {
-			assert.Contains(t, rep.Detail, "made by commit "+c.recorded+", and this is "+c.now)
+			assert.Contains(t, rep.Detail, "recorded at commit "+c.recorded+", and the simulator at commit "+c.now)
 			assert.Contains(t, rep.Detail, "checked: ", "and what it was before")
 		}
 	}
@@ -50,7 +50,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 		o.Nodes, o.Duration, o.Decisions = 3, MinDuration, d
 		_, err := Run(t.Context(), o)
 		require.ErrorIs(t, err, ErrOptions)
-		assert.ErrorContains(t, err, "stop at step 100")
+		assert.ErrorContains(t, err, "stops at step 100")
 	}
 	assert.Zero(t, log.Len())
 }

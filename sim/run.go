@@ -10,7 +10,7 @@ import (
 
 // ErrWallTime is the cause with which to cancel the context of a run when its real time is up. Run
 // then returns VerdictTimeout.
-var ErrWallTime = errors.New("wall time is up")
+var ErrWallTime = errors.New("real-time limit exceeded")
 
 // ErrUntested is wrapped by the error of a run without findings in which no member applied
 // anything. Its seed has tested nothing.
@@ -81,7 +81,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.hash, t.diverged, w.counts, w.now
 	rep.Counts.Steps = t.count
 	if errors.Is(err, ErrWallTime) {
-		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time stood at %v", time.Duration(w.now))
+		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time had reached %v", time.Duration(w.now))
 		return rep, nil
 	}
 	if err = errors.Join(err, w.timeline.err); err != nil {
@@ -110,12 +110,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 // That is an error only if the same simulator made the log.
 func (rep *Report) checkReplay(d *Decisions, commit string) {
 	if d.fromOtherSources(commit) {
-		note := fmt.Sprintf("the log's run had the hash 0x%016x; it was made by commit %s, and this is %s, whose host may behave differently", d.Hash, d.Commit, commit)
+		note := fmt.Sprintf("the recorded run had hash 0x%016x; it was recorded at commit %s, and the simulator at commit %s may behave differently", d.Hash, d.Commit, commit)
 		rep.Detail = strings.TrimPrefix(rep.Detail+"\n"+note, "\n")
 		return
 	}
 	rep.Verdict, rep.Fired = VerdictNondeterminism, "replay"
-	rep.Detail = fmt.Sprintf("the log's run had the hash 0x%016x, and nothing in it was changed", d.Hash)
+	rep.Detail = fmt.Sprintf("the recorded run had hash 0x%016x, and the log has not been edited", d.Hash)
 }
 
 // decide returns the plan and the faults of a run: drawn from the options, or read from a log.

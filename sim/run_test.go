@@ -44,7 +44,7 @@ func TestVerdicts(t *testing.T) {
 				assert.Positive(t, rep.Counts.Kills, "choose another seed")
 				assert.Positive(t, rep.Counts.Partitions, "choose another seed")
 				assert.Greater(t, rep.OK, 100)
-				for _, what := range []string{"start", "leader", "isolate", "mend", "killed", "restart", "quiet"} {
+				for _, what := range []string{"start", "leader", "isolate", "heal", "killed", "restart", "quiet"} {
 					assert.Contains(t, timeline.String(), what)
 				}
 			}
@@ -110,7 +110,7 @@ func TestUntilStep(t *testing.T) {
 	rep, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, rep.Counts.Steps, uint64(20_000))
-	assert.Contains(t, timeline.String(), "stands")
+	assert.Contains(t, timeline.String(), "  state  ")
 	assert.Contains(t, rep.Detail, "stopped at step")
 }
 

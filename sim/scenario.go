@@ -173,7 +173,7 @@ func (s *scenario) ended(m *machine, e end) {
 		w.at(max(w.now+1_000_000, m.cond.downUntil), func() { s.startIfDown(m) })
 		return
 	case (m.membership.outside || m.membership.waits) && e.exited && e.code == 1:
-		w.log(m.name, "left", "its member was removed")
+		w.log(m.name, "left", "the member was removed from the cluster")
 		m.cond.downUntil = 1 << 62
 		return
 	case m.membership.joins > 0 && !w.tookPart(m) && e.exited && e.code == 1: // it got no answer in time
@@ -186,14 +186,14 @@ func (s *scenario) ended(m *machine, e end) {
 		w.crash(m, e.text)
 		return
 	case m.cond.destroyed == rotten && w.tookPart(m):
-		w.violate("%s: it took part with flipped bits on its disk, and then died of them: %s", m.name, strings.Join(m.output.last, " | "))
+		w.violate("%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s", m.name, strings.Join(m.output.last, " | "))
 		return
 	}
 	w.counts.Refusals++
 	if m.cond.destroyed == rotten {
 		w.reached(probeRotFound)
 	}
-	w.log(m.name, "excused", "because of "+m.cond.excuse)
+	w.log(m.name, "excused", "caused by "+m.cond.excuse)
 	if m.cond.destroyed != "" {
 		m.cond.downUntil = 1 << 62 // an operator would remove it from the cluster
 		return
@@ -214,7 +214,7 @@ func (w *world) tookPart(m *machine) bool {
 
 // endFaults ends phase one.
 func (s *scenario) endFaults() {
-	s.w.log("all", "quiet", "phase two: no faults from here on")
+	s.w.log("all", "quiet", "quiet period: no more faults are injected")
 	s.mend()
 }
 

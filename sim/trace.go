@@ -131,7 +131,7 @@ func (t *Trace) has(step, hash uint64) bool {
 // its end.
 func (t *trace) close() error {
 	if t.against != nil && t.diverged == nil && uint64(len(t.against.steps)) != t.count {
-		t.diverged = &Divergence{Step: t.count + 1, Process: "the run", Call: "ended, while the run it was held against went on"}
+		t.diverged = &Divergence{Step: t.count + 1, Process: "the run", Call: "ended before the run that it was compared with"}
 	}
 	if t.log == nil {
 		return nil

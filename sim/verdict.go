@@ -26,7 +26,7 @@ const checkLimit = 4 * time.Second
 func (w *world) evaluate(rep *Report, finished bool) error {
 	history, err := jepsen.ReadHistory(bytes.NewReader(w.history))
 	if err != nil {
-		return fmt.Errorf("read the clients' history: %w", err)
+		return fmt.Errorf("read client history: %w", err)
 	}
 	rep.count(history)
 	w.recording.history(history)
@@ -66,14 +66,14 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	case red.Checker != "":
 		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, red.Checker, findings(red)
 	case w.stopped:
-		rep.Verdict, rep.Detail = VerdictOK, fmt.Sprintf("stopped at step %d; nothing is wrong so far", w.trace.count)
+		rep.Verdict, rep.Detail = VerdictOK, fmt.Sprintf("stopped at step %d; no violations so far", w.trace.count)
 	case stuck != "":
 		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, "progress", stuck
 	case len(late) > 0:
 		rep.Verdict, rep.Fired = VerdictTimeout, FiredLimit
-		rep.Detail = fmt.Sprintf("no verdict in time by: %s; choose a shorter duration", strings.Join(late, ", "))
+		rep.Detail = fmt.Sprintf("checkers timed out: %s; use a shorter duration", strings.Join(late, ", "))
 	case len(w.commits) == 0 && !w.toys:
-		return fmt.Errorf("%w: no member applied anything; choose another module", ErrUntested)
+		return fmt.Errorf("%w: no member applied any entry; check that the module is a Holdfast guest", ErrUntested)
 	default:
 		rep.Verdict, rep.Detail = VerdictOK, checked(rep.Checks)
 	}
@@ -196,7 +196,7 @@ func checked(list []jepsen.Result) string {
 // back through each member whose disk was not destroyed.
 func (w *world) progress(history jepsen.History, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
-		return fmt.Sprintf("clients did not finish within %v of the end", time.Duration(finishWithin))
+		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishWithin))
 	}
 	if len(w.plan.Workloads) == 0 {
 		return ""
@@ -220,7 +220,7 @@ func (w *world) lackOfWrites(history jepsen.History) string {
 	}
 	quietAt := time.Duration(w.plan.QuietAtNanos)
 	if wrote < 0 {
-		return fmt.Sprintf("no write was confirmed after %v, when all was healed", quietAt)
+		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
 	}
 	within := progressWithin
 	for _, m := range w.machines {
@@ -229,7 +229,7 @@ func (w *world) lackOfWrites(history jepsen.History) string {
 		}
 	}
 	if took := time.Duration(wrote) - quietAt; took > within {
-		return fmt.Sprintf("the first write after %v, when all was healed, was confirmed only %v later; expect %v at most", quietAt, took, within)
+		return fmt.Sprintf("all faults were healed at %v, but the first write was acknowledged %v later; expected at most %v", quietAt, took, within)
 	}
 	return ""
 }
@@ -274,7 +274,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 	}
 	quietAt := time.Duration(w.plan.QuietAtNanos)
 	if tried != "" && !wrote {
-		return fmt.Sprintf("the last write, of %s, was confirmed by nobody, long after %v, when all was healed", tried, quietAt)
+		return fmt.Sprintf("the final write of %s was not acknowledged by any member, long after all faults were healed at %v", tried, quietAt)
 	}
 	for _, m := range w.machines {
 		if m.endsItself || m.absent() {
@@ -282,7 +282,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 		}
 		for _, r := range asked {
 			if r.member = clientURL(m); !confirmed[r] {
-				return fmt.Sprintf("the %s of %s was not confirmed by %s after %v, when all was healed", r.op, r.key, m.name, quietAt)
+				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v", r.op, r.key, m.name, quietAt)
 			}
 		}
 	}

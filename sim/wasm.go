@@ -35,7 +35,7 @@ const (
 )
 
 // errOtherForm says that a module is damaged, or not as Go writes one.
-var errOtherForm = errors.New("not in Go's form")
+var errOtherForm = errors.New("not a module built by the Go toolchain")
 
 // wasmReader reads parts of a module. After its first error it returns zero values only.
 type wasmReader struct {

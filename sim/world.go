@@ -212,7 +212,7 @@ func (w *world) log(who, what, detail string) { w.timeline.line(w.now, who, what
 func (w *world) crash(m *machine, text string) {
 	w.crashes = append(w.crashes, m.name+": "+text)
 	for _, line := range m.output.last {
-		w.timeline.line(w.now, m.name, "last words", line)
+		w.timeline.line(w.now, m.name, "output", line)
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 func self(command string) ([]string, error) {
 	path, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the current executable: %w", err)
 	}
 	return []string{path, command}, nil
 }
@@ -28,18 +28,18 @@ func self(command string) ([]string, error) {
 func floorsCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "floors",
-		Usage: "compare Holdfast under load with etcd, where each ratio has a bound",
-		Description: `Starts both, with one member and with three, and measures each row of a table in slices
-that take turns. Prints the ratios: median, least and greatest. Fails if one is beyond
-its bound, or was not measured.`,
+		Usage: "compare Holdfast with etcd under load and check the ratios against thresholds",
+		Description: `Starts both stores, first with one member and then with three, and measures each benchmark
+in alternating time slices. Prints the median, minimum, and maximum ratio. Fails if a ratio
+misses its threshold or could not be measured.`,
 		Flags: []cli.Flag{
-			program.Text("against", "etcd", "daemon to compare with: `FILE` of an etcd with the v2 API, a consul, or an earlier holdfast"),
-			&cli.FloatFlag{Name: "least", Usage: "`RATIO` that every row must reach instead of its own floor, with an earlier holdfast as --against"},
-			program.Text("only", "", "the rows whose name contains `TEXT`, such as \"PUT, 1 members\""),
-			&cli.BoolFlag{Name: "tls", Usage: "let the clients of both use TLS"},
-			&cli.BoolFlag{Name: "users", Usage: "let the clients of Holdfast name a user with a password"},
-			program.Int("slices", 9, floors.MinSlices, floors.MaxSlices, "`NUMBER` of slices of each store for a row"),
-			program.Duration("slice", 2*time.Second, floors.MinSlice, floors.MaxSlice, "`TIME` of a slice"),
+			program.Text("against", "etcd", "executable `FILE` to compare with: etcd with the v2 API, consul, or an earlier holdfast"),
+			&cli.FloatFlag{Name: "least", Usage: "minimum `RATIO` for all benchmarks, replacing their own thresholds; use it when --against is an earlier holdfast"},
+			program.Text("only", "", "run only benchmarks whose name contains `TEXT`, such as \"PUT, 1 members\""),
+			&cli.BoolFlag{Name: "tls", Usage: "use TLS for client connections to both stores"},
+			&cli.BoolFlag{Name: "users", Usage: "authenticate Holdfast's clients with a user name and password"},
+			program.Int("slices", 9, floors.MinSlices, floors.MaxSlices, "`NUMBER` of time slices per store and benchmark"),
+			program.Duration("slice", 2*time.Second, floors.MinSlice, floors.MaxSlice, "`DURATION` of each time slice"),
 		},
 		Others: []string{"against"},
 		Do: func(ctx context.Context, r *experiment.Run) error {
@@ -63,15 +63,15 @@ its bound, or was not measured.`,
 func steadyCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:        "steady",
-		Usage:       "write to three members at full speed, and fail if their leader changes",
-		Description: "256 clients PUT through the leader; the term of every member is read each second.",
-		Flags:       []cli.Flag{program.Duration("for", 5*time.Minute, time.Second, time.Hour, "`TIME` to write")},
+		Usage:       "write to a three-member cluster at full speed and check that the leader does not change",
+		Description: "Runs 256 clients that send PUT requests to the leader, and reads the term of every member\nonce per second.",
+		Flags:       []cli.Flag{program.Duration("for", 5*time.Minute, time.Second, time.Hour, "`DURATION` of the test")},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			s, err := floors.KeepWriting(ctx, floors.Config{Ours: r.Program, Dir: r.Dir, Progress: r.Progress}, r.Duration("for"))
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(r.Out, "%.0f writes a second; terms told: %v, in %d looks over %v\n",
+			fmt.Fprintf(r.Out, "%.0f writes per second; observed terms %v in %d samples over %v\n",
 				s.Load.Targets[0].PerSecond.Median, s.Terms, s.Looks, r.Duration("for"))
 			return s.Err()
 		},
@@ -81,15 +81,15 @@ func steadyCommand() *cli.Command {
 func versusCommand() *cli.Command {
 	return sideBySide(experiment.Experiment{
 		Name:  "versus",
-		Usage: "compare a killed leader, an empty start and a million keys with etcd 3.6",
-		Description: `Starts both with their default settings and measures in turns. Prints the medians, the
-least and greatest values, and the ratio of the medians. Fails if a ratio is above its
-bound, or was not measured.`,
+		Usage: "compare failover, startup, and a store of a million keys with etcd 3.6",
+		Description: `Starts both stores with their default settings and measures them alternately. Prints the
+median, minimum, and maximum values and the ratio of the medians. Fails if a ratio exceeds
+its threshold or could not be measured.`,
 		Flags: []cli.Flag{
-			program.Text("against", "bin/etcd36", "daemon to compare with: etcd `FILE` of \"make etcd36\", or another holdfast"),
-			program.Names("only", versus.Parts, "the `PARTS` to run"),
-			program.Int("rounds", 20, 1, versus.MaxRounds, "`NUMBER` of kills and of empty starts of each"),
-			program.Int("keys", 1_000_000, 1, versus.MaxKeys, "`NUMBER` of keys with values of 256 bytes"),
+			program.Text("against", "bin/etcd36", "executable `FILE` to compare with: the etcd built by \"make etcd36\", or another holdfast"),
+			program.Names("only", versus.Parts, "`PARTS` of the benchmark to run"),
+			program.Int("rounds", 20, 1, versus.MaxRounds, "`NUMBER` of leader kills and of empty starts per store"),
+			program.Int("keys", 1_000_000, 1, versus.MaxKeys, "`NUMBER` of keys, each with a 256-byte value"),
 		},
 	}, versus.Run)
 }
@@ -97,16 +97,16 @@ bound, or was not measured.`,
 func returningCommand() *cli.Command {
 	return sideBySide(experiment.Experiment{
 		Name:  "returning",
-		Usage: "compare returning members and followers with those of etcd 3.4",
-		Description: `Starts clusters of three of both, kills a follower, and measures the time from its
-next start until it answers a read and until a commit that needs it. Also measures the
-time until followers see a single write, and the cost of an idle cluster. Fails if a
-line of the table is beyond its bound, or was not measured.`,
+		Usage: "compare follower recovery and replication latency with etcd 3.4",
+		Description: `Starts a three-member cluster of each store, kills a follower, and restarts it. Measures the
+time until the follower serves a read and until it takes part in a commit. Also measures how
+long a write takes to reach the followers, and the resource usage of an idle cluster. Fails
+if a result misses its threshold or could not be measured.`,
 		Flags: []cli.Flag{
-			program.Text("against", "etcd", "daemon to compare with: etcd `FILE`, or another holdfast"),
-			program.Names("only", versus.ReturnParts, "the `PARTS` to run"),
-			program.Int("rounds", 3, 1, versus.MaxRounds, "`NUMBER` of times for each time away, and with keys to catch up"),
-			program.Int("keys", 100_000, 1, versus.MaxKeys, "`NUMBER` of keys to catch up"),
+			program.Text("against", "etcd", "executable `FILE` to compare with: etcd or another holdfast"),
+			program.Names("only", versus.ReturnParts, "`PARTS` of the benchmark to run"),
+			program.Int("rounds", 3, 1, versus.MaxRounds, "`NUMBER` of repetitions for each downtime and for the catch-up test"),
+			program.Int("keys", 100_000, 1, versus.MaxKeys, "`NUMBER` of keys that the follower must catch up on"),
 		},
 	}, versus.Return)
 }

@@ -20,14 +20,14 @@ import (
 func curvesCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "curves",
-		Usage: "measure how cost grows with keys, connections, watches and values",
-		Description: `Loads a member at increasing places along each axis. Prints tables in Markdown, and
-whether the member's CPU time per operation grows too much. All of it takes about ten
-minutes.`,
+		Usage: "measure how resource usage scales with keys, connections, watches, and value size",
+		Description: `Runs a load against one member at increasing points on each axis. Prints Markdown tables and
+checks that the member's CPU time per operation does not grow too quickly. A full run takes
+about ten minutes.`,
 		Flags: []cli.Flag{
-			program.Names("only", curves.Names, "the `AXES` to measure"),
-			program.Text("json", "", "`FILE` that takes all figures"),
-			program.Text("svg", "", "`DIRECTORY` that takes the charts"),
+			program.Names("only", curves.Names, "`AXES` to measure"),
+			program.Text("json", "", "write all results to `FILE`"),
+			program.Text("svg", "", "write the charts to `DIRECTORY`"),
 		},
 		Do: measureCurves,
 	}.Command()
@@ -63,7 +63,7 @@ func measureCurves(ctx context.Context, r *experiment.Run) error {
 		}
 	}
 	if len(red) > 0 {
-		return fmt.Errorf("%d costs grow otherwise than they may: %s; measure again on a quiet machine, then profile the daemon", len(red), strings.Join(red, "; "))
+		return fmt.Errorf("%d costs scale worse than allowed: %s; repeat the measurement on an idle machine, then profile the daemon", len(red), strings.Join(red, "; "))
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 func bareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "bare", Hidden: true, ArgsUsage: "URL",
-		Usage: "serve the answer of the store at URL to a GET for every request, with a bare HTTP server",
-		Flags: []cli.Flag{program.Text("listen", "127.0.0.1:0", "`HOST:PORT` to serve on")},
+		Usage: "run a minimal HTTP server that returns a copy of the GET response from URL for every request",
+		Flags: []cli.Flag{program.Text("listen", "127.0.0.1:0", "`HOST:PORT` to listen on")},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "the URL of a store")
 			if err != nil {
@@ -35,7 +35,7 @@ func bareCommand() *cli.Command {
 func parkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "park", Hidden: true, ArgsUsage: "URL FIRST COUNT",
-		Usage: "keep idle watches open for the command curves until the standard input ends",
+		Usage: "hold idle watches open for the curves command until standard input is closed",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 3, 3, "URL", "FIRST", "COUNT")
 			if err != nil {

@@ -38,7 +38,7 @@ func TestLoad(t *testing.T) {
 	assert.Contains(t, stdout, `"of": "a"`)
 	code, _, stderr = call(t, append(twice, "999")...)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "below the floor: get, 64 connections: a/b, ops per second: the median ratio ")
+	assert.Contains(t, stderr, "below the threshold: get, 64 connections: a/b, ops per second: the median ratio ")
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -48,8 +48,8 @@ func TestLoad(t *testing.T) {
 	assert.Len(t, names, 2)
 	code, _, stderr = call(t, append(short, "--target", "a="+store, "--pid", "a=1073741824")...)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "the processes of --pid must run until the end")
+	assert.Contains(t, stderr, "the processes given with --pid must keep running")
 	code, _, stderr = call(t, append(short, "--target", store, "--html", "no/page.html")...)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "no/page.html: no such file or directory; name a file that can be written")
+	assert.Contains(t, stderr, "no/page.html: no such file or directory; specify a writable file")
 }

@@ -37,7 +37,7 @@ func loadStores(ctx context.Context, cmd *cli.Command) error {
 	})
 	report.Version = program.Version
 	if report.Interrupted {
-		fmt.Fprintln(cmd.ErrWriter, "holdfast-bench: interrupted; the results cover what was measured until then")
+		fmt.Fprintln(cmd.ErrWriter, "holdfast-bench: interrupted; the results are partial")
 	}
 	if len(report.Runs) > 0 {
 		printErr = cmp.Or(printErr, o.writeReports(out, report))
@@ -45,9 +45,9 @@ func loadStores(ctx context.Context, cmd *cli.Command) error {
 	var unusable *load.UnusableError
 	switch {
 	case errors.As(err, &unusable):
-		return fmt.Errorf("%s: %w; is the store running? name its client address with --target or --against", unusable.Target, err)
+		return fmt.Errorf("%s: %w; check that the store is running and that --target or --against specifies its client address", unusable.Target, err)
 	case err != nil:
-		return fmt.Errorf("measuring: %w; the processes of --pid must run until the end", err)
+		return fmt.Errorf("measure: %w; the processes given with --pid must keep running for the whole benchmark", err)
 	}
 	return cmp.Or(printErr, checkResults(o.floor, report))
 }
@@ -63,7 +63,7 @@ func checkResults(floor load.Floor, report load.Report) error {
 		}
 	}
 	if misses := floor.Misses(report); len(misses) > 0 {
-		return fmt.Errorf("below the floor: %s; look at the slices with --json before blaming the noise", strings.Join(misses, "; "))
+		return fmt.Errorf("below the threshold: %s; use --json to inspect the individual slices for noise", strings.Join(misses, "; "))
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (o options) writeReports(out io.Writer, report load.Report) error {
 		err = os.WriteFile(o.jsonFile, text, 0o644)
 	}
 	if err != nil {
-		return fmt.Errorf("--json: %w; name a file that can be written", err)
+		return fmt.Errorf("--json: %w; specify a writable file", err)
 	}
 	if o.htmlFile == "" {
 		return nil
@@ -91,7 +91,7 @@ func (o options) writeReports(out io.Writer, report load.Report) error {
 		return err
 	}
 	if err := os.WriteFile(o.htmlFile, page.Bytes(), 0o644); err != nil {
-		return fmt.Errorf("--html: %w; name a file that can be written", err)
+		return fmt.Errorf("--html: %w; specify a writable file", err)
 	}
 	return nil
 }

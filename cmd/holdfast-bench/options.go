@@ -38,30 +38,30 @@ func loadFlags() []cli.Flag {
 	}
 	return []cli.Flag{
 		program.Text("target", "http://127.0.0.1:2379", "`[NAME=]URL[,URL...]` of the store to measure"),
-		list("against", "`[NAME=]URL[,URL...]` of a store to compare it with; may be repeated"),
-		list("pid", "`NAME=PID[,PID...]`: processes of the store NAME on this machine; may be repeated"),
-		program.Text("workload", string(o.Workloads[0]), "comma-separated `WORKLOADS`, measured one after another"),
-		program.Text("connections", strconv.Itoa(o.Connections[0]), "comma-separated `COUNTS` of client connections, measured one after another"),
-		program.Int("slices", o.Slices, 1, load.MaxSlices, "`COUNT` of slices for each store"),
-		program.Duration("slice", o.Slice, load.MinSlice, load.MaxSlice, "`TIME` of each slice"),
-		program.Duration("warmup", o.Warmup, 0, load.MaxSlice, "`TIME` of warm-up before the first slice"),
-		program.Int("rate", 0, 0, load.MaxRate, "requests a second of all clients together: a `NUMBER`; 0: as many as are answered"),
-		program.Duration("timeout", o.Timeout, time.Millisecond, load.MaxSlice, "`TIME` limit for a response"),
+		list("against", "`[NAME=]URL[,URL...]` of a store to compare with; may be repeated"),
+		list("pid", "local processes of a store, as `NAME=PID[,PID...]`; may be repeated"),
+		program.Text("workload", string(o.Workloads[0]), "comma-separated `WORKLOADS`, measured in order"),
+		program.Text("connections", strconv.Itoa(o.Connections[0]), "comma-separated `COUNTS` of client connections, measured in order"),
+		program.Int("slices", o.Slices, 1, load.MaxSlices, "`COUNT` of time slices per store"),
+		program.Duration("slice", o.Slice, load.MinSlice, load.MaxSlice, "`DURATION` of each time slice"),
+		program.Duration("warmup", o.Warmup, 0, load.MaxSlice, "`DURATION` of the warm-up before the first slice"),
+		program.Int("rate", 0, 0, load.MaxRate, "total `NUMBER` of requests per second across all clients; 0 means unlimited"),
+		program.Duration("timeout", o.Timeout, time.Millisecond, load.MaxSlice, "`DURATION` to wait for a response"),
 		program.Int("value-bytes", o.ValueBytes, 0, load.MaxValueBytes, "size of each value in `BYTES`"),
 		program.Int("keys", o.Keys, 1, load.MaxKeys, "`COUNT` of keys"),
-		program.Text("keep", "", "keep the keys in directory `NAME`, and reuse those of an earlier run"),
-		program.Int("read-percent", o.ReadPercent, 0, 100, "`PERCENT` of reads in the workload mixed"),
-		program.Int("hot-keys", o.HotKeys, 1, load.MaxKeys, "`COUNT` of keys that the clients of cas compete for"),
-		program.Int("watchers", o.Watchers, 1, load.MaxWatchers, "`COUNT` of watchers in the workload watch"),
-		program.Text("watch-mode", modePoll, "`MODE` of the watchers: poll or stream"),
-		program.Int("ttl-seconds", o.TTLSeconds, 1, load.MaxTTLSeconds, "time to live of the keys of the workload ttl in `SECONDS`"),
-		ratioFlag("expect", "fail if the median ratio to a store of --against is below `RATIO`"),
+		program.Text("keep", "", "keep the keys in directory `NAME`, and reuse keys from an earlier run"),
+		program.Int("read-percent", o.ReadPercent, 0, 100, "`PERCENT` of operations that are reads in the mixed workload"),
+		program.Int("hot-keys", o.HotKeys, 1, load.MaxKeys, "`COUNT` of contended keys in the cas workload"),
+		program.Int("watchers", o.Watchers, 1, load.MaxWatchers, "`COUNT` of watchers in the watch workload"),
+		program.Text("watch-mode", modePoll, "watch `MODE`: poll or stream"),
+		program.Int("ttl-seconds", o.TTLSeconds, 1, load.MaxTTLSeconds, "TTL of the keys in the ttl workload, in `SECONDS`"),
+		ratioFlag("expect", "fail if the median ratio to an --against store is below `RATIO`"),
 		ratioFlag("expect-cpu", "fail if the median ratio of operations per second of server CPU time is below `RATIO`"),
-		program.Text("json", "", "write all results as JSON to `FILE`; -: to the standard output"),
+		program.Text("json", "", "write all results as JSON to `FILE`, or - for standard output"),
 		program.Text("html", "", "write an HTML page with the latency curves to `FILE`"),
-		program.Text("cert-file", "", "PEM `FILE` with the client's certificate, for servers that ask for one"),
-		program.Text("key-file", "", "PEM `FILE` with its key"),
-		program.Text("ca-file", "", "PEM `FILE` with the authorities of the servers' certificates; default: those of this machine"),
+		program.Text("cert-file", "", "PEM `FILE` with the client certificate, for servers that require one"),
+		program.Text("key-file", "", "PEM `FILE` with the client's private key"),
+		program.Text("ca-file", "", "PEM `FILE` with the CA certificates used to verify servers (default: the system's CAs)"),
 	}
 }
 
@@ -70,7 +70,7 @@ func ratioFlag(name, usage string) cli.Flag {
 		Name: name, Usage: usage, Local: true, HideDefault: true,
 		Validator: func(r float64) error {
 			if !(r > 0) {
-				return errors.New("must be above 0")
+				return errors.New("must be greater than 0")
 			}
 			return program.InBounds(r, 0, maxExpect)
 		},
@@ -101,7 +101,7 @@ func parseOptions(cmd *cli.Command) (options, error) {
 func parseTargets(cmd *cli.Command, o *options) error {
 	given := append([]string{cmd.String("target")}, cmd.StringSlice("against")...)
 	if len(given) > load.MaxTargets {
-		return fmt.Errorf("--against: %d stores are too many, the limit is %d", len(given), load.MaxTargets)
+		return fmt.Errorf("--against: too many stores (%d); the maximum is %d", len(given), load.MaxTargets)
 	}
 	for i, text := range given {
 		flag := "--against"
@@ -113,7 +113,7 @@ func parseTargets(cmd *cli.Command, o *options) error {
 			return fmt.Errorf("%s: %w", flag, err)
 		}
 		if slices.ContainsFunc(o.Targets, func(t load.Target) bool { return t.Name == target.Name }) {
-			return fmt.Errorf("%s: two stores have the name %q; use different names, NAME=URL", flag, target.Name)
+			return fmt.Errorf("%s: two stores are named %q; give each a unique name with NAME=URL", flag, target.Name)
 		}
 		o.Targets = append(o.Targets, target)
 	}
@@ -175,10 +175,10 @@ func parseAddresses(urls string) (addresses []string, secured bool, err error) {
 		}
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-			return nil, false, fmt.Errorf("%q is no address of a store; write it as http://HOST:PORT", text)
+			return nil, false, fmt.Errorf("%q is not a valid store address; use the form http://HOST:PORT", text)
 		}
 		if i > 0 && secured != (u.Scheme == "https") {
-			return nil, false, fmt.Errorf("%s: other addresses of this store have another scheme; use the same for all", text)
+			return nil, false, fmt.Errorf("%s: the scheme differs from the store's other addresses; use the same scheme for all of them", text)
 		}
 		secured = u.Scheme == "https"
 		addresses = append(addresses, u.Host)
@@ -191,17 +191,17 @@ func parsePIDs(cmd *cli.Command, o *options) error {
 		name, list, ok := strings.Cut(text, "=")
 		at := slices.IndexFunc(o.Targets, func(t load.Target) bool { return t.Name == name })
 		if !ok || at < 0 {
-			return fmt.Errorf("--pid: %q does not begin with the name of a store and \"=\"; name the store with --target NAME=URL", text)
+			return fmt.Errorf("--pid: %q does not start with a store name followed by \"=\"; set the name with --target NAME=URL", text)
 		}
 		for _, number := range strings.Split(list, ",") {
 			pid, err := strconv.Atoi(number)
 			if err != nil || pid <= 0 {
-				return fmt.Errorf("--pid: %q is not a process id", number)
+				return fmt.Errorf("--pid: %q is not a process ID", number)
 			}
 			o.Targets[at].PIDs = append(o.Targets[at].PIDs, pid)
 		}
 		if len(o.Targets[at].PIDs) > maxPIDs {
-			return fmt.Errorf("--pid: more than %d processes of %q", maxPIDs, name)
+			return fmt.Errorf("--pid: more than %d processes for %q", maxPIDs, name)
 		}
 	}
 	return nil
@@ -225,7 +225,7 @@ func parseConnections(cmd *cli.Command, o *options) error {
 	for _, text := range strings.Split(cmd.String("connections"), ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil {
-			return fmt.Errorf("--connections: %q is not a whole number", text)
+			return fmt.Errorf("--connections: %q is not an integer", text)
 		}
 		if err := program.InBounds(n, 1, load.MaxConnections); err != nil {
 			return fmt.Errorf("--connections: %d %w", n, err)
@@ -259,7 +259,7 @@ func parseKeep(cmd *cli.Command, o *options) error {
 
 func checkHotKeys(_ *cli.Command, o *options) error {
 	if o.HotKeys > o.Keys {
-		return fmt.Errorf("--hot-keys: %d is more than --keys, which is %d", o.HotKeys, o.Keys)
+		return fmt.Errorf("--hot-keys: %d exceeds --keys (%d)", o.HotKeys, o.Keys)
 	}
 	return nil
 }
@@ -267,10 +267,10 @@ func checkHotKeys(_ *cli.Command, o *options) error {
 // checkUsed returns an error for flags of workloads that do not run.
 func checkUsed(cmd *cli.Command, o *options) error {
 	if at := slices.IndexFunc(o.Workloads, func(w load.Workload) bool { return !w.Paced() }); o.Rate > 0 && at >= 0 {
-		return fmt.Errorf("--rate: the workload %s has no fixed rate; leave one of them out", o.Workloads[at])
+		return fmt.Errorf("--rate: the %s workload does not support a fixed rate; omit the flag or the workload", o.Workloads[at])
 	}
 	if o.Rate > 0 && float64(o.Rate)*o.Slice.Seconds() < 1 {
-		return fmt.Errorf("--rate: with %d requests a second a slice of %v has none; use longer slices", o.Rate, o.Slice)
+		return fmt.Errorf("--rate: at %d requests per second, a slice of %v contains no requests; use longer slices", o.Rate, o.Slice)
 	}
 	for _, of := range []struct {
 		flag     string
@@ -279,7 +279,7 @@ func checkUsed(cmd *cli.Command, o *options) error {
 		{"read-percent", load.Mixed}, {"hot-keys", load.CAS}, {"watchers", load.Watch}, {"watch-mode", load.Watch}, {"ttl-seconds", load.TTL},
 	} {
 		if cmd.IsSet(of.flag) && !slices.Contains(o.Workloads, of.workload) {
-			return fmt.Errorf("--%s needs --workload %s; add it or leave the flag out", of.flag, of.workload)
+			return fmt.Errorf("--%s requires --workload %s; add the workload or omit the flag", of.flag, of.workload)
 		}
 	}
 	return nil
@@ -288,11 +288,11 @@ func checkUsed(cmd *cli.Command, o *options) error {
 // checkExpect returns an error if --expect or --expect-cpu has nothing to compare.
 func checkExpect(_ *cli.Command, o *options) error {
 	if o.floor != (load.Floor{}) && len(o.Targets) < 2 {
-		return errors.New("--expect: there is no store to compare with; name one with --against")
+		return errors.New("--expect: there is no store to compare with; specify one with --against")
 	}
 	for _, t := range o.Targets {
 		if o.floor.PerCPU > 0 && len(t.PIDs) == 0 {
-			return fmt.Errorf("--expect-cpu: no process of %q is known; name it with --pid %s=PID", t.Name, t.Name)
+			return fmt.Errorf("--expect-cpu: no process was given for %q; specify one with --pid %s=PID", t.Name, t.Name)
 		}
 	}
 	return nil

@@ -17,10 +17,11 @@ func clientCommands() []*cli.Command {
 	return []*cli.Command{
 		experiment.Experiment{
 			Name:  "secrets",
-			Usage: "use secrets in a real cluster, and search all files and answers for them",
-			Description: `Stores secrets in every way, requests all endpoints, also with passwords and tokens, changes the
-key, adds a server, restarts one, and lets one print its stacks. Fails if a value, a key, a password, a token or a hash of
-one is found in a file or an answer where it does not belong, in plain or encoded.`,
+			Usage: "use secrets in a real cluster and check that they do not leak into files or responses",
+			Description: `Stores secrets by every available method and calls every endpoint, with and without
+passwords and tokens. Then rotates the key, adds a server, restarts a server, and triggers
+a stack dump. Fails if a secret value, key, password, token, or hash appears where it should
+not in a file or response, whether in plain text or encoded.`,
 			Do: func(ctx context.Context, r *experiment.Run) error {
 				result, err := secrets.Run(ctx, secrets.Config{Program: r.Program, Dir: r.Dir, Out: r.Progress})
 				if err != nil {
@@ -29,20 +30,21 @@ one is found in a file or an answer where it does not belong, in plain or encode
 				for _, leak := range result.Leaks {
 					err = errors.Join(err, fmt.Errorf("%v", leak))
 				}
-				fmt.Fprintf(r.Out, "%d answers and %d files searched: secrets found in %d places\n", result.Answers, result.Files, len(result.Leaks))
+				fmt.Fprintf(r.Out, "searched %d responses and %d files: found secrets in %d places\n", result.Answers, result.Files, len(result.Leaks))
 				return err
 			},
 		}.Command(),
 		experiment.Experiment{
 			Name:  "access",
-			Usage: "try to learn more of a cluster than users, roles and tokens allow",
-			Description: `Starts three members with authentication, and asks each for a hidden key in every way of a
-table, which it prints. Fails if anybody is told the key's name or value, or that it exists.`,
+			Usage: "try to read data that users, roles, and tokens do not permit",
+			Description: `Starts three members with authentication enabled and tries to read a protected key from each
+member by a variety of methods. Prints a table of the results. Fails if any response reveals
+the key's name, value, or existence.`,
 			Do: func(ctx context.Context, r *experiment.Run) error {
 				results, err := access.Run(ctx, access.Config{Program: r.Program, Dir: r.Dir, Out: r.Progress})
 				for _, result := range results {
 					for _, line := range result.Learned {
-						err = errors.Join(err, fmt.Errorf("learned: %s: %s", result.What, line))
+						err = errors.Join(err, fmt.Errorf("leaked: %s: %s", result.What, line))
 					}
 				}
 				return errors.Join(err, access.WriteTable(r.Out, results))

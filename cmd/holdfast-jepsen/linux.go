@@ -33,7 +33,7 @@ func linuxCommands() []*cli.Command {
 
 // seedFlag decides all random choices.
 func seedFlag() cli.Flag {
-	return &cli.Uint64Flag{Name: "seed", Usage: "`SEED` of all draws; default: from the clock", Local: true}
+	return &cli.Uint64Flag{Name: "seed", Usage: "`SEED` for all random choices (default: derived from the clock)", Local: true}
 }
 
 func seedOf(r *experiment.Run) uint64 {
@@ -48,11 +48,11 @@ func seedOf(r *experiment.Run) uint64 {
 func powercutCommand() *cli.Command {
 	return experiment.Experiment{
 		Name: "powercut", Bin: experiment.Faults,
-		Usage: "cut the power under a member and look for lost writes",
-		Description: `Starts a member built with the tag "faults", lets clients write, kills it
-between a write and its sync, damages unsynced data like a power cut, and starts
-it again, many times. Then does the same with members that leave out a sync,
-which must be detected.`,
+		Usage: "simulate power failures on a member and check for lost writes",
+		Description: `Starts a member built with the "faults" tag and sends writes to it. Repeatedly kills the
+member between a write and its sync, corrupts the unsynced data as a power failure would,
+and restarts it. Then repeats the test with members that deliberately skip a sync, to check
+that the test detects the data loss.`,
 		Flags: []cli.Flag{program.Int("rounds", 200, 1, maxCount, "`NUMBER` of power cuts"), seedFlag()},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			cfg := powercut.Config{Program: r.Program, Dir: r.Dir, Rounds: r.Int("rounds"), Seed: seedOf(r), Progress: r.Progress}
@@ -77,18 +77,18 @@ func plantCuts(ctx context.Context, cfg powercut.Config, out io.Writer) error {
 	}
 	for _, p := range all {
 		if p.Found == "" {
-			return fmt.Errorf("without %s nothing was found wrong in %d cuts: the rounds prove nothing", p.Name, p.Cuts)
+			return fmt.Errorf("skipping %s went undetected in %d power cuts, so the test is not effective", p.Name, p.Cuts)
 		}
 		found, _, _ := strings.Cut(p.Found, "\n")
-		fmt.Fprintf(out, "planted: without %s: found after %d cuts: %.160s\n", p.Name, p.Cuts, found)
+		fmt.Fprintf(out, "injected bug: skipping %s was detected after %d cuts: %.160s\n", p.Name, p.Cuts, found)
 	}
 	return nil
 }
 
 func showCuts(out io.Writer, r *powercut.Report) {
-	fmt.Fprintf(out, "power cuts     %d, %d of them over an unsynced tail of the log\n", r.Rounds, r.Tails)
-	fmt.Fprintf(out, "starts         %d compared with what was acknowledged; the other cuts came during the start\n", r.Starts)
-	fmt.Fprintf(out, "acknowledged   %d writes; %d keys compared after cuts\n", r.Acknowledged, r.Compared)
+	fmt.Fprintf(out, "power cuts     %d, of which %d hit an unsynced tail of the log\n", r.Rounds, r.Tails)
+	fmt.Fprintf(out, "starts         %d checked against acknowledged writes; the other cuts occurred during startup\n", r.Starts)
+	fmt.Fprintf(out, "acknowledged   %d writes; %d keys checked after cuts\n", r.Acknowledged, r.Compared)
 	for _, name := range slices.Sorted(maps.Keys(r.Cuts)) {
 		fmt.Fprintf(out, "cut            %s: %d\n", name, r.Cuts[name])
 	}
@@ -96,20 +96,20 @@ func showCuts(out io.Writer, r *powercut.Report) {
 		fmt.Fprintf(out, "damage         %s: %d\n", name, r.Damage[name])
 	}
 	if r.Wrong == "" {
-		fmt.Fprintln(out, "after every cut it was whole and started, and nothing acknowledged was missing")
+		fmt.Fprintln(out, "the member restarted with intact data after every cut, and no acknowledged write was lost")
 	}
 }
 
 func diskFaultsCommand() *cli.Command {
 	return experiment.Experiment{
 		Name: "disk-faults", Bin: experiment.Faults,
-		Usage: "break a member's disk in every way of a table, and write the table",
-		Description: `Starts a member built with the tag "faults" once for each row: on damaged
-files, or with a disk that is full, fails or hangs at one operation. Compares its
-messages and exit code with the expected ones, and writes them to a table.`,
+		Usage: "inject disk faults into a member and write a table of the results",
+		Description: `For each test case, starts a member built with the "faults" tag on corrupted files, or on a
+disk that fills up, fails, or hangs at a specific operation. Checks the member's messages
+and exit code, and writes the results as a table.`,
 		Flags: []cli.Flag{
-			program.Text("out", "bin/disk-faults.md", "`FILE` that takes the table if every row holds"),
-			program.Int("beside", 4, 1, maxCount, "`NUMBER` of rows tried at the same time"),
+			program.Text("out", "bin/disk-faults.md", "write the table to `FILE` if every case passes"),
+			program.Int("beside", 4, 1, maxCount, "`NUMBER` of cases to run in parallel"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			results, err := diskfault.Run(ctx, diskfault.Config{
@@ -123,7 +123,7 @@ messages and exit code with the expected ones, and writes them to a table.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(r.Out, "%d rows, all as expected\n", len(results))
+			fmt.Fprintf(r.Out, "all %d cases passed\n", len(results))
 			return writeTable(r.String("out"), func(w io.Writer) error { return diskfault.WriteTable(w, results) })
 		},
 	}.Command()
@@ -132,21 +132,21 @@ messages and exit code with the expected ones, and writes them to a table.`,
 func hostileCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "hostile",
-		Usage: "attack a member in every way of a table, and write the table",
-		Description: `Starts a member once for each row and attacks it from outside: thousands of
-clients that vanish, requests that are slow, huge or malformed, other protocols.
-Compares its answers, and the goroutines, descriptors and memory that are left five
-seconds later, with what the row allows, and writes them to a table.`,
+		Usage: "attack a member with hostile clients and write a table of the results",
+		Description: `For each test case, starts a member and attacks it over the network with thousands of
+abandoned connections, with slow, oversized, or malformed requests, or with other protocols.
+Checks the responses, and checks the goroutines, file descriptors, and memory still in use
+five seconds later. Writes the results as a table.`,
 		Flags: []cli.Flag{
-			program.Text("out", "bin/hostile.md", "`FILE` that takes the table if every row holds, and all were tried"),
-			program.Text("row", "", "try only rows with `TEXT` in their name, and write no file"),
-			program.Int("beside", 6, 1, maxCount, "`NUMBER` of rows tried at the same time"),
+			program.Text("out", "bin/hostile.md", "write the table to `FILE` if all cases run and pass"),
+			program.Text("row", "", "run only cases whose name contains `TEXT`, and do not write the table"),
+			program.Int("beside", 6, 1, maxCount, "`NUMBER` of cases to run in parallel"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			text := r.String("row")
 			rows := slices.DeleteFunc(hostile.Rows(), func(row hostile.Row) bool { return !strings.Contains(row.Name, text) })
 			if len(rows) == 0 {
-				return program.Usage(r.Command, "--row %q: no row has that in its name; run without --row to list the rows", text)
+				return program.Usage(r.Command, "--row %q does not match the name of any case; run without --row to list them", text)
 			}
 			results, err := hostile.Run(ctx, hostile.Config{Program: r.Program, Dir: r.Dir, Rows: rows, Beside: r.Int("beside"), Progress: r.Progress})
 			if err == nil {
@@ -207,12 +207,11 @@ func limitsCommand() *cli.Command {
 	}
 	return experiment.Experiment{
 		Name:  "limits",
-		Usage: "let clients use as much as they can, and measure what is left",
-		Description: `Starts 2,000 streams from old indices while other clients write, and counts those
-that do not get all events; measures the memory for a stream that is not read; and
-connects more clients than a member may have open files. Fails if a value is beyond
-its bound.`,
-		Flags: []cli.Flag{program.Names("only", names, "the `PARTS` to measure")},
+		Usage: "push a member to its resource limits and measure the effects",
+		Description: `Opens 2,000 watch streams at old indexes while other clients write, and counts the streams
+that miss events. Measures the memory used by a stream that is never read. Opens more
+connections than the member's open-file limit allows. Fails if a result exceeds its limit.`,
+		Flags: []cli.Flag{program.Names("only", names, "`PARTS` of the test to run")},
 		Do: func(ctx context.Context, r *experiment.Run) (err error) {
 			for _, p := range limitsParts {
 				if slices.Contains(strings.Split(r.String("only"), ","), p.name) {
@@ -227,21 +226,21 @@ its bound.`,
 func soakCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "soak",
-		Usage: "load members, stop and kill them, and check that nothing is lost and nothing grows",
-		Description: `Starts three members, measures their maximum rate, and loads them with a share of
-it for the given time, while members are stopped, killed and paused. Fails if
-goroutines, descriptors, memory or disk of a member grow, if one exits by itself,
-if a request gets no answer while no member is disturbed, if an acknowledged change
-is missing at the end, or if members have different histories. docs/testing.md says more.`,
+		Usage: "run a long test under load and faults, and check for data loss and resource leaks",
+		Description: `Starts three members, measures their maximum throughput, and applies a fraction of that load
+for the given time while stopping, killing, and pausing members. Fails if a member's
+goroutines, file descriptors, memory, or disk usage keep growing, a member exits
+unexpectedly, a request gets no response while no fault is active, an acknowledged write is
+lost, or the members' histories diverge. See docs/testing.md.`,
 		Flags: []cli.Flag{
-			program.Duration("for", time.Hour, soak.LeastFor, 1000*time.Hour, "`TIME` for which the load lasts"),
-			program.Int("load", 70, 1, 99, "`PERCENT` of the maximum rate to use"),
+			program.Duration("for", time.Hour, soak.LeastFor, 1000*time.Hour, "`DURATION` of the load"),
+			program.Int("load", 70, 1, 99, "`PERCENT` of the maximum throughput to apply"),
 			seedFlag(),
-			program.Text("out", "", "`FILE` for the picture, as bin/soak.svg"),
+			program.Text("out", "", "write an SVG chart to `FILE`"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			if !r.Program.Ops {
-				return program.Usage(r.Command, "--bin %s: shows no metrics; name a holdfast", r.String("bin"))
+				return program.Usage(r.Command, "--bin %s does not export metrics; specify a holdfast executable", r.String("bin"))
 			}
 			rep, err := soak.Run(ctx, soak.Config{
 				Program: r.Program, Dir: r.Dir, For: r.Duration("for"), Load: float64(r.Int("load")) / 100, Seed: seedOf(r), Progress: r.Progress,
@@ -261,15 +260,15 @@ is missing at the end, or if members have different histories. docs/testing.md s
 func patroniCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "patroni",
-		Usage: "kill members under a Patroni, and fail if its primary is demoted",
-		Description: `Starts three members and three PostgreSQL with their Patroni, which uses the v2 API
-with its default times. Several times a member comes back at the moment at which the
-next one is killed. Prints the messages of each Patroni.
-Needs Debian's packages patroni and postgresql.`,
+		Usage: "kill members while Patroni uses them, and check that its primary is not demoted",
+		Description: `Starts three members and three PostgreSQL servers managed by Patroni, which uses the v2 API
+and its default timeouts. Repeatedly restarts one member just as the next is killed. Prints
+the log of each Patroni instance.
+Requires the Debian packages patroni and postgresql.`,
 		Flags: []cli.Flag{
-			program.Int("returns", 3, 1, patroni.MaxReturns, "`NUMBER` of times that a member comes back"),
-			program.Duration("away", 75*time.Second, time.Second, patroni.MaxAway, "`TIME` for which it was away"),
-			&cli.BoolFlag{Name: "secured", Usage: "use TLS everywhere, and a user who may only write Patroni's keys", Local: true},
+			program.Int("returns", 3, 1, patroni.MaxReturns, "`NUMBER` of member restarts"),
+			program.Duration("away", 75*time.Second, time.Second, patroni.MaxAway, "`DURATION` for which each member stays down"),
+			&cli.BoolFlag{Name: "secured", Usage: "use TLS for all connections, and a user that can write only Patroni's keys", Local: true},
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			report, err := patroni.Run(ctx, patroni.Config{

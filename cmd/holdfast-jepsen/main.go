@@ -18,7 +18,7 @@ func main() { program.Main(run) }
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return program.Run(ctx, &cli.Command{
 		Name:   "holdfast-jepsen",
-		Usage:  "test real processes: on real disks and networks, and against hostile clients",
+		Usage:  "test real Holdfast processes against disk faults, network faults, and hostile clients",
 		Writer: stdout, ErrWriter: stderr,
 		Commands: append(slices.Concat(memberCommands(), dataCommands(), clientCommands(), linuxCommands()), allCommand()),
 	}, args)
@@ -27,8 +27,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func allCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "all",
-		Usage:       "run all of the others with their defaults, which takes about three hours",
-		Description: "Goes on after a failure, and names the commands that failed at the end. Needs root and the packages of patroni.",
+		Usage:       "run all other commands with their default settings (about three hours)",
+		Description: "Continues after a failure and lists the failed commands at the end. Requires root and the\npackages that the patroni command needs.",
 		Action: func(ctx context.Context, cmd *cli.Command) (all error) {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
 				return err

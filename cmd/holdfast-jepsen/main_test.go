@@ -22,22 +22,22 @@ func TestCalledWrongly(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, program.ExitUsage, "a command is missing"},
+		{nil, program.ExitUsage, "missing command"},
 		{[]string{"stps"}, program.ExitUsage, `unknown command "stps" (did you mean stops?)`},
 		{[]string{"stops", "--stop", "1"}, program.ExitUsage, "did you mean --stops?"},
 		{[]string{"stops", "--stops", "ten"}, program.ExitUsage, "ten"},
 		{[]string{"stops", "all"}, program.ExitUsage, `unexpected argument "all"`},
-		{[]string{"stops", "--members", "8"}, program.ExitUsage, "must be from 1 to 7"},
+		{[]string{"stops", "--members", "8"}, program.ExitUsage, "must be between 1 and 7"},
 		{[]string{"stops", "--bin", "no/such/file"}, program.ExitFailed, "make build"},
-		{[]string{"stops", "--bin", daemon, "--dir", full}, program.ExitFailed, "not empty; name a new one"},
-		{[]string{"soak", "--for", "1s"}, program.ExitUsage, "must be from 5s"},
-		{[]string{"soak", "--load", "100"}, program.ExitUsage, "must be from 1 to 99"},
-		{[]string{"soak", "--bin", daemon}, program.ExitUsage, "shows no metrics; name a holdfast"},
-		{[]string{"hostile", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "no row has that in its name"},
-		{[]string{"mistakes", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "no scenario has that in its name"},
-		{[]string{"backups", "--keys", "1"}, program.ExitUsage, "must be from 400"},
-		{[]string{"limits", "--only", "none"}, program.ExitUsage, `"none" is none of replays, silent, descriptors`},
-		{[]string{"patroni", "--returns", "0"}, program.ExitUsage, "must be from 1"},
+		{[]string{"stops", "--bin", daemon, "--dir", full}, program.ExitFailed, "is not empty; specify an empty or new directory"},
+		{[]string{"soak", "--for", "1s"}, program.ExitUsage, "must be between 5s"},
+		{[]string{"soak", "--load", "100"}, program.ExitUsage, "must be between 1 and 99"},
+		{[]string{"soak", "--bin", daemon}, program.ExitUsage, "does not export metrics; specify a holdfast"},
+		{[]string{"hostile", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any case"},
+		{[]string{"mistakes", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any scenario"},
+		{[]string{"backups", "--keys", "1"}, program.ExitUsage, "must be between 400"},
+		{[]string{"limits", "--only", "none"}, program.ExitUsage, `"none" is not one of replays, silent, descriptors`},
+		{[]string{"patroni", "--returns", "0"}, program.ExitUsage, "must be between 1"},
 		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {
 		var out, errs bytes.Buffer

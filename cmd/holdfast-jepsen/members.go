@@ -25,14 +25,13 @@ import (
 
 // memberCommands returns the commands about clusters and their members.
 func memberCommands() []*cli.Command {
-	network := program.Text("network", "127.0.0", "first three `NUMBERS` of the addresses; the ports 2379, 2380 and 4200 must be free there")
+	network := program.Text("network", "127.0.0", "first three `OCTETS` of the IP addresses to use; ports 2379, 2380, and 4200 must be free on them")
 	return []*cli.Command{
 		experiment.Experiment{
 			Name:  "bootstrap",
-			Usage: "walk through Consul's guide to manual bootstrapping, and take wrong turns",
-			Description: `Starts servers and client agents as the guide says, each at an address of its own,
-and prints a line for each step. Then makes the mistakes of docs/bootstrap.md, and
-prints its table.`,
+			Usage: "follow Consul's manual bootstrapping guide, and test common mistakes",
+			Description: `Starts servers and client agents as described in the guide, each on its own address, and
+prints one line per step. Then reproduces common mistakes and prints a table of the results.`,
 			Flags: []cli.Flag{network},
 			Do: func(ctx context.Context, r *experiment.Run) error {
 				turns, err := bootstrap.Run(ctx, bootstrap.Config{Program: r.Program, Dir: r.Dir, Network: r.String("network"), Out: r.Out})
@@ -45,12 +44,12 @@ prints its table.`,
 		}.Command(),
 		experiment.Experiment{
 			Name:  "redis",
-			Usage: "bring up clusters with the scripts for Redis Enterprise, and lose nodes of them",
-			Description: `Plays each script in each way: one node after the other, all at once, with agents that
-start later, twice, and after a failed try. Then replaces a lost node under load, recovers
-clusters from what is left, sends hostile requests, and provokes each error code, for which
-it must be root. Fails at the first step that does not end as it should.`,
-			Flags:  []cli.Flag{network, program.Text("faults", experiment.Faults, "the same from \"make faults\": `FILE`")},
+			Usage: "create clusters with the Redis Enterprise scripts, and test node failures",
+			Description: `Runs each script in several ways: one node at a time, on all nodes concurrently, with agents
+that start late, twice in a row, and after a failed attempt. Then replaces a lost node under
+load, recovers clusters from surviving nodes, sends hostile requests, and triggers every
+error code (which requires root). Stops at the first step with an unexpected result.`,
+			Flags:  []cli.Flag{network, program.Text("faults", experiment.Faults, "executable `FILE` built by \"make faults\"")},
 			Others: []string{"faults"},
 			Do: func(ctx context.Context, r *experiment.Run) error {
 				return redis.Run(ctx, redis.Config{Program: r.Program, Faults: r.Others["faults"], Dir: r.Dir, Network: r.String("network"), Out: r.Out})
@@ -58,10 +57,10 @@ it must be root. Fails at the first step that does not end as it should.`,
 		}.Command(),
 		experiment.Experiment{
 			Name:  "health",
-			Usage: "provoke each state of a cluster's health, and look at it in all places",
-			Description: `Kills members, starts nodes without a cluster, and gives members different states.
-Each state must be seen in the status, /readyz, the metrics and "holdfast status",
-with its cause. Prints the table of docs/health.md.`,
+			Usage: "trigger every cluster health state and check that it is reported consistently",
+			Description: `Kills members, starts nodes without a cluster, and makes members diverge. Checks that each
+state and its cause appear in the status endpoint, /readyz, the metrics, and
+"holdfast status". Prints a table of the results.`,
 			Do: func(ctx context.Context, r *experiment.Run) error {
 				seen, err := health.Run(ctx, health.Config{Program: r.Program, Dir: r.Dir, Out: r.Out})
 				if err != nil {
@@ -73,24 +72,24 @@ with its cause. Prints the table of docs/health.md.`,
 		}.Command(),
 		experiment.Experiment{
 			Name:  "members",
-			Usage: "change the members of a cluster under load, beside etcd 3.4",
-			Description: `Grows a cluster from one member to five and shrinks it to three, replaces each
-member by one with an empty disk, and restarts each, while clients write, read and
-watch. Prints the longest pause of writes for each step. Fails if an acknowledged
-write is lost or a watch event missed.`,
-			Flags:  []cli.Flag{program.Text("against", "etcd", "daemon to compare with: etcd `FILE`; empty: none")},
+			Usage: "change cluster membership under load, and compare with etcd 3.4",
+			Description: `Grows a cluster from one member to five, shrinks it to three, replaces each member with one
+that has an empty disk, and restarts each member, while clients write, read, and watch.
+Prints the longest write stall of each step. Fails if an acknowledged write is lost or a
+watch misses an event.`,
+			Flags:  []cli.Flag{program.Text("against", "etcd", "etcd executable `FILE` to compare with; an empty value disables the comparison")},
 			Others: []string{"against"},
 			Do:     changeMembers,
 		}.Command(),
-		scenarios("mistakes", experiment.Daemon, mistakes.Scenarios(), "make operators' mistakes with members' identities, and look for lost writes",
-			`Starts members with lists that differ, on lost, swapped, cloned and old data
-directories, and at addresses of other members. Fails if an acknowledged key is
-missing at the end, or if a refusal does not say what to do.`),
-		scenarios("recovery", experiment.Faults, mistakes.Recoveries(), "destroy two of three disks, and recover the member that is left",
-			`Recovers the member with "holdfast recover", when it ran on and after it was
-restarted. Then the lost members come back, one with its old disk and one with an
-empty one. The recovery is also killed at each disk operation. Fails if an
-acknowledged key is missing at the end, or if a refusal does not say what to do.`),
+		scenarios("mistakes", experiment.Daemon, mistakes.Scenarios(), "reproduce operator mistakes with member identities and check for lost writes",
+			`Starts members with inconsistent member lists, with lost, swapped, cloned, or outdated data
+directories, and at the addresses of other members. Fails if an acknowledged key is lost or
+an error message does not explain how to fix the problem.`),
+		scenarios("recovery", experiment.Faults, mistakes.Recoveries(), "destroy two of three disks and recover the cluster from the surviving member",
+			`Runs "holdfast recover" on the surviving member, both when it kept running and after a
+restart. The lost members then return, one with its old disk and one with an empty disk.
+Also kills the recovery at every disk operation. Fails if an acknowledged key is lost or an
+error message does not explain how to fix the problem.`),
 	}
 }
 
@@ -100,7 +99,7 @@ func changeMembers(ctx context.Context, r *experiment.Run) error {
 	if other, ok := r.Others["against"]; ok {
 		programs = append(programs, other)
 	}
-	pauses := figures.Table{Heads: []string{"longest pause of writes"}}
+	pauses := figures.Table{Heads: []string{"longest write stall"}}
 	reports := make([]*members.Report, len(programs))
 	for i, p := range programs {
 		dir := filepath.Join(r.Dir, fmt.Sprint(i+1))
@@ -133,15 +132,15 @@ func scenarios(name, bin string, all []mistakes.Scenario, usage, description str
 	return experiment.Experiment{
 		Name: name, Usage: usage, Description: description, Bin: bin,
 		Flags: []cli.Flag{
-			program.Text("row", "", "play only scenarios with `TEXT` in their name"),
-			program.Int("runs", 3, 1, maxCount, "`NUMBER` of runs of each"),
-			program.Int("beside", 4, 1, maxCount, "`NUMBER` of runs at the same time"),
+			program.Text("row", "", "run only scenarios whose name contains `TEXT`"),
+			program.Int("runs", 3, 1, maxCount, "`NUMBER` of runs per scenario"),
+			program.Int("beside", 4, 1, maxCount, "`NUMBER` of parallel runs"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			cfg := mistakes.Config{Program: r.Program, Dir: r.Dir, Runs: r.Int("runs"), Beside: r.Int("beside"), Progress: r.Progress}
 			cfg.Scenarios = slices.DeleteFunc(slices.Clone(all), func(s mistakes.Scenario) bool { return !strings.Contains(s.Name, r.String("row")) })
 			if len(cfg.Scenarios) == 0 {
-				return program.Usage(r.Command, "--row %q: no scenario has that in its name", r.String("row"))
+				return program.Usage(r.Command, "--row %q does not match the name of any scenario", r.String("row"))
 			}
 			results, err := mistakes.Run(ctx, cfg)
 			if err != nil {

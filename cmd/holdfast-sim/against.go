@@ -24,9 +24,9 @@ const againstRounds = 12
 
 func benchFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "against", Usage: "`DIRECTORY` with the holdfast-sim and the guest.wasm of another build: both play in turns, and the ratio is printed"},
-		&cli.Float64Flag{Name: "floor", Usage: "with --against, the least `RATIO` of their speeds (default: any)"},
-		&cli.Float64Flag{Name: "idle-floor", Usage: "the same for idle members, a `RATIO` (default: that of --floor)"},
+		&cli.StringFlag{Name: "against", Usage: "`DIRECTORY` with the holdfast-sim and guest.wasm of a baseline build; alternate between the builds and print their speed ratio"},
+		&cli.Float64Flag{Name: "floor", Usage: "with --against, the minimum speed `RATIO` under load (default: no minimum)"},
+		&cli.Float64Flag{Name: "idle-floor", Usage: "with --against, the minimum speed `RATIO` for an idle cluster (default: the value of --floor)"},
 	}
 }
 
@@ -39,22 +39,22 @@ func againstFlags(c *cli.Command) (own, other simulator, ok bool, err error) {
 	for _, name := range []string{"floor", "idle-floor"} {
 		switch floor := c.Float64(name); {
 		case dir == "" && c.IsSet(name):
-			return own, other, false, usagef("%s: %v, and nothing to hold it against; add --against", name, floor)
+			return own, other, false, usagef("%s: %v requires a baseline to compare with; add --against", name, floor)
 		case floor < 0:
-			return own, other, false, usagef("%s: %v; choose a ratio, 1 is as fast", name, floor)
+			return own, other, false, usagef("%s: invalid ratio %v; use a positive number, where 1 means equal speed", name, floor)
 		}
 	}
 	if dir == "" {
 		return own, other, false, nil
 	}
 	if own.program, err = os.Executable(); err != nil {
-		return own, other, false, fmt.Errorf("against: find this program: %w", err)
+		return own, other, false, fmt.Errorf("against: locate the current executable: %w", err)
 	}
 	own.module = c.String("module")
 	other = simulator{filepath.Join(dir, "holdfast-sim"), filepath.Join(dir, "guest.wasm")}
 	for _, file := range []string{other.program, other.module} {
 		if _, err := os.Stat(file); err != nil {
-			return own, other, false, usagef("against: %s: %v; name the bin directory of another build, after its make guest", file, errors.Unwrap(err))
+			return own, other, false, usagef("against: %s: %v; run make guest in the baseline build and specify its bin directory", file, errors.Unwrap(err))
 		}
 	}
 	return own, other, true, nil
@@ -69,7 +69,7 @@ type comparison struct {
 }
 
 var comparisons = []comparison{
-	{"at work: 50 operations a virtual second, faults", 6, []string{"--duration", "20s", "--ops", "50"}},
+	{"loaded: 50 operations per virtual second, faults", 6, []string{"--duration", "20s", "--ops", "50"}},
 	{"idle", 2, []string{"--duration", "10m", "--workload", "none", "--faults", "none"}},
 }
 
@@ -95,7 +95,7 @@ func callSweep(cache string) sweepOf {
 	}
 }
 
-var errNoSpeed = errors.New("it says nothing about its speed")
+var errNoSpeed = errors.New("the output does not report a speed")
 
 // compareSpeed makes both simulators play in turns and returns the exit status: program.ExitFailed if a ratio of their
 // mean speeds is below its floor. There is one for each comparison.
@@ -117,7 +117,7 @@ func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, floor
 		if !(ratio >= floor) {
 			word, code = "too slow", program.ExitFailed
 		}
-		fmt.Fprintf(stdout, "%-48s mean %.1f, against %.1f: x%.2f; expect x%g at least: %s\n", c.name,
+		fmt.Fprintf(stdout, "%-48s mean %.1f, baseline %.1f: x%.2f; expected at least x%g: %s\n", c.name,
 			sum[0]/againstRounds, sum[1]/againstRounds, ratio, floor, word)
 	}
 	return code, nil

@@ -32,10 +32,10 @@ func TestCompareSpeed(t *testing.T) {
 		code   int
 		want   string
 	}{
-		{[]float64{0, 0}, 0, "mean 12.0, against 8.0: x1.50; expect x0 at least: ok\n"},
-		{[]float64{1.5, 2.2}, 0, "x1.50; expect x1.5 at least: ok\n"},
-		{[]float64{1.6, 0}, program.ExitFailed, "x1.50; expect x1.6 at least: too slow\n"},
-		{[]float64{0, 2.3}, program.ExitFailed, "x2.25; expect x2.3 at least: too slow\n"},
+		{[]float64{0, 0}, 0, "mean 12.0, baseline 8.0: x1.50; expected at least x0: ok\n"},
+		{[]float64{1.5, 2.2}, 0, "x1.50; expected at least x1.5: ok\n"},
+		{[]float64{1.6, 0}, program.ExitFailed, "x1.50; expected at least x1.6: too slow\n"},
+		{[]float64{0, 2.3}, program.ExitFailed, "x2.25; expected at least x2.3: too slow\n"},
 	} {
 		order = nil
 		var out bytes.Buffer
@@ -43,7 +43,7 @@ func TestCompareSpeed(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, c.code, code)
 		assert.Contains(t, out.String(), c.want)
-		assert.Contains(t, out.String(), "mean 144.0, against 64.0: x2.25; ")
+		assert.Contains(t, out.String(), "mean 144.0, baseline 64.0: x2.25; ")
 		assert.Equal(t, slices.Repeat([]string{"own", "other"}, 2*againstRounds), order)
 	}
 	killed := func(context.Context, simulator, uint64, comparison) (float64, error) { return 0, errors.New("killed") }
@@ -80,8 +80,8 @@ func TestAgainstBadUsage(t *testing.T) {
 		"add --against": {"bench", "--module", wasm, "--floor", "2"},
 		"against: " + filepath.Join(empty, "holdfast-sim") + ": no such": {"bench", "--module", wasm, "--against", empty},
 		"against: " + filepath.Join(half, "guest.wasm") + ": no such":    {"bench", "--module", wasm, "--against", half},
-		"idle-floor: -1": {"bench", "--module", wasm, "--against", half, "--idle-floor=-1"},
-		"floor: -1":      {"bench", "--module", wasm, "--against", half, "--floor=-1"},
+		"idle-floor: invalid ratio -1":                                   {"bench", "--module", wasm, "--against", half, "--idle-floor=-1"},
+		"floor: invalid ratio -1":                                        {"bench", "--module", wasm, "--against", half, "--floor=-1"},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)

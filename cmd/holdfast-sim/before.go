@@ -10,7 +10,7 @@ import (
 
 // beforeFlags returns the flags of commands that can play runs of mixed versions.
 func beforeFlags() []cli.Flag {
-	return []cli.Flag{&cli.StringFlag{Name: "before", Usage: "the guest of an earlier version, a `FILE`: members start with it and are upgraded (default: one version only)"}}
+	return []cli.Flag{&cli.StringFlag{Name: "before", Usage: "guest module `FILE` of an earlier version; members start on it and are upgraded during the run (default: no upgrades)"}}
 }
 
 // readBefore reads the module of an earlier version; nil if there is no name.
@@ -48,10 +48,10 @@ func sameBefore(c *cli.Command, d *sim.Decisions, before []byte) error {
 	case !d.Mixed():
 		return nil
 	case before == nil:
-		return usagef("before: none given, and the log has members of an earlier version, module %s; name it with --before", orUnknown(d.Before))
+		return usagef("before: the log includes members of an earlier version (module %s); specify that module with --before", orUnknown(d.Before))
 	}
 	if hash := sim.ModuleHash(before); hash != d.Before && !c.Bool("other-module") {
-		return usagef("before: %s: its hash is %s and the log's is %s; name the log's earlier module, or play it with this one by --other-module",
+		return usagef("before: %s has hash %s, but the log was recorded with %s; specify the matching module, or use --other-module to replay anyway",
 			c.String("before"), hash, orUnknown(d.Before))
 	}
 	return nil

@@ -34,10 +34,10 @@ func TestReplayOfMixedVersions(t *testing.T) {
 		want string
 		args []string
 	}{
-		{"before: none given, and the log has members of an earlier version, module " + hashOf(t, before), []string{"replay", mixed}},
-		{"before: none given", []string{"shrink", mixed}},
-		{"before: none given", []string{"diff", "--module", module, mixed, mixed}},
-		{"its hash is " + hashOf(t, module), []string{"replay", "--before", module, mixed}},
+		{"before: the log includes members of an earlier version (module " + hashOf(t, before), []string{"replay", mixed}},
+		{"before: the log includes members", []string{"shrink", mixed}},
+		{"before: the log includes members", []string{"diff", "--module", module, mixed, mixed}},
+		{"has hash " + hashOf(t, module), []string{"replay", "--before", module, mixed}},
 		{"before: module: open", []string{"replay", "--before", filepath.Join(t.TempDir(), "missing"), mixed}},
 		{"before: module: open", []string{"sweep", "--before", filepath.Join(t.TempDir(), "missing")}},
 	} {

@@ -41,7 +41,7 @@ func measure(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, err
 		module: c.String("module"), cache: c.String("cache"), wall: c.Duration("wall"),
 	}
 	if s.wall <= 0 {
-		return 0, usagef("wall: %v; choose a time above nought", s.wall)
+		return 0, usagef("wall: invalid value %v; must be greater than zero", s.wall)
 	}
 	own, other, two, err := againstFlags(c)
 	if err != nil {
@@ -53,9 +53,9 @@ func measure(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, err
 	}
 	idle := s
 	idle.ops, idle.duration, idle.workloads, idle.faults = 0, idleDuration, []string{}, []string{}
-	loads := []load{{fmt.Sprintf("%d operations a virtual second, faults", benchOps), s, 8}, {"idle, no faults", idle, 60}}
+	loads := []load{{fmt.Sprintf("%d operations per virtual second, faults", benchOps), s, 8}, {"idle, no faults", idle, 60}}
 	if two {
-		fmt.Fprintf(stdout, "module=%s commit=%s: held against %s, in turns, 3 members; virtual seconds per CPU second\n",
+		fmt.Fprintf(stdout, "module=%s commit=%s: alternating with baseline %s, 3 members; virtual seconds per CPU second\n",
 			sim.ModuleHash(module), program.Revision(), other.program)
 		floors := []float64{c.Float64("floor"), c.Float64("floor")}
 		if c.IsSet("idle-floor") {
@@ -94,7 +94,7 @@ func bench(ctx context.Context, play player, stdout io.Writer, loads []load) (in
 				return 0, fmt.Errorf("%s: %w", l.name, o.err)
 			}
 			if o.verdict() != sim.VerdictOK { // its time counts, but it is not what should be measured
-				fmt.Fprintf(stdout, "%s: seed=0x%x verdict=%s: see holdfast-sim run %s\n", l.name, s.seed, o.verdict(), strings.Join(s.args(), " "))
+				fmt.Fprintf(stdout, "%s: seed=0x%x verdict=%s: reproduce with holdfast-sim run %s\n", l.name, s.seed, o.verdict(), strings.Join(s.args(), " "))
 				code = program.ExitFailed
 			}
 			o.report.VirtualNanos = min(o.report.VirtualNanos, worked(s))
@@ -108,7 +108,7 @@ func bench(ctx context.Context, play player, stdout io.Writer, loads []load) (in
 		if all.speed() < l.least {
 			word, code = "too slow", program.ExitFailed
 		}
-		fmt.Fprintf(stdout, "%-44s mean %.1f, min %.1f, median %.1f, max %.1f; expect %g at least: %s\n", l.name,
+		fmt.Fprintf(stdout, "%-44s mean %.1f, min %.1f, median %.1f, max %.1f; expected at least %g: %s\n", l.name,
 			all.speed(), speeds[0], (speeds[(benchSeeds-1)/2]+speeds[benchSeeds/2])/2, speeds[benchSeeds-1], l.least, word)
 	}
 	return code, nil

@@ -158,7 +158,7 @@ func inChild(command string) player {
 func startChild(ctx context.Context, o *outcome, args []string) error {
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find this program: %w", err)
+		return fmt.Errorf("locate the current executable: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
 	last := &tail{max: maxKeptOutput}
@@ -175,7 +175,7 @@ func startChild(ctx context.Context, o *outcome, args []string) error {
 func (o *outcome) collect(ctx context.Context, command string, extra []string, do func(context.Context, *outcome, []string) error) error {
 	dir, err := os.MkdirTemp("", "holdfast-sim")
 	if err != nil {
-		return fmt.Errorf("directory for its report: %w", err)
+		return fmt.Errorf("create report directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	said, log := filepath.Join(dir, "report.json"), filepath.Join(dir, "log")
@@ -191,16 +191,16 @@ func (o *outcome) collect(ctx context.Context, command string, extra []string, d
 		return err
 	}
 	if o.log, err = os.ReadFile(log); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("its decision log: %w", err)
+		return fmt.Errorf("read decision log: %w", err)
 	}
 	text, err := os.ReadFile(said)
 	if err != nil {
-		return fmt.Errorf("it left no report: %w: %s", errors.Join(ended, err), bytes.TrimSpace(o.output))
+		return fmt.Errorf("the run did not write a report: %w: %s", errors.Join(ended, err), bytes.TrimSpace(o.output))
 	}
 	o.report = &runResult{}
 	if err := json.Unmarshal(text, o.report); err != nil {
 		o.report = nil
-		return fmt.Errorf("its report: %w", err)
+		return fmt.Errorf("read report: %w", err)
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func TestDeterminismWithoutAChecker(t *testing.T) {
 	}, &out)
 	require.NoError(t, err)
 	assert.Zero(t, code)
-	assert.Contains(t, out.String(), " twice, checkers that did not end in time: 1\n")
+	assert.Contains(t, out.String(), " twice, checkers that timed out: 1\n")
 	assert.Equal(t, "determinism from=0x1 seeds=3 equal=3 undecided=1 module=cafe verdict=ok", lastLine(out.String()))
 }
 
@@ -192,12 +192,12 @@ func TestBench(t *testing.T) {
 	code, err := bench(t.Context(), fast, &out, []load{{"work", long, 8}})
 	require.NoError(t, err)
 	assert.Zero(t, code)
-	assert.Contains(t, out.String(), "mean 12.0, min 12.0, median 12.0, max 12.0; expect 8 at least: ok\n")
+	assert.Contains(t, out.String(), "mean 12.0, min 12.0, median 12.0, max 12.0; expected at least 8: ok\n")
 
 	code, err = bench(t.Context(), fast, &out, []load{{"idle", long, 60}, {"work", long, 8}})
 	require.NoError(t, err)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, out.String(), "expect 60 at least: too slow\n")
+	assert.Contains(t, out.String(), "expected at least 60: too slow\n")
 
 	code, err = bench(t.Context(), func(_ context.Context, s scenario, _ ...string) outcome { return red(s.seed, sim.VerdictSafety) },
 		&out, []load{{"work", long, 8}})

@@ -32,27 +32,27 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		}
 		return c
 	}
-	worker := sub("worker", "run command lines from the standard input, one line of JSON each", work)
+	worker := sub("worker", "read command lines from standard input, one JSON value per line, and run them", work)
 	worker.Hidden = true // used by sweep, mutants and bench
-	replay := sub("replay", "play a decision log, edited or not", replayLog, replayFlags(), moduleFlags(), beforeFlags(), outputFlags())
-	shrunk := sub("shrink", "remove from the decision log of a failed run what the failure does not need", shrinkLog, replayFlags(), shrinkFlags(), moduleFlags(), beforeFlags())
-	prove := sub("shrunk", "shrink the logs that mutants --keep has left, and check that they become small enough", proveShrinking, shrunkFlags(), moduleFlags())
+	replay := sub("replay", "replay a decision log, which may have been edited", replayLog, replayFlags(), moduleFlags(), beforeFlags(), outputFlags())
+	shrunk := sub("shrink", "reduce the decision log of a failed run to a minimal reproduction", shrinkLog, replayFlags(), shrinkFlags(), moduleFlags(), beforeFlags())
+	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", proveShrinking, shrunkFlags(), moduleFlags())
 	replay.ArgsUsage, shrunk.ArgsUsage, prove.ArgsUsage = "FILE", "FILE", "DIRECTORY"
-	report := sub("report", "play a decision log and describe the run as text and as a page with a diagram", reportLog, reportFlags(), replayFlags(), moduleFlags(), beforeFlags())
+	report := sub("report", "replay a decision log and write a text summary and an HTML report", reportLog, reportFlags(), replayFlags(), moduleFlags(), beforeFlags())
 	report.ArgsUsage = "FILE"
-	diff := sub("diff", "show where two decision logs differ and, with modules, where their runs do", diffLogs, diffFlags())
+	diff := sub("diff", "compare two decision logs and, optionally, the runs that they produce", diffLogs, diffFlags())
 	diff.ArgsUsage = "A [B]"
-	corpus := sub("corpus", "choose a few seeds that reach every probe from ledgers, which sweep --resume writes", writeCorpus, corpusFlags())
+	corpus := sub("corpus", "select a small set of seeds that covers every probe, using ledgers from sweep --resume", writeCorpus, corpusFlags())
 	corpus.ArgsUsage = "LEDGER..."
 	root := &cli.Command{
-		Name: "holdfast-sim", Usage: "play Holdfast clusters through seeds, deterministically",
+		Name: "holdfast-sim", Usage: "run deterministic simulations of Holdfast clusters",
 		Writer: stdout, ErrWriter: stderr,
 		Commands: []*cli.Command{
-			sub("run", "play one seed once; the last line and the exit status give the verdict", runOnce,
+			sub("run", "run one seed; the verdict is reported in the last line and the exit status", runOnce,
 				seedFlags(), scenarioFlags(3, defaultDuration), moduleFlags(), beforeFlags(), outputFlags()),
-			sub("smoke", "play one seed twice and compare the two runs step by step", runTwice,
+			sub("smoke", "run one seed twice and check that the runs are identical", runTwice,
 				seedFlags(), scenarioFlags(3, defaultDuration), moduleFlags(), beforeFlags(), quietFlags()),
-			sub("sweep", "play many seeds in several processes and print totals", sweepSeeds,
+			sub("sweep", "run many seeds in parallel and print a summary", sweepSeeds,
 				manyFlags(), sweepFlags(), scenarioFlags(0, sweepDuration), moduleFlags(), beforeFlags()),
 			corpus,
 			replay,
@@ -60,11 +60,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			prove,
 			report,
 			diff,
-			sub("determinism", "play many seeds twice each, in processes of their own; stop at the first one that differs", proveDeterminism,
+			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch", proveDeterminism,
 				manyFlags(), scenarioFlags(0, determinismDuration), moduleFlags(), beforeFlags()),
-			sub("mutants", "build the guest with each of the planted faults and check that seeds find it", huntMutants,
+			sub("mutants", "build the guest with each mutant (an injected bug) and check that the simulator detects it", huntMutants,
 				mutantFlags(), scenarioFlags(3, mutantDuration), moduleFlags()),
-			sub("bench", "measure virtual seconds per CPU second, with load and idle", measure, moduleFlags(), benchFlags()),
+			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure, moduleFlags(), benchFlags()),
 			worker,
 			sub("guest", "build the guest module", buildGuest, guestFlags()),
 		},
@@ -82,7 +82,7 @@ func create(name string) (io.Writer, func() error, error) {
 	}
 	f, err := os.Create(name)
 	if err != nil {
-		return nil, nil, usagef("output file: %w; name one that can be written", err)
+		return nil, nil, usagef("output file: %w; specify a writable file", err)
 	}
 	return f, f.Close, nil
 }

@@ -50,12 +50,12 @@ func readCorpus(text string) ([]kept, error) {
 		switch {
 		case err != nil:
 		case !found:
-			err = errors.New("it names no probe")
+			err = errors.New("no probe is listed")
 		case k.nodes < sim.MinNodes || k.nodes > sim.MaxNodes || k.duration < sim.MinDuration || k.duration > sim.MaxDuration:
-			err = errors.New("no run can have so many members, or be as long")
+			err = errors.New("the number of members or the duration is out of range")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("corpus: line %d: %w; expect \"seed=0x1 nodes=3 duration=20s: PROBE; PROBE\", or write it anew with %s", i+1, err, renewCorpus)
+			return nil, fmt.Errorf("corpus: line %d: %w; use the format \"seed=0x1 nodes=3 duration=20s: PROBE; PROBE\", or regenerate the file with %s", i+1, err, renewCorpus)
 		}
 		known := sim.Probes()
 		k.probes = slices.DeleteFunc(strings.Split(probes, "; "), func(p string) bool { return !slices.Contains(known, p) })
@@ -82,7 +82,7 @@ func (o *outcome) lost() []string {
 func (sw *sweep) printLost(o *outcome) {
 	if lost := o.lost(); len(lost) > 0 {
 		sw.bar.clear()
-		fmt.Fprintf(sw.stdout, "corpus: seed=0x%x nodes=%d duration=%v no longer reaches %q; renew with %s\n",
+		fmt.Fprintf(sw.stdout, "corpus: seed=0x%x nodes=%d duration=%v no longer reaches %q; regenerate the corpus with %s\n",
 			o.scenario.seed, o.scenario.nodes, o.scenario.duration, lost, renewCorpus)
 	}
 }

@@ -39,10 +39,10 @@ func TestCorpusHasEachProbe(t *testing.T) {
 func TestCorpusThatIsNone(t *testing.T) {
 	for text, want := range map[string]string{
 		"# one\nseed=1 nodes=3":                                 "corpus: line 2: ",
-		"seed=0x1 nodes=3 duration=20s":                         "names no probe",
+		"seed=0x1 nodes=3 duration=20s":                         "no probe is listed",
 		"seed=0x1 nodes=3 duration=twenty: half-open":           `invalid duration "twenty"`,
-		"seed=0x1 nodes=2 duration=20s: half-open connection":   "no run can",
-		"seed=0x1 nodes=3 duration=2000h: half-open connection": "no run can",
+		"seed=0x1 nodes=2 duration=20s: half-open connection":   "out of range",
+		"seed=0x1 nodes=3 duration=2000h: half-open connection": "out of range",
 		"seed=-1 nodes=3 duration=20s: half-open connection":    "corpus: line 1: ",
 	} {
 		_, err := readCorpus(text)
@@ -71,7 +71,7 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, code, "a seed that reaches something else is no failure")
 	assert.Equal(t, []uint64{2, 0x77, 1, 2, 3}, *really)
-	assert.Contains(t, out.String(), `corpus: seed=0x2 nodes=5 duration=20s no longer reaches ["`+names[1]+`"]; renew with holdfast-sim corpus`+"\n")
+	assert.Contains(t, out.String(), `corpus: seed=0x2 nodes=5 duration=20s no longer reaches ["`+names[1]+`"]; regenerate the corpus with holdfast-sim corpus`+"\n")
 	assert.Contains(t, out.String(), `corpus: seed=0x77 nodes=3 duration=30s no longer reaches ["`+names[2]+`"]`)
 	assert.Equal(t, "sweep from=0x1 seeds=5 green=5 red=0 undecided=0 module=cafe verdict=ok", lastLine(out.String()))
 	assert.Equal(t, 2, sw.totals.probes[names[0]].seeds)
@@ -146,7 +146,7 @@ func TestWriteCorpus(t *testing.T) {
 	whole := ledgerOf("whole", "--nodes 0 --duration 30s --module m.wasm", sim.Probes())
 	code, stdout, stderr := call(t, "corpus", whole)
 	assert.Zero(t, code, stderr)
-	assert.Contains(t, stdout, "chosen for module cafe.\n")
+	assert.Contains(t, stdout, "seeds for module cafe.\n")
 	assert.Equal(t, "seed=0x1f nodes=3 duration=30s: "+strings.Join(sim.Probes(), "; "), lastLine(stdout))
 	_, err := readCorpus(stdout)
 	require.NoError(t, err)
@@ -155,16 +155,16 @@ func TestWriteCorpus(t *testing.T) {
 	out := filepath.Join(dir, "out")
 	code, _, stderr = call(t, "corpus", "--out", out, part)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "missing: probe \""+sim.Probes()[0]+"\": reached by none of 1 seeds; add ")
+	assert.Contains(t, stderr, "missing: probe \""+sim.Probes()[0]+"\" was not reached by any of 1 seeds; add ")
 	assert.NoFileExists(t, out)
 
 	for want, args := range map[string][]string{
-		"ledger: none given":        {},
-		"ledger: open":              {filepath.Join(dir, "none")},
-		"leave the seeds no choice": {ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes())},
-		"line 1: flags \"hello\"":   {ledgerOf("odd", "hello", sim.Probes())},
-		"line 1: invalid character": {noLedger(t)},
-		"and others are of cafe":    {whole, otherModule(t)},
+		"ledger: missing argument":                  {},
+		"ledger: open":                              {filepath.Join(dir, "none")},
+		"override choices that the seeds must make": {ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes())},
+		"line 1: flags \"hello\"":                   {ledgerOf("odd", "hello", sim.Probes())},
+		"line 1: invalid character":                 {noLedger(t)},
+		"but the other ledgers with cafe":           {whole, otherModule(t)},
 	} {
 		code, _, stderr := call(t, append([]string{"corpus"}, args...)...)
 		assert.Equal(t, program.ExitUsage, code, stderr)
@@ -172,7 +172,7 @@ func TestWriteCorpus(t *testing.T) {
 	}
 	code, _, stderr = call(t, "sweep", "--corpus", "--faults", "kill", "--module", noGuest(t))
 	assert.Equal(t, program.ExitUsage, code)
-	assert.Contains(t, stderr, "corpus: its seeds reach")
+	assert.Contains(t, stderr, "corpus: corpus seeds reach")
 }
 
 func noLedger(t *testing.T) string { return textFile(t, "hello\n") }

@@ -44,7 +44,7 @@ func sameTwice(ctx context.Context, r seedRange, play player, stdout io.Writer) 
 				note := ""
 				if n := o.report.CheckTimeouts; n > 0 {
 					undecided++
-					note = fmt.Sprintf(", checkers that did not end in time: %d", n)
+					note = fmt.Sprintf(", checkers that timed out: %d", n)
 				}
 				fmt.Fprintf(stdout, "seed=0x%x nodes=%d steps=%d hash=0x%016x twice%s\n", o.scenario.seed, o.scenario.nodes, o.report.Counts.Steps, uint64(o.report.Hash), note)
 				return
@@ -55,7 +55,7 @@ func sameTwice(ctx context.Context, r seedRange, play player, stdout io.Writer) 
 			}
 		}, func() {})
 	if err := context.Cause(ctx); err != nil {
-		return 0, fmt.Errorf("after %d equal seeds: %w", equal, err)
+		return 0, fmt.Errorf("after %d deterministic seeds: %w", equal, err)
 	}
 	verdict := sim.VerdictOK
 	if bad != nil {

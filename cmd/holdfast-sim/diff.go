@@ -15,10 +15,10 @@ import (
 
 func diffFlags() []cli.Flag {
 	flags := moduleFlags()
-	flags[0] = &cli.StringFlag{Name: "module", Usage: "play both logs with this guest, a `FILE`, and show where the runs differ (default: only the logs are compared)"}
+	flags[0] = &cli.StringFlag{Name: "module", Usage: "replay both logs with the guest module in `FILE` and show where the runs diverge (default: compare only the logs)"}
 	return append(append(flags, beforeFlags()...),
-		&cli.StringFlag{Name: "other", Usage: "play the second log with this guest, a `FILE` (default: that of --module); one log is enough then: it is played with both"},
-		&cli.BoolFlag{Name: "other-module", Usage: "play logs although they were made with other modules"},
+		&cli.StringFlag{Name: "other", Usage: "replay the second log with the guest module in `FILE`; a single log is replayed with both modules (default: the value of --module)"},
+		&cli.BoolFlag{Name: "other-module", Usage: "replay logs even if they were recorded with a different module"},
 	)
 }
 
@@ -46,7 +46,7 @@ func diffLogs(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, er
 		fmt.Fprintln(stdout, line)
 	}
 	if len(changes) == 0 {
-		fmt.Fprintln(stdout, "the decisions are the same")
+		fmt.Fprintln(stdout, "the decisions are identical")
 	}
 	if a.module == nil {
 		return 0, nil
@@ -75,13 +75,13 @@ func readSides(c *cli.Command) (a, b *side, err error) {
 	}
 	switch {
 	case c.Duration("wall") <= 0:
-		return nil, nil, usagef("wall: %v; choose a time above nought", c.Duration("wall"))
+		return nil, nil, usagef("wall: invalid value %v; must be greater than zero", c.Duration("wall"))
 	case c.IsSet("other") && !c.IsSet("module"):
-		return nil, nil, usagef("other: %s: with which other module? name one with --module", other)
+		return nil, nil, usagef("other: %s requires a module to compare with; specify it with --module", other)
 	case len(files) == 1 && c.IsSet("other"):
 		files = append(files, files[0])
 	case len(files) != 2:
-		return nil, nil, usagef("log: %d given; name two FILES that run --log wrote, or one and two modules, --module and --other", len(files))
+		return nil, nil, usagef("log: got %d files; specify two files written by run --log, or one file with both --module and --other", len(files))
 	}
 	a, b = &side{name: "A", file: files[0]}, &side{name: "B", file: files[1]}
 	for i, s := range []*side{a, b} {
@@ -105,7 +105,7 @@ func readSides(c *cli.Command) (a, b *side, err error) {
 			continue
 		}
 		if is := sim.ModuleHash(s.module); is != s.log.Module {
-			return nil, nil, usagef("module: %s: its hash is %s and that of %s is %s; name the log's module, a second one with --other, or play it with this one by --other-module",
+			return nil, nil, usagef("module: %s has hash %s, but %s was recorded with %s; specify the matching module, add a second module with --other, or use --other-module to replay anyway",
 				name, is, s.file, s.log.Module)
 		}
 	}
@@ -145,7 +145,7 @@ func decisionChanges(a, b *sim.Decisions) []string {
 func faultLine(f *sim.Fault) string {
 	text := fmt.Sprintf("%s %s at %.6f s, %s", f.Kind, f.Member, float64(f.At)/1e9, f)
 	if f.Other != "" {
-		text += ", other end " + f.Other
+		text += ", peer " + f.Other
 	}
 	return text
 }

@@ -33,7 +33,7 @@ func compareRuns(ctx context.Context, c *cli.Command, a, b *side, stdout io.Writ
 	}
 	fmt.Fprintf(stdout, "A  %s\nB  %s\n", first.Line(), second.Line())
 	if first.Hash == second.Hash {
-		fmt.Fprintln(stdout, "the runs are the same, step by step")
+		fmt.Fprintln(stdout, "the runs are identical at every step")
 		return nil
 	}
 	held, err := b.play(ctx, c, func(o *sim.Options) { o.Against = first.Trace })
@@ -41,7 +41,7 @@ func compareRuns(ctx context.Context, c *cli.Command, a, b *side, stdout io.Writ
 		return err
 	}
 	if d := held.Diverged; d != nil {
-		fmt.Fprintf(stdout, "steps part at %d, at %.9f s\n", d.Step, float64(d.At)/1e9)
+		fmt.Fprintf(stdout, "the runs diverge at step %d, at %.9f s\n", d.Step, float64(d.At)/1e9)
 		for _, s := range []*side{a, b} {
 			if err := s.showSteps(ctx, c, d.Step, stdout); err != nil {
 				return err
@@ -64,10 +64,10 @@ func (s *side) play(ctx context.Context, c *cli.Command, want func(*sim.Options)
 	want(&o)
 	rep, err := withinWall(ctx, c, o)
 	if err != nil {
-		return nil, fmt.Errorf("play %s: %w", s.file, err)
+		return nil, fmt.Errorf("replay %s: %w", s.file, err)
 	}
 	if !whole(rep) {
-		return nil, fmt.Errorf("play %s: %w after %v; allow more with --wall", s.file, sim.ErrWallTime, c.Duration("wall"))
+		return nil, fmt.Errorf("replay %s: %w after %v; increase --wall", s.file, sim.ErrWallTime, c.Duration("wall"))
 	}
 	return rep, nil
 }
@@ -123,7 +123,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 		i++
 	}
 	if i == len(a) && i == len(b) {
-		fmt.Fprintln(stdout, "what happened is the same: no line of the timelines differs")
+		fmt.Fprintln(stdout, "the timelines are identical")
 		return
 	}
 	at := int64(1<<63 - 1)
@@ -132,7 +132,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 			at = min(at, acts[i].At)
 		}
 	}
-	fmt.Fprintf(stdout, "events part at %.6f s\n", float64(at)/1e9)
+	fmt.Fprintf(stdout, "the timelines diverge at %.6f s\n", float64(at)/1e9)
 	for _, act := range a[max(i-eventsBefore, 0):i] {
 		fmt.Fprintf(stdout, "both %s\n", actLine(&act))
 	}
@@ -141,7 +141,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 		acts []sim.Act
 	}{{"A", a}, {"B", b}} {
 		if i == len(s.acts) {
-			fmt.Fprintf(stdout, "%s  > nothing more\n", s.name)
+			fmt.Fprintf(stdout, "%s  > end of timeline\n", s.name)
 		}
 		for _, act := range s.acts[i:min(i+2, len(s.acts))] {
 			fmt.Fprintf(stdout, "%s  > %s\n", s.name, actLine(&act))

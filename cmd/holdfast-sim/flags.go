@@ -63,52 +63,52 @@ type scenario struct {
 }
 
 func seedFlags() []cli.Flag {
-	return []cli.Flag{&cli.StringFlag{Name: "seed", Value: "0x1", Usage: "the `NUMBER` from which everything is drawn"}}
+	return []cli.Flag{&cli.StringFlag{Name: "seed", Value: "0x1", Usage: "`NUMBER` that determines every random choice in the run"}}
 }
 
 func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
-	members := fmt.Sprintf("members, %d to %d", sim.MinNodes, sim.MaxNodes)
+	members := fmt.Sprintf("number of members, %d to %d", sim.MinNodes, sim.MaxNodes)
 	if nodes == 0 {
-		members += "; 0: three for even seeds, five for odd ones, seven for every eighth"
+		members += "; 0 uses three for even seeds, five for odd seeds, and seven for every eighth seed"
 	}
 	return []cli.Flag{
 		&cli.IntFlag{Name: "nodes", Value: nodes, Usage: members},
-		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "virtual time during which clients work"},
+		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time"},
 		&cli.StringSliceFlag{
-			Name: "workload", DefaultText: "the seed chooses",
-			Usage: "what clients do: `NAMES` of " + strings.Join(jepsen.Workloads(), " ") + ", or " + none,
+			Name: "workload", DefaultText: "chosen by the seed",
+			Usage: "`NAMES` of the client workloads to run: " + strings.Join(jepsen.Workloads(), " ") + ", or " + none,
 		},
 		&cli.StringSliceFlag{
-			Name: "faults", DefaultText: "the seed chooses",
-			Usage: "what goes wrong: `KINDS` of " + strings.Join(sim.FaultKinds(), " ") + ", or " + none,
+			Name: "faults", DefaultText: "chosen by the seed",
+			Usage: "`KINDS` of faults to inject: " + strings.Join(sim.FaultKinds(), " ") + ", or " + none,
 		},
 		&cli.StringFlag{
-			Name: "formation", DefaultText: "none, or any for every eighth seed of a range",
-			Usage: "how the nodes find their cluster: `MODE` of " + strings.Join(sim.FormationModes(), " ") + ", " + anyFormation + ", or " + none,
+			Name: "formation", DefaultText: "none; in a range of seeds, any for every eighth seed",
+			Usage: "cluster formation `MODE`: " + strings.Join(sim.FormationModes(), " ") + ", " + anyFormation + ", or " + none,
 		},
 		&cli.StringFlag{
-			Name: "schedule", DefaultText: "the seed chooses",
-			Usage: "which goroutine of a member runs next: `KIND` of " + sim.ScheduleUniform + " " + sim.SchedulePriority,
+			Name: "schedule", DefaultText: "chosen by the seed",
+			Usage: "`KIND` of goroutine scheduling in members: " + sim.ScheduleUniform + " " + sim.SchedulePriority,
 		},
-		&cli.Int64Flag{Name: "ops", DefaultText: "the seed chooses", Usage: "target rate of all clients together, in operations a virtual second"},
-		&cli.DurationFlag{Name: "pace", DefaultText: "the seed chooses", Usage: "mean virtual time between two faults"},
+		&cli.Int64Flag{Name: "ops", DefaultText: "chosen by the seed", Usage: "total target rate of all clients, in operations per virtual second"},
+		&cli.DurationFlag{Name: "pace", DefaultText: "chosen by the seed", Usage: "mean virtual time between faults"},
 	}
 }
 
 func moduleFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "module", Value: defaultModule, Usage: "the guest, a `FILE` made by make guest"},
-		&cli.StringFlag{Name: "cache", Usage: "`DIRECTORY` of compiled modules (default: the user's cache directory)"},
-		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "limit for the real time of a run"},
+		&cli.StringFlag{Name: "module", Value: defaultModule, Usage: "guest module `FILE`, built by make guest"},
+		&cli.StringFlag{Name: "cache", Usage: "cache `DIRECTORY` for compiled modules (default: the user's cache directory)"},
+		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "real-time limit for each run"},
 	}
 }
 
 // manyFlags returns the flags of commands that play a range of seeds.
 func manyFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "from", Value: "0x1", Usage: "the first seed, a `NUMBER`; the others follow one by one"},
-		&cli.IntFlag{Name: "seeds", Value: 20, Usage: "how many seeds"},
-		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "processes at a time"},
+		&cli.StringFlag{Name: "from", Value: "0x1", Usage: "`NUMBER` of the first seed; later seeds are consecutive"},
+		&cli.IntFlag{Name: "seeds", Value: 20, Usage: "number of seeds to run"},
+		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of processes to run in parallel"},
 	}
 }
 
@@ -120,28 +120,28 @@ func readScenario(c *cli.Command) (scenario, error) {
 	}
 	if s.nodes != 0 || c.Name == "run" || c.Name == "smoke" {
 		if s.nodes < sim.MinNodes || s.nodes > sim.MaxNodes {
-			return s, usagef("nodes: %d; choose %d to %d", s.nodes, sim.MinNodes, sim.MaxNodes)
+			return s, usagef("nodes: invalid value %d; must be between %d and %d", s.nodes, sim.MinNodes, sim.MaxNodes)
 		}
 	}
 	if s.duration < sim.MinDuration || s.duration > sim.MaxDuration {
-		return s, usagef("duration: %v; choose %v to %v", s.duration, sim.MinDuration, sim.MaxDuration)
+		return s, usagef("duration: invalid value %v; must be between %v and %v", s.duration, sim.MinDuration, sim.MaxDuration)
 	}
 	if s.ops < 0 || s.ops > maxOps {
-		return s, usagef("ops: %d; choose 1 to %d, or 0 to leave it to the seed", s.ops, maxOps)
+		return s, usagef("ops: invalid value %d; must be between 1 and %d, or 0 to let the seed choose", s.ops, maxOps)
 	}
 	if s.pace < 0 || s.pace > sim.MaxPace {
-		return s, usagef("pace: %v; choose up to %v, or 0 to leave it to the seed", s.pace, sim.MaxPace)
+		return s, usagef("pace: invalid value %v; must be at most %v, or 0 to let the seed choose", s.pace, sim.MaxPace)
 	}
 	if s.wall <= 0 {
-		return s, usagef("wall: %v; choose a time above nought", s.wall)
+		return s, usagef("wall: invalid value %v; must be greater than zero", s.wall)
 	}
 	s.schedule = c.String("schedule")
 	if c.IsSet("schedule") && s.schedule != sim.ScheduleUniform && s.schedule != sim.SchedulePriority {
-		return s, usagef("schedule: %q: unknown; choose of %s %s", s.schedule, sim.ScheduleUniform, sim.SchedulePriority)
+		return s, usagef("schedule: unknown value %q; use %s or %s", s.schedule, sim.ScheduleUniform, sim.SchedulePriority)
 	}
 	s.formation = c.String("formation")
 	if known := append(sim.FormationModes(), anyFormation, none); c.IsSet("formation") && !slices.Contains(known, s.formation) {
-		return s, usagef("formation: %q: unknown; choose of %s", s.formation, strings.Join(known, " "))
+		return s, usagef("formation: unknown value %q; valid values: %s", s.formation, strings.Join(known, " "))
 	}
 	var err error
 	if s.workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {
@@ -162,7 +162,7 @@ func names(c *cli.Command, flag string, known []string) ([]string, error) {
 	}
 	for _, name := range list {
 		if !slices.Contains(known, name) {
-			return nil, usagef("%s: %q: unknown; choose of %s, or %s alone", flag, name, strings.Join(known, " "), none)
+			return nil, usagef("%s: unknown value %q; valid values: %s, or %s by itself", flag, name, strings.Join(known, " "), none)
 		}
 	}
 	return list, nil
@@ -171,7 +171,7 @@ func names(c *cli.Command, flag string, known []string) ([]string, error) {
 func readSeed(c *cli.Command, flag string) (uint64, error) {
 	seed, err := strconv.ParseUint(c.String(flag), 0, 64)
 	if err != nil {
-		return 0, usagef("%s: %q: not a number of 64 bits; write it as 0x1f or 31", flag, c.String(flag))
+		return 0, usagef("%s: %q is not a 64-bit number; use a form such as 0x1f or 31", flag, c.String(flag))
 	}
 	return seed, nil
 }
@@ -180,7 +180,7 @@ func readJobs(c *cli.Command) (int, error) {
 	if jobs := c.Int("jobs"); jobs >= 1 && jobs <= maxJobs {
 		return jobs, nil
 	}
-	return 0, usagef("jobs: %d; choose 1 to %d", c.Int("jobs"), maxJobs)
+	return 0, usagef("jobs: invalid value %d; must be between 1 and %d", c.Int("jobs"), maxJobs)
 }
 
 // with returns the scenario with another seed, and with the number of members that the seed
@@ -295,7 +295,7 @@ func (s scenario) cached() (sim.Options, error) {
 func userCache() (string, error) {
 	base, err := os.UserCacheDir()
 	if err != nil {
-		return "", usagef("cache directory: %w; name one with --cache", err)
+		return "", usagef("cache directory: %w; specify a directory with --cache", err)
 	}
 	return filepath.Join(base, "holdfast-sim"), nil
 }

@@ -17,10 +17,10 @@ import (
 func guestFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "out", Value: defaultModule, Usage: "write the module to `FILE`"},
-		&cli.StringFlag{Name: "overlay", Usage: "go build's -overlay `FILE`, to plant a fault in our sources"},
-		&cli.StringFlag{Name: "modfile", Usage: "another go.mod `FILE`, to plant a fault in a dependency"},
-		&cli.StringFlag{Name: "mutant", Usage: "plant the fault of the mutant with this `ID`; only with --out"},
-		&cli.BoolFlag{Name: "plain-scheduler", Usage: "use Go's own goroutine scheduler: the seed then does not change the order of goroutines"},
+		&cli.StringFlag{Name: "overlay", Usage: "overlay `FILE` for go build, to inject a bug into Holdfast's source"},
+		&cli.StringFlag{Name: "modfile", Usage: "alternate go.mod `FILE`, to inject a bug into a dependency"},
+		&cli.StringFlag{Name: "mutant", Usage: "build the mutant with this `ID`; requires --out"},
+		&cli.BoolFlag{Name: "plain-scheduler", Usage: "use Go's unmodified scheduler, so that the seed does not affect goroutine order"},
 	}
 }
 
@@ -37,7 +37,7 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, 
 	}
 	module, err := os.ReadFile(b.Out)
 	if err != nil {
-		return 0, fmt.Errorf("read back: %w", err)
+		return 0, fmt.Errorf("read the built module: %w", err)
 	}
 	_, err = fmt.Fprintf(stdout, "%s: %d bytes, module=%s\n", b.Out, len(module), sim.ModuleHash(module))
 	return 0, err
@@ -49,11 +49,11 @@ func build(ctx context.Context, c *cli.Command, b sim.Build) error {
 		return sim.BuildGuest(ctx, b)
 	}
 	if b.Overlay != "" || b.Modfile != "" || b.PlainScheduler {
-		return usagef("mutant: %s: it brings its own overlay; leave out --overlay, --modfile and --plain-scheduler", c.String("mutant"))
+		return usagef("mutant: %s uses its own overlay; omit --overlay, --modfile, and --plain-scheduler", c.String("mutant"))
 	}
 	m, known := mutant.ByID(c.String("mutant"))
 	if !known {
-		return usagef("mutant: %q: there is none such; choose of %s", c.String("mutant"), strings.Join(ids(mutant.All()), " "))
+		return usagef("mutant: unknown ID %q; valid IDs: %s", c.String("mutant"), strings.Join(ids(mutant.All()), " "))
 	}
 	return mutant.Build(ctx, m, b.Out)
 }

@@ -57,7 +57,7 @@ type entry struct {
 func openLedger(name string, head ledgerHead, usual time.Duration) (*ledger, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
-		return nil, usagef("resume: %w; name a file that can be written", err)
+		return nil, usagef("resume: %w; specify a writable file", err)
 	}
 	l := &ledger{file: f, usual: usual, done: map[entryID]entry{}}
 	if err = l.read(name, head); err != nil {
@@ -69,10 +69,10 @@ func openLedger(name string, head ledgerHead, usual time.Duration) (*ledger, err
 func (l *ledger) read(name string, head ledgerHead) error {
 	whole, err := readLines(l.file, func(line []byte, n int) error { return l.take(line, n == 1, head) })
 	if err != nil {
-		return usagef("resume: %s: %w; name the ledger of this sweep, or a new file", name, err)
+		return usagef("resume: %s: %w; specify this sweep's ledger or a new file", name, err)
 	}
 	if info, err := l.file.Stat(); err == nil && whole == 0 && info.Size() > 0 {
-		return usagef("resume: %s: no ledger; name the ledger of this sweep, or a new file", name)
+		return usagef("resume: %s is not a ledger; specify this sweep's ledger or a new file", name)
 	}
 	err = l.file.Truncate(whole)
 	if err == nil {
@@ -114,7 +114,7 @@ func (l *ledger) take(line []byte, first bool, head ledgerHead) error {
 			return err
 		}
 		if found != head {
-			return fmt.Errorf("it is of module %q, commit %q and %q, not of %q, %q and %q",
+			return fmt.Errorf("recorded with module %q, commit %q, and flags %q, but this sweep uses %q, %q, and %q",
 				found.Module, found.Commit, found.Flags, head.Module, head.Commit, head.Flags)
 		}
 		return nil
@@ -129,7 +129,7 @@ func (l *ledger) take(line []byte, first bool, head ledgerHead) error {
 // readEntry reads the line of a seed. Its duration is usual unless it has its own.
 func readEntry(line []byte, usual time.Duration) (e entry, err error) {
 	if err = json.Unmarshal(line, &e); err == nil && (e.Report == nil || e.Report.Verdict != sim.VerdictOK) {
-		err = errors.New("not a green seed")
+		err = errors.New("not a passing seed")
 	}
 	e.Duration = cmp.Or(e.Duration, usual)
 	return e, err

@@ -35,10 +35,10 @@ func readModule(name string) ([]byte, error) {
 	}
 	module, err := os.ReadFile(name)
 	if err != nil {
-		return nil, usagef("module: %w; build it with make guest, or name another with --module", err)
+		return nil, usagef("module: %w; build it with make guest, or specify a different file with --module", err)
 	}
 	if !bytes.HasPrefix(module, []byte("\x00asm")) {
-		return nil, usagef("module: %s: not WebAssembly; build it with make guest", name)
+		return nil, usagef("module: %s is not a WebAssembly module; build it with make guest", name)
 	}
 	if info != nil {
 		lastRead.files[lastRead.next] = readFile{info, module}

@@ -33,5 +33,5 @@ func TestReadModule(t *testing.T) {
 	require.ErrorContains(t, err, "build it with make guest")
 	write("text")
 	_, err = readModule(name)
-	require.ErrorContains(t, err, "not WebAssembly")
+	require.ErrorContains(t, err, "not a WebAssembly module")
 }

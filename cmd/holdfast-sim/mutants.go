@@ -23,13 +23,13 @@ const mutantsFrom = "0xca7c4000"
 
 func mutantFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: mutant.DefaultBudget, Usage: "CPU time after which a campaign starts no new seed"},
-		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns against each mutant, each on seeds of its own; at least half must catch it"},
-		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to hunt, such as M01,M05 (default: all)"},
-		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "the first seed, a `NUMBER`; choose one that was not used before"},
-		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "mutants at a time"},
-		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the table to `FILE`; with --only it goes to the standard output unless --out is given"},
-		&cli.StringFlag{Name: "keep", Usage: "`DIRECTORY` for the mutants' modules and the decision logs of what caught them (default: none is kept)"},
+		&cli.DurationFlag{Name: "budget", Value: mutant.DefaultBudget, Usage: "CPU time after which a campaign stops starting new seeds"},
+		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns per mutant, each with different seeds; at least half must catch the mutant"},
+		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
+		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "`NUMBER` of the first seed; use a value that has not been used before"},
+		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
+		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only, the default is standard output"},
+		&cli.StringFlag{Name: "keep", Usage: "save the mutant modules and the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
 	}
 }
 
@@ -73,11 +73,11 @@ func huntMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) 
 	h.play = ws.play
 	if h.keep = h.dir != ""; !h.keep {
 		if h.dir, err = os.MkdirTemp("", "holdfast-mutants"); err != nil {
-			return 0, fmt.Errorf("directory of modules: %w", err)
+			return 0, fmt.Errorf("create module directory: %w", err)
 		}
 		defer os.RemoveAll(h.dir)
 	} else if err := os.MkdirAll(h.dir, 0o755); err != nil {
-		return 0, usagef("keep: %w; name a directory that can be made", err)
+		return 0, usagef("keep: %w; specify a directory that can be created", err)
 	}
 	page := &mutant.Report{Budget: h.campaign.Budget, Campaigns: h.campaigns, Command: h.command(c)}
 	ok, err := h.run(ctx, list, page)
@@ -109,10 +109,10 @@ func readHunt(c *cli.Command, stdout, stderr io.Writer) (*hunt, []mutant.Mutant,
 		bar: newProgress(stderr),
 	}
 	if h.campaigns < 1 || h.campaigns > maxCampaigns {
-		return nil, nil, usagef("campaigns: %d; choose 1 to %d", h.campaigns, maxCampaigns)
+		return nil, nil, usagef("campaigns: invalid value %d; must be between 1 and %d", h.campaigns, maxCampaigns)
 	}
 	if h.campaign.Budget = c.Duration("budget"); h.campaign.Budget <= 0 {
-		return nil, nil, usagef("budget: %v; choose a time above nought", h.campaign.Budget)
+		return nil, nil, usagef("budget: invalid value %v; must be greater than zero", h.campaign.Budget)
 	}
 	if h.campaign.First, err = readSeed(c, "from"); err != nil {
 		return nil, nil, err
@@ -126,7 +126,7 @@ func readHunt(c *cli.Command, stdout, stderr io.Writer) (*hunt, []mutant.Mutant,
 		for _, id := range c.StringSlice("only") {
 			m, known := mutant.ByID(id)
 			if !known {
-				return nil, nil, usagef("only: %q: there is none such; choose of %s", id, strings.Join(ids(mutant.All()), " "))
+				return nil, nil, usagef("only: unknown mutant %q; valid IDs: %s", id, strings.Join(ids(mutant.All()), " "))
 			}
 			list = append(list, m)
 		}
@@ -174,7 +174,7 @@ func (h *hunt) run(ctx context.Context, list []mutant.Mutant, page *mutant.Repor
 			failed = errors.Join(failed, h.printResult(&q))
 		},
 		func() {
-			h.bar.show(fmt.Sprintf("%d of %d mutants hunted, %d caught, %d runs", len(page.Rows), len(list), page.Caught(), h.runs.Load()))
+			h.bar.show(fmt.Sprintf("%d of %d mutants tested, %d caught, %d runs", len(page.Rows), len(list), page.Caught(), h.runs.Load()))
 		})
 	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
 	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
@@ -256,7 +256,7 @@ func (h *hunt) printResult(q *huntResult) error {
 	}
 	name := filepath.Join(h.dir, q.row.ID+".log")
 	if err := os.WriteFile(name, q.red.log, 0o644); err != nil {
-		return fmt.Errorf("keep what caught %s: %w", q.row.ID, err)
+		return fmt.Errorf("save the run that caught %s: %w", q.row.ID, err)
 	}
 	_, err := fmt.Fprintf(h.stdout, "  %s\n", replayCommand(name, q.red.scenario))
 	return err

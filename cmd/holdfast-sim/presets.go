@@ -14,17 +14,17 @@ type preset struct {
 }
 
 var presets = []preset{
-	{"quick", "the corpus and sixty seeds of twenty virtual seconds", map[string]string{"corpus": "true", "seeds": "60", "duration": "20s"}},
-	{"release", "the corpus and 2,000 seeds of a virtual minute, which must reach each probe", map[string]string{
+	{"quick", "the corpus and 60 seeds of 20 virtual seconds each", map[string]string{"corpus": "true", "seeds": "60", "duration": "20s"}},
+	{"release", "the corpus and 2,000 seeds of one virtual minute each, which must reach every probe", map[string]string{
 		"corpus": "true", "seeds": "2000", "duration": "1m", "every-probe": "true",
 	}},
-	{"day", "two seeds of a virtual day with few faults", map[string]string{
+	{"day", "two seeds of one virtual day each, with infrequent faults", map[string]string{
 		"from": "0xda9", "seeds": "2", "duration": "24h", "ops": "1", "pace": "6m", "wall": "4h",
 	}},
-	{"mixed", "twenty seeds in which members of an earlier version are upgraded; .ci/guest-before builds it", map[string]string{
+	{"mixed", "20 seeds that upgrade members from an earlier version, built by .ci/guest-before", map[string]string{
 		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 	}},
-	{"corpus", "600 seeds for the command corpus to choose from", map[string]string{
+	{"corpus", "600 candidate seeds for the corpus command", map[string]string{
 		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger", "formation": none,
 	}},
 }
@@ -34,7 +34,7 @@ func presetFlag() cli.Flag {
 	for _, p := range presets {
 		names = append(names, p.name+": "+p.usage)
 	}
-	return &cli.StringFlag{Name: "preset", Usage: "`NAME` of a sweep, whose values other flags can change; " + strings.Join(names, "; ")}
+	return &cli.StringFlag{Name: "preset", Usage: "`NAME` of a predefined sweep, whose settings other flags can override; " + strings.Join(names, "; ")}
 }
 
 // applyPreset sets the flags of the preset, if one is named.
@@ -59,5 +59,5 @@ func applyPreset(c *cli.Command) error {
 		}
 		return nil
 	}
-	return usagef("preset: %q: there is none such; choose of %s", name, strings.Join(known, " "))
+	return usagef("preset: unknown value %q; valid values: %s", name, strings.Join(known, " "))
 }

@@ -31,7 +31,7 @@ func (p probes) missing(names []string) []string {
 	var out []string
 	for _, name := range names {
 		if p[name] == nil {
-			out = append(out, fmt.Sprintf("probe %q: never reached; more seeds, or options that lean towards it", name))
+			out = append(out, fmt.Sprintf("probe %q was never reached; run more seeds, or use options that make it more likely", name))
 		}
 	}
 	return out

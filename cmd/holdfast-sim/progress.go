@@ -62,7 +62,7 @@ func (t *totals) line(seeds uint64, elapsed time.Duration, first *outcome) strin
 		strings.Repeat("#", filled), strings.Repeat(".", barWidth-filled), done, seeds,
 		ratio(float64(done), elapsed.Seconds()), t.virtual.Round(time.Second), t.speed(), sum(t.faults))
 	if first != nil {
-		line += fmt.Sprintf(", %d red, first 0x%x %s", t.red, first.scenario.seed, first.verdict())
+		line += fmt.Sprintf(", %d failed, first 0x%x %s", t.red, first.scenario.seed, first.verdict())
 	}
 	return line
 }

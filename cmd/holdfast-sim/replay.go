@@ -12,7 +12,7 @@ import (
 )
 
 func replayFlags() []cli.Flag {
-	return []cli.Flag{&cli.BoolFlag{Name: "other-module", Usage: "play the log although it was made with another module"}}
+	return []cli.Flag{&cli.BoolFlag{Name: "other-module", Usage: "replay the log even if it was recorded with a different module"}}
 }
 
 func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
@@ -26,9 +26,9 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	}
 	same := sim.ModuleHash(o.Module) == d.Module && (!d.Mixed() || sim.ModuleHash(o.Before) == d.Before)
 	if d.Untouched {
-		fmt.Fprintf(stdout, "log untouched: recorded with commit=%s hash=0x%016x verdict=%s\n", orUnknown(d.Commit), d.Hash, d.Verdict)
+		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n", orUnknown(d.Commit), d.Hash, d.Verdict)
 	} else {
-		fmt.Fprintln(stdout, "log edited since it was written: this is another run")
+		fmt.Fprintln(stdout, "log edited since it was recorded: this run may differ from the original")
 	}
 	rep, err := play(ctx, c, o, stdout, stderr)
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
@@ -44,7 +44,7 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 func replayed(c *cli.Command, d *sim.Decisions) (scenario, sim.Options, error) {
 	s := scenario{seed: d.Seed, nodes: d.Plan.Nodes, module: c.String("module"), before: c.String("before"), cache: c.String("cache"), wall: c.Duration("wall")}
 	if s.wall <= 0 {
-		return s, sim.Options{}, usagef("wall: %v; choose a time above nought", s.wall)
+		return s, sim.Options{}, usagef("wall: invalid value %v; must be greater than zero", s.wall)
 	}
 	o, err := s.options()
 	if err != nil {
@@ -57,10 +57,10 @@ func replayed(c *cli.Command, d *sim.Decisions) (scenario, sim.Options, error) {
 func readLog(c *cli.Command) (*sim.Decisions, error) {
 	switch c.Args().Len() {
 	case 0:
-		return nil, usagef("log: none given; name the FILE that run --log wrote")
+		return nil, usagef("log: missing argument; specify a file written by run --log")
 	case 1:
 	default:
-		return nil, usagef("argument: %q: not expected; %s takes one FILE", c.Args().Get(1), c.Name)
+		return nil, usagef("unexpected argument %q; %s takes a single FILE", c.Args().Get(1), c.Name)
 	}
 	return openLog(c.Args().First())
 }
@@ -68,7 +68,7 @@ func readLog(c *cli.Command) (*sim.Decisions, error) {
 func openLog(name string) (*sim.Decisions, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, usagef("log: %w; name the FILE that run --log wrote", err)
+		return nil, usagef("log: %w; specify a file written by run --log", err)
 	}
 	defer f.Close()
 	d, err := sim.ReadDecisions(f)
@@ -81,7 +81,7 @@ func openLog(name string) (*sim.Decisions, error) {
 // sameModules returns an error if the modules are not those of the log, unless that was requested.
 func sameModules(c *cli.Command, d *sim.Decisions, o *sim.Options) error {
 	if hash := sim.ModuleHash(o.Module); hash != d.Module && !c.Bool("other-module") {
-		return usagef("module: %s: its hash is %s and the log's is %s; name the log's module with --module, or play it with this one by --other-module",
+		return usagef("module: %s has hash %s, but the log was recorded with %s; specify the matching module with --module, or use --other-module to replay anyway",
 			c.String("module"), hash, d.Module)
 	}
 	return sameBefore(c, d, o.Before)
@@ -98,11 +98,11 @@ func whole(rep *sim.Report) bool {
 func compareHashes(w io.Writer, d *sim.Decisions, rep *sim.Report, comparable bool) {
 	switch {
 	case !d.Untouched || !comparable:
-		fmt.Fprintln(w, "hash: nothing to hold it against: the log, the module or the end is another")
+		fmt.Fprintln(w, "hash: not compared, because the log, the module, or the end of the run differs from the recording")
 	case rep.Hash == d.Hash:
-		fmt.Fprintln(w, "hash: the recorded one")
+		fmt.Fprintln(w, "hash: matches the recording")
 	default:
-		fmt.Fprintf(w, "hash: not the recorded 0x%016x\n", d.Hash)
+		fmt.Fprintf(w, "hash: does not match the recorded 0x%016x\n", d.Hash)
 	}
 }
 

@@ -34,17 +34,17 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 func TestReplayRefusesCorruptLogs(t *testing.T) {
 	module := noGuest(t)
 	for want, change := range map[string]func(string) string{
-		"it is empty":        func(string) string { return "" },
-		"line 1":             func(s string) string { return "\x00\x01\x02" + s },
-		"format":             func(s string) string { return strings.Replace(s, "decisions 2", "decisions 9", 1) },
-		"line 2":             func(s string) string { return strings.Replace(s, "\n{", "\n{{", 1) },
-		"unknown field":      func(s string) string { return strings.Replace(s, `"kind"`, `"sort"`, 1) },
-		"unknown kind":       func(s string) string { return strings.Replace(s, `"kind":"`, `"kind":"un`, 1) },
-		"more after the end": func(s string) string { return s + "{}\n" },
-		"plan: nodes: 9":     func(s string) string { return strings.Replace(s, `"nodes":3`, `"nodes":9`, 1) },
-		"token too long":     func(s string) string { return s + strings.Repeat("x", 2<<20) },
-		"its hash is":        func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) },
-		"play it with this":  func(s string) string { return strings.Replace(s, `"module":"`, `"module":"1`, 1) },
+		"the file is empty":             func(string) string { return "" },
+		"line 1":                        func(s string) string { return "\x00\x01\x02" + s },
+		"format":                        func(s string) string { return strings.Replace(s, "decisions 2", "decisions 9", 1) },
+		"line 2":                        func(s string) string { return strings.Replace(s, "\n{", "\n{{", 1) },
+		"unknown field":                 func(s string) string { return strings.Replace(s, `"kind"`, `"sort"`, 1) },
+		"unknown kind":                  func(s string) string { return strings.Replace(s, `"kind":"`, `"kind":"un`, 1) },
+		"unexpected data after the end": func(s string) string { return s + "{}\n" },
+		"plan: nodes: 9":                func(s string) string { return strings.Replace(s, `"nodes":3`, `"nodes":9`, 1) },
+		"token too long":                func(s string) string { return s + strings.Repeat("x", 2<<20) },
+		"has hash":                      func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) },
+		"use --other-module":            func(s string) string { return strings.Replace(s, `"module":"`, `"module":"1`, 1) },
 	} {
 		code, _, stderr := call(t, "replay", "--module", module, writeLog(t, module, change))
 		assert.Equal(t, program.ExitUsage, code, "%s: %s", want, stderr)
@@ -60,7 +60,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 	require.NoError(t, err)
 	code, _, stderr := call(t, "replay", "--module", module, "--until-step", "5", "--log", log, log)
 	assert.Equal(t, program.ExitUsage, code)
-	assert.Contains(t, stderr, "log: "+log+": a decision log is of a whole run")
+	assert.Contains(t, stderr, "log: cannot write "+log+", because a decision log covers a complete run")
 	after, err := os.ReadFile(log)
 	require.NoError(t, err)
 	assert.Equal(t, before, after)
@@ -83,8 +83,8 @@ func TestWhole(t *testing.T) {
 func TestReplayTellsWhatTheLogIs(t *testing.T) {
 	module, cache := noGuest(t), t.TempDir()
 	for want, change := range map[string]func(string) string{
-		"log untouched: recorded with ": func(s string) string { return s },
-		"log edited":                    func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) },
+		"log unmodified: recorded with ": func(s string) string { return s },
+		"log edited":                     func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) },
 	} {
 		code, stdout, stderr := call(t, "replay", writeLog(t, module, change), "--module", module, "--cache", cache, "--quiet")
 		assert.NotEqual(t, 0, code)
@@ -95,5 +95,5 @@ func TestReplayTellsWhatTheLogIs(t *testing.T) {
 	other := writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
 	code, stdout, _ := call(t, "replay", "--other-module", "--module", module, "--cache", cache, "--quiet", other)
 	assert.Equal(t, 12, code)
-	assert.Contains(t, stdout, "hash: nothing to hold it against")
+	assert.Contains(t, stdout, "hash: not compared")
 }

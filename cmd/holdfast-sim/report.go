@@ -20,10 +20,10 @@ const onStdout = "-"
 
 func reportFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "out", DefaultText: "the log's name with .html", Usage: "write the page to `FILE`; empty: no page"},
-		&cli.StringFlag{Name: "text", Value: onStdout, Usage: "write the summary as text to `FILE`; - is the standard output, empty: no text"},
-		&cli.StringFlag{Name: "history", Usage: "write the clients' history, JSON lines, to `FILE`"},
-		&cli.StringFlag{Name: "report", Usage: "write the result to `FILE`, as JSON"},
+		&cli.StringFlag{Name: "out", DefaultText: "the log's name with the extension .html", Usage: "write the HTML report to `FILE`; an empty value disables it"},
+		&cli.StringFlag{Name: "text", Value: onStdout, Usage: "write the text summary to `FILE`, or - for standard output; an empty value disables it"},
+		&cli.StringFlag{Name: "history", Usage: "write the client history to `FILE` as JSON lines"},
+		&cli.StringFlag{Name: "report", Usage: "write the result to `FILE` as JSON"},
 	}
 }
 
@@ -42,7 +42,7 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, e
 		page = strings.TrimSuffix(c.Args().First(), filepath.Ext(c.Args().First())) + ".html"
 	}
 	if page == c.Args().First() {
-		return 0, usagef("out: %s: it is the log; name another file", page)
+		return 0, usagef("out: %s would overwrite the log; specify a different file", page)
 	}
 	o.Recording, o.Commit = &sim.Recording{}, program.Revision()
 	rep, err := recorded(ctx, c, o)
@@ -74,7 +74,7 @@ func recorded(ctx context.Context, c *cli.Command, o sim.Options) (*sim.Report, 
 		return nil, err
 	}
 	if rep.Verdict == sim.VerdictTimeout && rep.Fired == "" {
-		return nil, fmt.Errorf("report: %w after %v: %s; allow more with --wall", sim.ErrWallTime, c.Duration("wall"), rep.Detail)
+		return nil, fmt.Errorf("report: %w after %v: %s; increase --wall", sim.ErrWallTime, c.Duration("wall"), rep.Detail)
 	}
 	return rep, nil
 }

@@ -22,7 +22,7 @@ func TestReport(t *testing.T) {
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	code, stdout, stderr := call(t, "report", log, "--module", module, "--cache", cache)
 	assert.Equal(t, 12, code, stderr)
-	assert.Contains(t, stdout, "red: crash, found by crash.")
+	assert.Contains(t, stdout, "failed: crash, detected by crash.")
 	assert.Contains(t, stdout, "\nFound:\n  m1: ")
 	page := strings.TrimSuffix(log, ".log") + ".html"
 	assert.Contains(t, stdout, "page: "+page+"\n")
@@ -53,20 +53,20 @@ func TestReportAndDiffBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, other := writeLog(t, module, same), writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
 	for want, args := range map[string][]string{
-		"log: none given":                  {"report", "--module", module},
-		"report takes one FILE":            {"report", "--module", module, log, log},
-		"its hash is":                      {"report", "--module", module, other},
-		"it is the log":                    {"report", "--module", module, "--out", log, log},
-		"wall: 0s":                         {"report", "--module", module, "--wall", "0s", log},
-		"log: 0 given; name two":           {"diff"},
-		"log: 1 given":                     {"diff", log},
-		"log: 3 given":                     {"diff", log, log, log},
-		"with which other module":          {"diff", "--other", module, log, log},
-		"play it with this one by --other": {"diff", "--module", module, log, other},
-		"no such file":                     {"diff", log, log + "s"},
-		"wall: -1s":                        {"diff", "--wall=-1s", log, log},
-		`mutant: "M00"`:                    {"guest", "--mutant", "M00"},
-		"it brings its own overlay":        {"guest", "--mutant", "M01", "--plain-scheduler"},
+		"log: missing argument":             {"report", "--module", module},
+		"report takes a single FILE":        {"report", "--module", module, log, log},
+		"has hash":                          {"report", "--module", module, other},
+		"would overwrite the log":           {"report", "--module", module, "--out", log, log},
+		"wall: invalid value 0s":            {"report", "--module", module, "--wall", "0s", log},
+		"log: got 0 files; specify two":     {"diff"},
+		"log: got 1 files":                  {"diff", log},
+		"log: got 3 files":                  {"diff", log, log, log},
+		"requires a module to compare with": {"diff", "--other", module, log, log},
+		"use --other-module to replay":      {"diff", "--module", module, log, other},
+		"no such file":                      {"diff", log, log + "s"},
+		"wall: invalid value -1s":           {"diff", "--wall=-1s", log, log},
+		`mutant: unknown ID "M00"`:          {"guest", "--mutant", "M00"},
+		"uses its own overlay":              {"guest", "--mutant", "M01", "--plain-scheduler"},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
@@ -81,7 +81,7 @@ func TestDiff(t *testing.T) {
 	a := writeLog(t, module, same)
 	code, stdout, _ := call(t, "diff", a, a)
 	assert.Equal(t, 0, code)
-	assert.Contains(t, stdout, "the decisions are the same\n")
+	assert.Contains(t, stdout, "the decisions are identical\n")
 
 	b := writeLog(t, module, func(s string) string {
 		s = strings.Replace(s, `"tick":`, `"tick":1`, 1)
@@ -97,7 +97,7 @@ func TestDiff(t *testing.T) {
 	assert.Regexp(t, `^plan: knobs\.tick: \d+ in A, 1\d+ in B$`, lines[2])
 	assert.Regexp(t, `^plan: ops_per_second: \d+ in A, 1\d+ in B$`, lines[3])
 	assert.Equal(t, "fault #1 (kill): n: 5 in A, 7 in B", lines[4])
-	assert.Equal(t, "only in B: clog m2 at 4.000000 s, #9 for 1s, other end m3", lines[5])
+	assert.Equal(t, "only in B: clog m2 at 4.000000 s, #9 for 1s, peer m3", lines[5])
 	_, stdout, _ = call(t, "diff", b, a)
 	assert.Contains(t, stdout, "only in A: clog m2")
 }
@@ -108,18 +108,18 @@ func TestDiffPlays(t *testing.T) {
 	a := writeLog(t, module, same)
 	code, stdout, stderr := call(t, "diff", "--module", module, "--cache", cache, a, a)
 	require.Equal(t, 0, code, stderr)
-	assert.Contains(t, stdout, "the runs are the same, step by step\n")
+	assert.Contains(t, stdout, "the runs are identical at every step\n")
 
 	b := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	again := filepath.Join(t.TempDir(), "trap.wasm") // one whose start function traps
 	require.NoError(t, os.WriteFile(again, []byte("\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x08\x01\x00\x0a\x05\x01\x03\x00\x00\x0b"), 0o600))
 	code, stdout, stderr = call(t, "diff", "--module", module, "--other", again, "--cache", cache, b)
 	require.Equal(t, 0, code, stderr)
-	assert.Contains(t, stdout, "the decisions are the same\n")
-	assert.Contains(t, stdout, "steps part at 3, at 0.000000000 s\n")
+	assert.Contains(t, stdout, "the decisions are identical\n")
+	assert.Contains(t, stdout, "the runs diverge at step 3, at 0.000000000 s\n")
 	assert.Regexp(t, `(?m)^A > 3 0 m1 [0-9a-f]+ exit 0 `, stdout)
 	assert.Regexp(t, `(?m)^B > 3 0 m1 [0-9a-f]+ exit 1 `, stdout)
-	assert.Contains(t, stdout, "events part at 0.000000 s\nboth     0.000000  m1    start       incarnation 1\n")
+	assert.Contains(t, stdout, "the timelines diverge at 0.000000 s\nboth     0.000000  m1    start       incarnation 1\n")
 }
 
 // The window reassembles lines that arrive in pieces, and keeps only those that are requested.
@@ -138,8 +138,8 @@ func TestShowEvents(t *testing.T) {
 	acts := []sim.Act{{At: 1e9, Who: "m1", What: "start", Detail: "incarnation 1"}, {At: 2e9, Who: "m1", What: "leader", Detail: "term 2"}}
 	var b strings.Builder
 	showEvents(acts, acts, &b)
-	assert.Contains(t, b.String(), "what happened is the same")
+	assert.Contains(t, b.String(), "the timelines are identical")
 	b.Reset()
 	showEvents(acts[:1], acts, &b)
-	assert.Equal(t, "events part at 2.000000 s\nboth     1.000000  m1    start       incarnation 1\nA  > nothing more\nB  >     2.000000  m1    leader      term 2\n", b.String())
+	assert.Equal(t, "the timelines diverge at 2.000000 s\nboth     1.000000  m1    start       incarnation 1\nA  > end of timeline\nB  >     2.000000  m1    leader      term 2\n", b.String())
 }

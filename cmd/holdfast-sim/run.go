@@ -18,19 +18,19 @@ import (
 
 func quietFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "quiet", Usage: "no timeline"},
-		&cli.StringFlag{Name: "report", Usage: "write the result to `FILE`, as JSON"},
+		&cli.BoolFlag{Name: "quiet", Usage: "do not print the timeline"},
+		&cli.StringFlag{Name: "report", Usage: "write the result to `FILE` as JSON"},
 	}
 }
 
 // outputFlags returns the flags for the output files of a single run.
 func outputFlags() []cli.Flag {
 	return append(quietFlags(),
-		&cli.StringFlag{Name: "hash-log", Usage: "write a line per step to `FILE`"},
-		&cli.StringFlag{Name: "history", Usage: "write the clients' history, JSON lines, to `FILE`"},
-		&cli.StringFlag{Name: "log", Usage: "write the decision log, which replay takes, to `FILE`"},
-		&cli.Uint64Flag{Name: "until-step", Usage: "stop after step `N` and print the state of all machines; not with --log"},
-		&cli.BoolFlag{Name: "logs", Usage: "print what the processes print, to stderr"},
+		&cli.StringFlag{Name: "hash-log", Usage: "write one line per step to `FILE`"},
+		&cli.StringFlag{Name: "history", Usage: "write the client history to `FILE` as JSON lines"},
+		&cli.StringFlag{Name: "log", Usage: "write the decision log to `FILE`, for use with replay"},
+		&cli.Uint64Flag{Name: "until-step", Usage: "stop after step `N` and print the state of every machine; cannot be used with --log"},
+		&cli.BoolFlag{Name: "logs", Usage: "copy the output of the simulated processes to standard error"},
 	)
 }
 
@@ -67,7 +67,7 @@ func readRun(c *cli.Command) (sim.Options, scenario, error) {
 func play(ctx context.Context, c *cli.Command, o sim.Options, stdout, stderr io.Writer) (*sim.Report, error) {
 	o.UntilStep = c.Uint64("until-step")
 	if o.UntilStep > 0 && c.String("log") != "" { // before the file is truncated
-		return nil, usagef("log: %s: a decision log is of a whole run, and this one is to stop at step %d; leave out --until-step or --log",
+		return nil, usagef("log: cannot write %s, because a decision log covers a complete run and this run stops at step %d; omit --until-step or --log",
 			c.String("log"), o.UntilStep)
 	}
 	if c.Bool("logs") {

@@ -27,10 +27,10 @@ const shrunkSuffix = ".shrunk"
 
 func shrinkFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time after which no new run starts, except to test whether each fault is needed"},
-		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "runs at a time; the result does not depend on it"},
-		&cli.StringFlag{Name: "out", Usage: "write the shrunk log to `FILE` (default: the log's name and " + shrunkSuffix + ")"},
-		&cli.StringFlag{Name: "passes", Usage: "accept only logs with which the guest in `FILE` succeeds, to find a fault that only one of two builds has"},
+		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time after which shrinking stops, apart from a final check that each fault is required"},
+		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of parallel runs; does not affect the result"},
+		&cli.StringFlag{Name: "out", Usage: "write the shrunk log to `FILE` (default: the log's name with the suffix " + shrunkSuffix + ")"},
+		&cli.StringFlag{Name: "passes", Usage: "accept only logs that pass with the guest module in `FILE`, to isolate a bug that only one of two builds has"},
 	}
 }
 
@@ -80,7 +80,7 @@ func shrinkLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 		return 0, err
 	}
 	if err := os.WriteFile(out, small.log, 0o644); err != nil {
-		return 0, fmt.Errorf("write what it shrank to: %w", err)
+		return 0, fmt.Errorf("write shrunk log: %w", err)
 	}
 	fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, sh.scenario),
 		text(small.report.Seed), small.report.Module, text(small.report.Hash), small.verdict(), small.fired())
@@ -91,7 +91,7 @@ func shrinkLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 func (sh *shrinking) open() (func(), error) {
 	dir, err := os.MkdirTemp("", "holdfast-shrink")
 	if err != nil {
-		return nil, fmt.Errorf("directory of logs to be tried: %w", err)
+		return nil, fmt.Errorf("create directory for candidate logs: %w", err)
 	}
 	failing, passing := &workers{}, &workers{}
 	sh.dir, sh.play, sh.clean = dir, failing.play, passing.play
@@ -118,7 +118,7 @@ func writable(name string) error {
 		}
 	}
 	if err != nil {
-		return usagef("out: %w; name a file that can be written", err)
+		return usagef("out: %w; specify a writable file", err)
 	}
 	return nil
 }
@@ -135,9 +135,9 @@ func readShrinking(c *cli.Command, log string, d *sim.Decisions, stderr io.Write
 	}
 	switch {
 	case sh.budget <= 0:
-		return nil, usagef("budget: %v; choose a time above nought", sh.budget)
+		return nil, usagef("budget: invalid value %v; must be greater than zero", sh.budget)
 	case sh.scenario.wall <= 0:
-		return nil, usagef("wall: %v; choose a time above nought", sh.scenario.wall)
+		return nil, usagef("wall: invalid value %v; must be greater than zero", sh.scenario.wall)
 	}
 	if sh.passes != "" {
 		_, err = readModule(sh.passes)
@@ -154,7 +154,7 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	}
 	fmt.Fprintf(stdout, "shrink %s: %s: verdict=%s fired=%s\n", sh.log, sizes(d), sh.first.verdict(), sh.first.fired())
 	if !sh.red(&sh.first) {
-		return nil, fmt.Errorf("log: %s: there is no failure to keep, for its run is %s; name a log whose run is red", sh.log, sh.first.verdict())
+		return nil, fmt.Errorf("log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run", sh.log, sh.first.verdict())
 	}
 	res, err := shrink.Shrinker{Test: sh.fails, Operations: sh.first.report.Operations, Jobs: sh.jobs, Spent: func() bool { return sh.spent() >= sh.budget }, Tell: sh.printResult}.Run(ctx, d)
 	sh.bar.clear()
@@ -166,14 +166,14 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	case err != nil:
 		return nil, err
 	case !sh.alike(&small) || len(small.log) == 0:
-		return nil, fmt.Errorf("log: %s: shrunk it failed in %s, and played again it is %s; see holdfast-sim smoke", sh.log, sh.first.fired(), small.verdict())
+		return nil, fmt.Errorf("log: %s: the shrunk log failed in %s, but its replay has verdict %s; check determinism with holdfast-sim smoke", sh.log, sh.first.fired(), small.verdict())
 	}
-	end := "nothing more can be taken away"
+	end := "the log cannot be reduced further"
 	switch {
 	case !res.Minimal && res.Needed:
-		end = "the budget is spent, and more might go, but each fault is needed"
+		end = "budget exhausted; every fault is required, but further reduction may be possible"
 	case !res.Minimal:
-		end = "the budget is spent, and more might go"
+		end = "budget exhausted; further reduction may be possible"
 	}
 	fmt.Fprintf(stdout, "%s\n%d runs, %.1f CPU s; %s\n", sizes(res.Decisions), sh.tried.Load(), sh.spent().Seconds(), end)
 	return &small, nil
@@ -187,7 +187,7 @@ func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcom
 	}
 	played, err := sim.ReadDecisions(bytes.NewReader(o.log))
 	if err != nil {
-		return shrink.Outcome{}, fmt.Errorf("log of a run that failed: %w", err)
+		return shrink.Outcome{}, fmt.Errorf("read the log of a failed run: %w", err)
 	}
 	came := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
 	if sh.passes != "" {
@@ -209,7 +209,7 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 		err = errors.Join(unplayed.Write(f), f.Close())
 	}
 	if err != nil {
-		return outcome{}, fmt.Errorf("log to be tried: %w", err)
+		return outcome{}, fmt.Errorf("write candidate log: %w", err)
 	}
 	play := sh.play
 	if module != sh.scenario.module {
@@ -218,7 +218,7 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 	o := play(ctx, s)
 	sh.cpu.Add(int64(o.cpu))
 	if err := os.Remove(s.decisions); err != nil {
-		return o, fmt.Errorf("log that was tried: %w", err)
+		return o, fmt.Errorf("read candidate log: %w", err)
 	}
 	if o.report == nil {
 		return o, o.err
@@ -238,7 +238,7 @@ func (sh *shrinking) alike(o *outcome) bool {
 }
 
 func (sh *shrinking) printResult(p shrink.Progress) {
-	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, taking away %s: %s", sh.tried.Load(), sh.spent().Seconds(), sh.budget.Seconds(), p.What, sizes(p.Smallest)))
+	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s", sh.tried.Load(), sh.spent().Seconds(), sh.budget.Seconds(), p.What, sizes(p.Smallest)))
 }
 
 // sizes describes how much there is in a log.
@@ -247,6 +247,6 @@ func sizes(d *sim.Decisions) string {
 	for _, w := range d.Plan.Workloads {
 		work = append(work, fmt.Sprintf("%s×%d", w.Name, w.Clients))
 	}
-	return fmt.Sprintf("%d faults, %d clients (%s), %d operations a second, %d members, %v", len(d.Faults), countClients(d), strings.Join(work, ","),
+	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v", len(d.Faults), countClients(d), strings.Join(work, ","),
 		d.Plan.OpsPerSecond, d.Plan.Nodes, time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
 }

@@ -42,30 +42,30 @@ func TestShrinkEndToEnd(t *testing.T) {
 	require.Zero(t, code, stderr)
 	assert.Contains(t, stdout, "5 members, 20s: verdict=crash fired=crash\n")
 	assert.Contains(t, stdout, "0 faults, 1 clients (")
-	assert.Contains(t, stdout, ", 1 operations a second, 3 members, 5.6s\n")
-	assert.Contains(t, stdout, "nothing more can be taken away\n")
+	assert.Contains(t, stdout, ", 1 operations per second, 3 members, 5.6s\n")
+	assert.Contains(t, stdout, "the log cannot be reduced further\n")
 	assert.Contains(t, stdout, "holdfast-sim replay --module "+module+" "+out+"\n")
 	code, stdout, _ = call(t, "replay", "--module", module, out)
 	assert.Equal(t, sim.VerdictCrash.ExitCode(), code)
-	assert.Contains(t, stdout, "log untouched")
-	assert.Contains(t, stdout, "hash: the recorded one")
+	assert.Contains(t, stdout, "log unmodified")
+	assert.Contains(t, stdout, "hash: matches the recording")
 }
 
 func TestShrinkBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{
-		"log: none given":         {},
-		"shrink takes one FILE":   {log, log},
-		"budget: 0s":              {"--budget", "0s", log},
-		"out: open":               {"--out", filepath.Join(t.TempDir(), "none", "small.log"), log},
-		"wall: -1s":               {"--wall", "-1s", log},
-		"jobs: 0":                 {"--jobs", "0", log},
-		"module: open":            {"--passes", "nowhere.wasm", log},
-		"name the log's module":   {"--module", otherGuest(t), log},
-		"log: open nowhere.log":   {"nowhere.log"},
-		"directory: 0 given":      nil,
-		"no logs of mutants in i": nil,
+		"log: missing argument":       {},
+		"shrink takes a single FILE":  {log, log},
+		"budget: invalid value 0s":    {"--budget", "0s", log},
+		"out: open":                   {"--out", filepath.Join(t.TempDir(), "none", "small.log"), log},
+		"wall: invalid value -1s":     {"--wall", "-1s", log},
+		"jobs: invalid value 0":       {"--jobs", "0", log},
+		"module: open":                {"--passes", "nowhere.wasm", log},
+		"specify the matching module": {"--module", otherGuest(t), log},
+		"log: open nowhere.log":       {"nowhere.log"},
+		"directory: got 0 arguments":  nil,
+		"contains no mutant logs":     nil,
 	} {
 		all := append([]string{"shrink", "--module", module}, args...)
 		switch {
@@ -84,7 +84,7 @@ func TestShrinkBadUsage(t *testing.T) {
 func TestShrunkBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
-	for want, args := range map[string][]string{"budget: 0s": {"--budget", "0s"}, "jobs: 0": {"--jobs", "0"}, "wall: 0s": {"--wall", "0s"}, "M00.wasm": nil} {
+	for want, args := range map[string][]string{"budget: invalid value 0s": {"--budget", "0s"}, "jobs: invalid value 0": {"--jobs", "0"}, "wall: invalid value 0s": {"--wall", "0s"}, "M00.wasm": nil} {
 		code, _, stderr := call(t, append([]string{"shrunk", "--module", module}, append(args, filepath.Dir(log))...)...)
 		assert.Equal(t, program.ExitUsage, code, stderr)
 		assert.Contains(t, stderr, want)
@@ -171,7 +171,7 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 
 	p := &proof{}
 	require.NoError(t, sh.prove(t.Context(), small, p))
-	assert.Equal(t, []string{"without fault 3 (reset) it is liveness in order"}, p.lacking, "without the reset another checker is red")
+	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.lacking, "without the reset another checker is red")
 
 	whole := red(d.Seed, sim.VerdictSafety)
 	var b bytes.Buffer
@@ -184,7 +184,7 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 	p = &proof{}
 	require.NoError(t, sh.prove(t.Context(), &whole, p))
 	require.GreaterOrEqual(t, len(p.lacking), 4)
-	for i, want := range []string{"11 faults; expect 6", "clients; expect 3", "replayed it is safety in order with hash", "the clean build's run is safety"} {
+	for i, want := range []string{"11 faults; expected at most 6", "clients; expected at most 3", "the replay has verdict safety in order with hash", "the clean build has verdict safety"} {
 		assert.Contains(t, p.lacking[i], want)
 	}
 }
@@ -195,7 +195,7 @@ func TestShrinkNeedsAFailure(t *testing.T) {
 	log, d := writeRun(t, module)
 	ok := func(*sim.Decisions) sim.Verdict { return sim.VerdictOK }
 	_, err := shrinkingOf(t, log, ok, ok).run(t.Context(), d, &bytes.Buffer{})
-	assert.ErrorContains(t, err, "there is no failure to keep, for its run is ok")
+	assert.ErrorContains(t, err, "has no failure to shrink, because its verdict is ok")
 
 	runs := 0
 	once := func(*sim.Decisions) sim.Verdict {
@@ -205,5 +205,5 @@ func TestShrinkNeedsAFailure(t *testing.T) {
 		return sim.VerdictSafety
 	}
 	_, err = shrinkingOf(t, log, once, ok).run(t.Context(), d, &bytes.Buffer{})
-	assert.ErrorContains(t, err, "played again it is ok")
+	assert.ErrorContains(t, err, "its replay has verdict ok")
 }

@@ -24,9 +24,9 @@ const (
 
 func shrunkFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time of one log after which no new run starts, except to test whether each fault is needed"},
-		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "runs at a time"},
-		&cli.IntFlag{Name: "least", Value: 8, Usage: "how many logs must become small enough"},
+		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time per log after which shrinking stops, apart from a final check that each fault is required"},
+		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of parallel runs"},
+		&cli.IntFlag{Name: "least", Value: 8, Usage: "number of logs that must shrink to the target size"},
 	}
 }
 
@@ -41,11 +41,11 @@ type proof struct {
 // results.
 func proveShrinking(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
 	if c.Args().Len() != 1 {
-		return 0, usagef("directory: %d given; name the one of mutants --keep", c.Args().Len())
+		return 0, usagef("directory: got %d arguments; specify the directory written by mutants --keep", c.Args().Len())
 	}
 	logs, err := filepath.Glob(filepath.Join(c.Args().First(), "M*.log"))
 	if err != nil || len(logs) == 0 {
-		return 0, usagef("directory: %s: no logs of mutants in it; fill it with mutants --keep", c.Args().First())
+		return 0, usagef("directory: %s contains no mutant logs; create them with mutants --keep", c.Args().First())
 	}
 	held := 0
 	for _, log := range logs {
@@ -55,7 +55,7 @@ func proveShrinking(ctx context.Context, c *cli.Command, stdout, stderr io.Write
 		}
 		word := "holds"
 		if len(p.lacking) > 0 {
-			word = "does not hold: " + strings.Join(p.lacking, "; ")
+			word = "failed: " + strings.Join(p.lacking, "; ")
 		} else {
 			held++
 		}
@@ -95,7 +95,7 @@ func proveOne(ctx context.Context, c *cli.Command, log string, stderr io.Writer)
 		return nil, err
 	}
 	if err := os.WriteFile(log+shrunkSuffix, small.log, 0o644); err != nil {
-		return nil, fmt.Errorf("write what it shrank to: %w", err)
+		return nil, fmt.Errorf("write shrunk log: %w", err)
 	}
 	p := &proof{name: strings.TrimSuffix(filepath.Base(log), ".log"), text: strings.TrimSpace(strings.ReplaceAll(said.String(), "\n", "\n  "))}
 	return p, sh.prove(ctx, small, p)
@@ -109,24 +109,24 @@ func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error 
 	}
 	lacks := func(format string, args ...any) { p.lacking = append(p.lacking, fmt.Sprintf(format, args...)) }
 	if n := len(d.Faults); n > shrunkFaults {
-		lacks("%d faults; expect %d at most", n, shrunkFaults)
+		lacks("%d faults; expected at most %d", n, shrunkFaults)
 	}
 	if n := countClients(d); n > shrunkClients {
-		lacks("%d clients; expect %d at most", n, shrunkClients)
+		lacks("%d clients; expected at most %d", n, shrunkClients)
 	}
 	again, err := sh.try(ctx, sh.scenario.module, d)
 	if err != nil {
 		return err
 	}
 	if !sh.alike(&again) || again.report.Hash != small.report.Hash {
-		lacks("replayed it is %s in %s with hash %s", again.verdict(), again.fired(), text(again.report.Hash))
+		lacks("the replay has verdict %s in %s with hash %s", again.verdict(), again.fired(), text(again.report.Hash))
 	}
 	clean, err := sh.try(ctx, sh.passes, d)
 	if err != nil {
 		return err
 	}
 	if clean.verdict() != sim.VerdictOK {
-		lacks("the clean build's run is %s in %s", clean.verdict(), clean.fired())
+		lacks("the clean build has verdict %s in %s", clean.verdict(), clean.fired())
 	}
 	for i := range d.Faults {
 		without := *d
@@ -136,7 +136,7 @@ func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error 
 			return err
 		}
 		if o.verdict() != sim.VerdictOK {
-			lacks("without fault %d (%s) it is %s in %s", d.Faults[i].ID, d.Faults[i].Kind, o.verdict(), o.fired())
+			lacks("without fault %d (%s), the verdict is %s in %s", d.Faults[i].ID, d.Faults[i].Kind, o.verdict(), o.fired())
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func sameRun(o sim.Options, stdout io.Writer, play, replay func(sim.Options) (*s
 	if err != nil || !steady(first) {
 		return first, err
 	}
-	fmt.Fprintln(stdout, "again, held against the first run")
+	fmt.Fprintln(stdout, "second run, compared with the first")
 	o.Record, o.Against, o.Log = false, first.Trace, nil
 	if o.Decisions, err = sim.ReadDecisions(&log); err != nil {
 		return first, fmt.Errorf("read the log of the first run: %w", err)

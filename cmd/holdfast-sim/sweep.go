@@ -20,12 +20,12 @@ import (
 func sweepFlags() []cli.Flag {
 	return []cli.Flag{
 		presetFlag(),
-		&cli.DurationFlag{Name: "time", Usage: "real time after which no new seed starts (default: no limit)"},
-		&cli.StringFlag{Name: "keep", Value: "bin/sim-failures", Usage: "`DIRECTORY` for decision logs and last output of failing seeds"},
-		&cli.BoolFlag{Name: "stop-at-first", Usage: "start no new seed after the first failure"},
-		&cli.StringFlag{Name: "resume", Usage: "record successful seeds in `FILE`, and skip those that are there already"},
-		&cli.BoolFlag{Name: "corpus", Usage: "first play the seeds that are known to reach rare states"},
-		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless each probe, a rare state, was reached by some seed"},
+		&cli.DurationFlag{Name: "time", Usage: "real time after which no new seeds are started (default: no limit)"},
+		&cli.StringFlag{Name: "keep", Value: "bin/sim-failures", Usage: "`DIRECTORY` for the decision logs and final output of failing seeds"},
+		&cli.BoolFlag{Name: "stop-at-first", Usage: "stop starting new seeds after the first failure"},
+		&cli.StringFlag{Name: "resume", Usage: "record passing seeds in `FILE`, and skip seeds that are already recorded"},
+		&cli.BoolFlag{Name: "corpus", Usage: "start with the corpus, a set of seeds known to reach rare states"},
+		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless every probe (a rare state) is reached by at least one seed"},
 	}
 }
 
@@ -61,7 +61,7 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 		return 0, err
 	}
 	if c.Duration("time") < 0 {
-		return 0, usagef("time: %v; choose a time above nought, or leave it out", c.Duration("time"))
+		return 0, usagef("time: invalid value %v; use a duration greater than zero, or omit the flag", c.Duration("time"))
 	}
 	ws := &workers{}
 	defer ws.close()
@@ -72,7 +72,7 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 	}
 	if c.Bool("corpus") {
 		if s := r.scenario; s.workloads != nil || s.faults != nil || s.ops != 0 || s.pace != 0 || s.nodes != 0 || s.schedule != "" || s.before != "" || s.formation != "" && s.formation != none {
-			return 0, usagef("corpus: its seeds reach what they do by their own choice; leave out --corpus, or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation and --before")
+			return 0, usagef("corpus: corpus seeds reach their probes only with the options that they choose; omit either --corpus or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation, and --before")
 		}
 		if sw.corpus, err = readCorpus(corpusText); err != nil {
 			return 0, err
@@ -114,11 +114,11 @@ func readRange(c *cli.Command) (r seedRange, err error) {
 		return r, err
 	}
 	if n := c.Int("seeds"); n < 1 || n > maxSeeds {
-		return r, usagef("seeds: %d; choose 1 to %d", n, maxSeeds)
+		return r, usagef("seeds: invalid value %d; must be between 1 and %d", n, maxSeeds)
 	}
 	r.seeds = uint64(c.Int("seeds"))
 	if r.from+(r.seeds-1) < r.from {
-		return r, usagef("from: 0x%x: %d seeds from there go beyond 64 bits; choose a lower one", r.from, r.seeds)
+		return r, usagef("from: starting at 0x%x, %d seeds overflow 64 bits; use a lower first seed", r.from, r.seeds)
 	}
 	r.module, err = r.scenario.hashes()
 	return r, err
@@ -215,7 +215,7 @@ func indent(text string) string {
 // the log, if there is one.
 func keepFailure(dir string, o *outcome) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("keep seed 0x%x: %w", o.scenario.seed, err)
+		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.seed, err)
 	}
 	base := filepath.Join(dir, fmt.Sprintf("0x%x-%dn", o.scenario.seed, o.scenario.nodes))
 	err := os.WriteFile(base+".out", append(bytes.TrimSpace(o.output), '\n'), 0o644)
@@ -225,7 +225,7 @@ func keepFailure(dir string, o *outcome) (string, error) {
 		err = errors.Join(err, os.WriteFile(name, o.log, 0o644))
 	}
 	if err != nil {
-		return "", fmt.Errorf("keep seed 0x%x: %w", o.scenario.seed, err)
+		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.seed, err)
 	}
 	return name, nil
 }
@@ -240,7 +240,7 @@ func (sw *sweep) conclude(interrupted error) int {
 	}
 	t.probes.write(sw.stdout, append(names, sim.LimitProbes()...))
 	if n := uint64(t.played()); n < sw.all() {
-		fmt.Fprintf(sw.stdout, "%d of %d seeds were played\n", n, sw.all())
+		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.all())
 	}
 	verdict, code := sim.VerdictOK, 0
 	lacking := sw.lacking()
@@ -267,9 +267,9 @@ func (sw *sweep) lacking() []string {
 	where := fmt.Sprintf("sweep: seeds from 0x%x:", sw.from)
 	switch {
 	case t.played() == 0:
-		return []string{where + " none was played to its end; give them time (--time), and let them finish"}
+		return []string{where + " no run completed; increase --time and do not interrupt the sweep"}
 	case t.green+t.red == 0:
-		return []string{fmt.Sprintf("%s none of %d was decided: %s; choose a shorter --duration or fewer --jobs, so that checkers end in time",
+		return []string{fmt.Sprintf("%s all %d runs were undecided: %s; use a shorter --duration or fewer --jobs so that the checkers can finish",
 			where, t.played(), missing(t.decided())[0])}
 	}
 	lacking := append(missing(t.decided()), sw.requirements()...)
@@ -284,9 +284,9 @@ func (sw *sweep) lacking() []string {
 func (sw *sweep) requirements() []string {
 	switch {
 	case sw.scenario.workloads != nil || sw.scenario.faults != nil:
-		fmt.Fprintln(sw.stdout, "requirements: none, for --workload or --faults leave the seeds no choice")
+		fmt.Fprintln(sw.stdout, "requirements: not checked, because --workload or --faults overrides the seeds' choices")
 	case sw.totals.played() < requiredFrom:
-		fmt.Fprintf(sw.stdout, "requirements: none of fewer than %d seeds\n", requiredFrom)
+		fmt.Fprintf(sw.stdout, "requirements: not checked for fewer than %d seeds\n", requiredFrom)
 	default:
 		lacking := missing(sw.totals.facts()...)
 		if sw.scenario.before != "" {

@@ -89,7 +89,7 @@ func TestSweepWantsDecisions(t *testing.T) {
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: none of 3 was decided: seeds undecided: 100.0 %; expect 1 % at most; choose ")
+	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: all 3 runs were undecided: seeds undecided: 100.0 %; expected at most 1 %; use a shorter ")
 	assert.Contains(t, out.String(), "seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  holdfast-sim run --seed 0x2 ")
 
 	sw, out = played(t, 3, map[uint64]outcome{2: undecided(2)})
@@ -97,7 +97,7 @@ func TestSweepWantsDecisions(t *testing.T) {
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, out.String(), "missing: seeds undecided: 33.3 %; expect 1 % at most\n")
+	assert.Contains(t, out.String(), "missing: seeds undecided: 33.3 %; expected at most 1 %\n")
 
 	sw, out = played(t, 50, map[uint64]outcome{1: undecided(1)}) // time runs out after the first
 	play := sw.play
@@ -108,7 +108,7 @@ func TestSweepWantsDecisions(t *testing.T) {
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, out.String(), "1 of 50 seeds were played\n")
+	assert.Contains(t, out.String(), "ran 1 of 50 seeds\n")
 	assert.Contains(t, lastLine(out.String()), "undecided=1 module=cafe verdict=untested")
 
 	bad := red(2, sim.VerdictSafety)
@@ -157,7 +157,7 @@ func TestSweepKeepsFailures(t *testing.T) {
 	sw, _ = played(t, 4, map[uint64]outcome{3: bad})
 	sw.keep = filepath.Join(log, "below a file")
 	_, err = sw.run(t.Context())
-	require.ErrorContains(t, err, "keep seed 0x3")
+	require.ErrorContains(t, err, "save seed 0x3")
 }
 
 func TestSweepEndsEarly(t *testing.T) {
@@ -166,14 +166,14 @@ func TestSweepEndsEarly(t *testing.T) {
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, 12, code)
-	assert.Contains(t, out.String(), "2 of 9 seeds were played\n")
+	assert.Contains(t, out.String(), "ran 2 of 9 seeds\n")
 
 	sw, out = played(t, 9, nil)
 	sw.limit = 1 // over before it begins
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, program.ExitFailed, code, "a sweep that played nothing is not green")
-	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: none was played to its end; give them time")
+	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: no run completed; increase --time")
 	assert.Contains(t, out.String(), "verdict=untested\n")
 
 	ctx, cancel := context.WithCancel(t.Context())

@@ -116,11 +116,11 @@ func (t *totals) facts() []fact {
 		return fact{name: "seeds with " + name, have: percent(n, seeds), bound: 10, unit: " %"}
 	}
 	return []fact{
-		{name: "median leader changes a seed", have: t.medianLeaderChanges(), bound: 2},
+		{name: "median leader changes per seed", have: t.medianLeaderChanges(), bound: 2},
 		share("a snapshot install", t.installs),
 		share("a power cut that lost unsynced bytes", t.lossyPowerCuts),
-		share("a ring wrapped under a watch", t.wrappedWatches),
-		share("an expiry across a fail-over", t.lateExpiries),
+		share("an event history overflow during a watch", t.wrappedWatches),
+		share("an expiration across a failover", t.lateExpiries),
 		{name: "operations ok", have: percent(t.ok, all), bound: 60, unit: " %"},
 		{name: "operations unknown", have: percent(t.unknown, all), bound: 20, atMost: true, unit: " %"},
 	}
@@ -143,7 +143,7 @@ func missing(facts ...fact) []string {
 		if f.atMost {
 			word = "most"
 		}
-		out = append(out, fmt.Sprintf("%s: %.1f%s; expect %g%s at %s", f.name, f.have, f.unit, f.bound, f.unit, word))
+		out = append(out, fmt.Sprintf("%s: %.1f%s; expected at %s %g%s", f.name, f.have, f.unit, word, f.bound, f.unit))
 	}
 	return out
 }
@@ -153,7 +153,7 @@ func (t *totals) write(w io.Writer) {
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(w, "%-48s "+format+"\n", append([]any{name}, args...)...)
 	}
-	row("seeds", "%d played, %d green, %d red, %d undecided", t.played(), t.green, t.red, t.undecided)
+	row("seeds", "%d run, %d passed, %d failed, %d undecided", t.played(), t.green, t.red, t.undecided)
 	row("virtual time", "%v", t.virtual.Round(time.Second))
 	row("CPU time", "%v", t.cpu.Round(100*time.Millisecond))
 	row("virtual s per CPU s", "%.1f", t.speed())
@@ -164,7 +164,7 @@ func (t *totals) write(w io.Writer) {
 	for _, n := range t.leaderChanges {
 		changes += n
 	}
-	row("leader changes", "%d, median %.1f a seed", changes, t.medianLeaderChanges())
+	row("leader changes", "%d, median %.1f per seed", changes, t.medianLeaderChanges())
 	for _, f := range t.facts()[1:5] {
 		row(f.name, "%.1f %%", f.have)
 	}

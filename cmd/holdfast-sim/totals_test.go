@@ -60,7 +60,7 @@ func TestTotalsAddUp(t *testing.T) {
 
 	var b bytes.Buffer
 	all.write(&b)
-	for _, want := range []string{"5 played, 2 green, 3 red", "240 ok (80.0 %)", "9, median 3.0 a seed", "75.0 %", "  kill "} {
+	for _, want := range []string{"5 run, 2 passed, 3 failed", "240 ok (80.0 %)", "9, median 3.0 per seed", "75.0 %", "  kill "} {
 		assert.Contains(t, b.String(), want)
 	}
 	b.Reset()
@@ -87,14 +87,14 @@ func TestRequirements(t *testing.T) {
 	all := enough()
 	assert.Empty(t, held(&all))
 	for want, spoil := range map[string]func(*totals){
-		"median leader changes a seed: 1.0; expect 2 at least":                         func(t *totals) { t.leaderChanges[0] = 0 },
-		"seeds with a snapshot install: 5.0 %; expect 10 % at least":                   func(t *totals) { t.installs = 1 },
-		"seeds with a power cut that lost unsynced bytes: 5.0 %; expect 10 % at least": func(t *totals) { t.lossyPowerCuts = 1 },
-		"seeds with a ring wrapped under a watch: 0.0 %; expect 10 % at least":         func(t *totals) { t.wrappedWatches = 0 },
-		"seeds with an expiry across a fail-over: 5.0 %; expect 10 % at least":         func(t *totals) { t.lateExpiries = 1 },
-		"operations ok: 59.0 %; expect 60 % at least":                                  func(t *totals) { t.ok, t.failed = 59, 21 },
-		"operations unknown: 21.0 %; expect 20 % at most":                              func(t *totals) { t.unknown, t.failed = 21, 19 },
-		"seeds undecided: 4.8 %; expect 1 % at most":                                   func(t *totals) { t.undecided = 1 },
+		"median leader changes per seed: 1.0; expected at least 2":                           func(t *totals) { t.leaderChanges[0] = 0 },
+		"seeds with a snapshot install: 5.0 %; expected at least 10 %":                       func(t *totals) { t.installs = 1 },
+		"seeds with a power cut that lost unsynced bytes: 5.0 %; expected at least 10 %":     func(t *totals) { t.lossyPowerCuts = 1 },
+		"seeds with an event history overflow during a watch: 0.0 %; expected at least 10 %": func(t *totals) { t.wrappedWatches = 0 },
+		"seeds with an expiration across a failover: 5.0 %; expected at least 10 %":          func(t *totals) { t.lateExpiries = 1 },
+		"operations ok: 59.0 %; expected at least 60 %":                                      func(t *totals) { t.ok, t.failed = 59, 21 },
+		"operations unknown: 21.0 %; expected at most 20 %":                                  func(t *totals) { t.unknown, t.failed = 21, 19 },
+		"seeds undecided: 4.8 %; expected at most 1 %":                                       func(t *totals) { t.undecided = 1 },
 	} {
 		all := enough()
 		spoil(&all)
@@ -109,7 +109,7 @@ func TestProgressLine(t *testing.T) {
 	for _, o := range []outcome{green(1), green(2), first} {
 		all.add(&o)
 	}
-	assert.Equal(t, "[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 red, first 0x1f safety",
+	assert.Equal(t, "[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 failed, first 0x1f safety",
 		all.line(8, 10*time.Second, &first))
 }
 

@@ -41,13 +41,13 @@ func work(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (code int, e
 		if err := in.Decode(&e); errors.Is(err, io.EOF) {
 			return 0, nil
 		} else if err != nil {
-			return 0, usagef("task: %w; send lines of JSON", err)
+			return 0, usagef("task: %w; send one JSON value per line", err)
 		}
 		before, said := cpuTime(), &tail{max: maxKeptOutput}
 		code := run(context.WithValue(ctx, engineCacheKey{}, cache), append([]string{c.Root().Name}, e.Args...), said, said)
 		lost := cache.engine != nil && cache.engine.Lost()
 		if err := out.Encode(taskResult{Code: code, CPU: cpuTime() - before, Output: string(said.kept), Last: lost}); err != nil {
-			return 0, fmt.Errorf("answer: %w", err)
+			return 0, fmt.Errorf("write response: %w", err)
 		}
 		if lost {
 			return 0, nil

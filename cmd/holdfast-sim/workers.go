@@ -96,7 +96,7 @@ func (ws *workers) do(ctx context.Context, o *outcome, args []string) error {
 var answerSlack = 30 * time.Second
 
 // errNoAnswer is the error about a worker that was killed because it did not answer.
-var errNoAnswer = errors.New("no answer in time; a process of the run computes without end")
+var errNoAnswer = errors.New("timed out because a simulated process appears to be in an infinite loop")
 
 // answer waits for the worker's answer.
 func (w *worker) answer(limit time.Duration, done *taskResult) error {
@@ -108,7 +108,7 @@ func (w *worker) answer(limit time.Duration, done *taskResult) error {
 	defer t.Stop()
 	err := w.answers.Decode(done)
 	if err != nil && late.Load() {
-		err = fmt.Errorf("%w within %v", errNoAnswer, limit)
+		err = fmt.Errorf("%w (limit %v)", errNoAnswer, limit)
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func (ws *workers) take(ctx context.Context, modules [2]string) (*worker, error)
 func startWorker(ctx context.Context, modules [2]string) (*worker, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the current executable: %w", err)
 	}
 	w := &worker{modules: modules, cmd: exec.CommandContext(ctx, program, "worker"), stderr: &tail{max: maxKeptOutput}}
 	w.cmd.Stderr = w.stderr

@@ -72,7 +72,7 @@ func TestWorkerThatDies(t *testing.T) {
 	ws.idle[0].stdin.Close() // it ends with its input, before the task arrives
 	ws.idle[0].tasks = 0
 	o = ws.play(t.Context(), s)
-	require.ErrorContains(t, o.err, "it left no report")
+	require.ErrorContains(t, o.err, "the run did not write a report")
 	assert.Nil(t, o.report)
 	assert.Empty(t, ws.idle)
 }
@@ -100,7 +100,7 @@ func TestGuestThatNeverComesBack(t *testing.T) {
 	o := ws.play(t.Context(), s)
 	require.NoError(t, o.err)
 	assert.Equal(t, sim.VerdictTimeout, o.verdict())
-	assert.Contains(t, o.detail(), "computes without end")
+	assert.Contains(t, o.detail(), "in an infinite loop")
 	assert.Empty(t, ws.idle)
 }
 

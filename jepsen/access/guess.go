@@ -50,7 +50,7 @@ func (s *stage) guess(r *Result) error {
 	guesser.Wait()
 	r.Tried = int(tally.sent.Load())
 	if n := tally.right.Load(); n > 0 {
-		r.Learned = append(r.Learned, fmt.Sprintf("%d answers that are no refusal", n))
+		r.Learned = append(r.Learned, fmt.Sprintf("%d responses were not rejections", n))
 	}
 	r.Said = fmt.Sprintf("%d × 401, %d × no answer, else \"try again\". Another client's reads take %v instead of %v, and the first one with its password %v instead of %v (medians)",
 		tally.refused.Load(), tally.unanswered.Load(), slowKnown, known, slowFirst, first)

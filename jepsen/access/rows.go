@@ -92,7 +92,7 @@ func (s *stage) sameAnswers(r *Result, requests, absent [][2]string) error {
 			return err
 		}
 		if there != missing {
-			r.Learned = append(r.Learned, fmt.Sprintf("%s %s: the answer tells that the key exists: %+v, and not %+v", requests[i][0], requests[i][1], there, missing))
+			r.Learned = append(r.Learned, fmt.Sprintf("%s %s: the response reveals that the key exists: got %+v, expected %+v", requests[i][0], requests[i][1], there, missing))
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 
 // WriteTable writes the results as Markdown, for docs/security.md.
 func WriteTable(w io.Writer, results []Result) error {
-	t := figures.Table{Heads: []string{"what a stranger wants", "requests", "what he is told"}}
+	t := figures.Table{Heads: []string{"unauthorized request", "requests", "response"}}
 	for _, r := range results {
 		t.Add(r.What, r.Tried, r.Said)
 	}

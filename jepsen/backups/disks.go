@@ -11,7 +11,7 @@ import (
 
 // fullDisks begins and ends with the changed state.
 func (r *run) fullDisks() error {
-	if err := r.step("save on a full disk, then on one with room", r.saveOnFullDisk); err != nil {
+	if err := r.step("save to a full disk, then to a disk with free space", r.saveOnFullDisk); err != nil {
 		return err
 	}
 	return r.step("overwrite all tables while a member's disk is full", r.restoreOnFullDisk)
@@ -43,10 +43,10 @@ func (r *run) saveOnFullDisk() error {
 		return lifted
 	}
 	if err == nil {
-		return errors.New("a backup was completed without room for it")
+		return errors.New("a backup completed although the disk was full")
 	}
 	if !strings.Contains(err.Error(), "shard-1-t00-full.tar.zst: write") || !strings.Contains(err.Error(), "file too large") {
-		return fmt.Errorf("the error does not name the disk: %w", err)
+		return fmt.Errorf("the error does not mention the disk: %w", err)
 	}
 	r.say("the full disk: %s", err)
 	if err := checkFiles(p); err != nil {
@@ -82,7 +82,7 @@ func (r *run) restoreOnFullDisk() error {
 		return err
 	}
 	if reason := follower.LogTail(); code == 0 || !strings.Contains(reason, "file too large") {
-		return fmt.Errorf("%s ended with code %d, and does not say why: %s", follower.Name, code, reason)
+		return fmt.Errorf("%s exited with code %d without explaining why: %s", follower.Name, code, reason)
 	}
 	if err := r.start(follower); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 )
 
 // errMissed says that a backup or restore had ended before a member could be killed. With few keys its moments are short.
-var errMissed = errors.New("it had ended before the kill")
+var errMissed = errors.New("it exited before it was killed")
 
 // tries is how often a moment may be missed.
 const tries = 20

@@ -211,7 +211,7 @@ func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 	endpoints := append([]string{m.ClientURL}, r.cluster.URLs()...)
 	out, err := exec.CommandContext(r.ctx, r.Program.Path, append(args, "--endpoints", strings.Join(endpoints, ","))...).CombinedOutput()
 	if err != nil {
-		err = fmt.Errorf("holdfast %s, asking %s: %w: %s", strings.Join(args, " "), m.Name, err, out)
+		err = fmt.Errorf("holdfast %s, via %s: %w: %s", strings.Join(args, " "), m.Name, err, out)
 	}
 	return string(out), err
 }

@@ -34,8 +34,8 @@ func TestGuide(t *testing.T) {
 func TestFailedStep(t *testing.T) {
 	w := &walk{ctx: t.Context(), cfg: Config{Program: process.Program{Path: "false"}, Out: &bytes.Buffer{}}, nodes: map[string]*node{"A": {Member: &process.Member{}}}}
 	require.ErrorContains(t, types("A", joinedOne, "join")(w), "exit status 1")
-	require.ErrorContains(t, w.recordTurn(Turn{Said: "all is well"}, []string{"remove raft/"}), "nothing of")
+	require.ErrorContains(t, w.recordTurn(Turn{Said: "all is well"}, []string{"remove raft/"}), "does not mention")
 	w.cfg.Program.Path = "true"
 	require.ErrorContains(t, types("A", joinedOne, "join")(w), "was expected")
-	require.ErrorContains(t, refused("x", "A", nil, "join")(w), "nothing was refused")
+	require.ErrorContains(t, refused("x", "A", nil, "join")(w), "unexpectedly succeeded")
 }

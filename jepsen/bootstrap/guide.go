@@ -33,7 +33,7 @@ func guide() []section {
 			{"the logs converge", converges("A", "B", "C")},
 		}},
 		{"\"The final step is to remove the -bootstrap flag ... we send a SIGINT to Node A to allow it to perform a graceful leave.\"", []step{
-			{"SIGINT to A: it leaves, and ends with exit code 0", interrupt("A")},
+			{"SIGINT to A: it leaves and exits with code 0", interrupt("A")},
 			{"B and C go on", all(shows("num_peers", "1", "B", "C"), writes("B"))},
 			{"A restarts without --bootstrap", start("A", 2, "--server")},
 		}},

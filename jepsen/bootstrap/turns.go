@@ -16,7 +16,7 @@ func refused(name, at string, words []string, args ...string) func(*walk) error 
 	return func(w *walk) error {
 		_, err := w.run(at, append([]string(nil), args...)...)
 		if err == nil {
-			return errors.New("nothing was refused")
+			return errors.New("the command unexpectedly succeeded")
 		}
 		_, text, _ := strings.Cut(err.Error(), "exit status ")
 		_, text, _ = strings.Cut(text, ": ")
@@ -26,7 +26,7 @@ func refused(name, at string, words []string, args ...string) func(*walk) error 
 
 func (w *walk) recordTurn(t Turn, words []string) error {
 	if !containsAll(t.Said, w, words) {
-		return fmt.Errorf("it says %q, and nothing of %q", t.Said, words)
+		return fmt.Errorf("got %q, which does not mention %q", t.Said, words)
 	}
 	t.Said, _, _ = strings.Cut(t.Said, "\n") // the rest counts the failures
 	w.said = t.Said
@@ -64,7 +64,7 @@ func doesNotStart(name, typed, at string, number int, words []string, flags ...s
 		ctx, cancel := context.WithTimeout(w.ctx, limit)
 		defer cancel()
 		if code, _, err := n.Wait(ctx); err != nil || code != 1 {
-			return fmt.Errorf("it ended with exit code %d: %w", code, err)
+			return fmt.Errorf("it exited with code %d: %w", code, err)
 		}
 		log, err := os.ReadFile(n.LogFile)
 		if err != nil {

@@ -233,7 +233,7 @@ func ends(name string) func(*walk) error {
 		defer cancel()
 		code, _, err := w.nodes[name].Wait(ctx)
 		if err == nil && code != 0 {
-			err = fmt.Errorf("%s ended with exit code %d", name, code)
+			err = fmt.Errorf("%s exited with code %d", name, code)
 		}
 		return err
 	}

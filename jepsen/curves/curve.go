@@ -73,7 +73,7 @@ func (c Curve) Evaluate(axis string) Verdict {
 	base, places := 0.0, 0
 	for _, p := range c.Points {
 		if p.Load != nil && p.Load.Errors > 0 {
-			v.Wrong = fmt.Sprintf("%d errors of clients at %s", p.Load.Errors, count(p.X))
+			v.Wrong = fmt.Sprintf("%d client errors at %s", p.Load.Errors, count(p.X))
 			return v
 		}
 		if !(p.Cost > 0) || !(p.X > 0) {
@@ -96,9 +96,9 @@ func (c Curve) Evaluate(axis string) Verdict {
 	}
 	switch {
 	case places < 2:
-		v.Wrong = fmt.Sprintf("%d places from %s on: too few to see growth", places, count(c.Rule.From))
+		v.Wrong = fmt.Sprintf("only %d points from %s onward, too few to measure growth", places, count(c.Rule.From))
 	case v.Ratio > c.Rule.Most:
-		v.Wrong = "grows too much"
+		v.Wrong = "grows too quickly"
 	}
 	return v
 }
@@ -107,16 +107,16 @@ func (c Curve) Evaluate(axis string) Verdict {
 func (v Verdict) String() string {
 	what := "cost"
 	if v.Rule.PerX {
-		what = "cost divided by place"
+		what = "cost per unit"
 	}
 	if v.Ratio == 0 {
-		return fmt.Sprintf("%s, %s: RED: %s", v.Axis, v.Curve, v.Wrong)
+		return fmt.Sprintf("%s, %s: FAIL: %s", v.Axis, v.Curve, v.Wrong)
 	}
 	held := "holds"
 	if v.Wrong != "" {
-		held = "RED: " + v.Wrong
+		held = "FAIL: " + v.Wrong
 	}
-	return fmt.Sprintf("%s, %s: %s at %s is ×%.2f of that at %s, at most ×%.2f: %s",
+	return fmt.Sprintf("%s, %s: %s at %s is ×%.2f the value at %s, limit ×%.2f: %s",
 		v.Axis, v.Curve, what, count(v.Worst), v.Ratio, count(v.From), v.Rule.Most, held)
 }
 

@@ -168,7 +168,7 @@ type snapshots struct {
 func listSnapshots(m *process.Member) (s snapshots, err error) {
 	entries, err := os.ReadDir(filepath.Join(m.DataDir, "raft", "snapshots"))
 	if err != nil {
-		return s, fmt.Errorf("look for snapshots: %w", err)
+		return s, fmt.Errorf("list snapshots: %w", err)
 	}
 	latest := time.Time{}
 	for _, e := range entries {

@@ -46,7 +46,7 @@ func Park(ctx context.Context, endpoint string, first, watches int, in io.Reader
 		return fmt.Errorf("park: %w", err)
 	}
 	if _, err := io.Copy(io.Discard, in); err != nil {
-		return fmt.Errorf("park: wait for the end: %w", err)
+		return fmt.Errorf("park: wait for standard input to close: %w", err)
 	}
 	return nil
 }
@@ -117,16 +117,16 @@ func readHead(c net.Conn) error {
 	head := make([]byte, 0, headBytes)
 	for !bytes.Contains(head, []byte("\r\n\r\n")) {
 		if len(head) == cap(head) {
-			return fmt.Errorf("a head longer than %d bytes", headBytes)
+			return fmt.Errorf("response header is longer than %d bytes", headBytes)
 		}
 		n, err := c.Read(head[len(head):cap(head)])
 		if err != nil {
-			return fmt.Errorf("read the head: %w", err)
+			return fmt.Errorf("read response header: %w", err)
 		}
 		head = head[:len(head)+n]
 	}
 	if !bytes.HasPrefix(head, []byte("HTTP/1.1 200 ")) {
-		return fmt.Errorf("refused: %.200q", head)
+		return fmt.Errorf("rejected: %.200q", head)
 	}
 	return nil
 }
@@ -172,24 +172,24 @@ func (l *lot) park(ctx context.Context, endpoint string, first, watches int) err
 	command.Stderr = &errs
 	in, err := command.StdinPipe()
 	if err != nil {
-		return fmt.Errorf("start a parker: %w", err)
+		return fmt.Errorf("start watcher process: %w", err)
 	}
 	out, err := command.StdoutPipe()
 	if err != nil {
-		return fmt.Errorf("start a parker: %w", err)
+		return fmt.Errorf("start watcher process: %w", err)
 	}
 	if err := command.Start(); err != nil {
-		return fmt.Errorf("start a parker: %w", err)
+		return fmt.Errorf("start watcher process: %w", err)
 	}
 	leave := func() error {
 		_ = in.Close() // this makes it end
 		if err := command.Wait(); err != nil {
-			return fmt.Errorf("parker: %w: %s", err, bytes.TrimSpace(errs.Bytes()))
+			return fmt.Errorf("watcher process: %w: %s", err, bytes.TrimSpace(errs.Bytes()))
 		}
 		return nil
 	}
 	if line, err := bufio.NewReader(out).ReadString('\n'); strings.TrimSpace(line) != parkingLine {
-		return errors.Join(fmt.Errorf("a parker said %q where %q was expected: %w", line, parkingLine, err), leave())
+		return errors.Join(fmt.Errorf("watcher process printed %q, expected %q: %w", line, parkingLine, err), leave())
 	}
 	l.leaves = append(l.leaves, leave)
 	return nil

@@ -73,7 +73,7 @@ func Walk(ctx context.Context, cfg Config, name string) (Axis, error) {
 		"keys": w.keys, "connections": w.connections, "watches": w.watches, "values": w.values,
 	}[name]
 	if along == nil {
-		return Axis{}, fmt.Errorf("curves: %q is no axis: %s", name, strings.Join(Names, ", "))
+		return Axis{}, fmt.Errorf("curves: unknown axis %q; valid axes: %s", name, strings.Join(Names, ", "))
 	}
 	before := process.LoadAverage()
 	begun := time.Now()
@@ -107,7 +107,7 @@ func (w *walk) point(c *Curve, p Point) {
 func (w *walk) cluster(ctx context.Context, name string, members int, extra ...string) (c *process.Cluster, stop func(error) error, err error) {
 	dir := filepath.Join(w.Dir, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, nil, fmt.Errorf("make a directory: %w", err)
+		return nil, nil, fmt.Errorf("create directory: %w", err)
 	}
 	if c, err = process.StartCluster(ctx, w.Program, dir, members, extra...); err != nil {
 		return nil, nil, err
@@ -160,7 +160,7 @@ func (w *walk) values(ctx context.Context) error {
 	// that of moving bytes, which should not depend on their number.
 	rule := Rule{From: 64 << 10, Most: 1.5, PerX: true}
 	list := w.add(Curve{Name: "put", Unit: perOperation, Rule: rule}, Curve{Name: "get", Unit: perOperation, Rule: rule})
-	w.axis.X = map[string]string{"": "bytes of the value"}
+	w.axis.X = map[string]string{"": "value size in bytes"}
 	for _, n := range w.Plan.ValueBytes {
 		o := w.loading()
 		o.Connections, o.Keys, o.ValueBytes = []int{8}, 16, n

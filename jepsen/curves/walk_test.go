@@ -96,6 +96,6 @@ func TestParkers(t *testing.T) {
 
 	l.walk.Parker = []string{"sh", "-c", "echo out of descriptors >&2; exit 3", "park"}
 	err = l.grow(t.Context(), c, 3*parkerWatches)
-	assert.ErrorContains(t, err, `a parker said "" where "parked" was expected`)
+	assert.ErrorContains(t, err, `watcher process printed "", expected "parked"`)
 	assert.ErrorContains(t, err, "exit status 3: out of descriptors")
 }

@@ -74,7 +74,7 @@ func (w *walk) parkedAt(ctx context.Context, c *process.Cluster, lot *lot, n int
 		still += here
 	}
 	if int(still) != n {
-		return fmt.Errorf("%d of %d watches are left after the puts", int(still), n)
+		return fmt.Errorf("only %d of %d watches remain after the puts", int(still), n)
 	}
 	w.point(puts, points[0])
 	if memory != nil {

@@ -58,7 +58,7 @@ const (
 // results.
 func Run(ctx context.Context, cfg Config) ([]Result, error) {
 	if cfg.Beside < 1 {
-		return nil, errors.New("diskfault: configuration: no row at a time; ask for at least 1")
+		return nil, errors.New("diskfault: invalid configuration: parallelism must be at least 1")
 	}
 	bases, err := makeBases(ctx, &cfg)
 	if err != nil {
@@ -173,7 +173,7 @@ func (t *trial) try(ctx context.Context, rules []faults.Rule, expect Outcome) er
 	notReady := t.member.WaitReady(ready)
 	switch {
 	case notReady != nil && t.member.Running():
-		t.wrong("it neither starts nor ends: %v", notReady)
+		t.wrong("the member neither started nor exited: %v", notReady)
 		return t.kill()
 	case notReady != nil && expect == Starts:
 		t.wrong("it does not start: %v", notReady)
@@ -225,7 +225,7 @@ func (t *trial) awaitWords(ctx context.Context) bool {
 			return true
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			t.wrong("it has not said %q: %s", t.row.Words, t.member.LogTail())
+			t.wrong("the output does not contain %q: %s", t.row.Words, t.member.LogTail())
 			return false
 		}
 		time.Sleep(20 * time.Millisecond)

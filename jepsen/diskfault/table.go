@@ -35,7 +35,7 @@ func WriteTable(w io.Writer, results []Result) error {
 	if _, err := io.WriteString(w, heading); err != nil {
 		return fmt.Errorf("write the heading: %w", err)
 	}
-	t := figures.Table{Heads: []string{"fault", "the daemon", "what it said", "exit code", figures.Code("holdfast wal verify"), "what to do"}}
+	t := figures.Table{Heads: []string{"fault", "the daemon", "output", "exit code", figures.Code("holdfast wal verify"), "what to do"}}
 	for _, r := range results {
 		does := string(r.Expect)
 		if r.Loses != "" {

@@ -89,7 +89,7 @@ func WriteSVG(w io.Writer, charts ...Chart) error {
 	}
 	b.WriteString("</svg>\n")
 	if _, err := io.WriteString(w, b.String()); err != nil {
-		return fmt.Errorf("write picture: %w", err)
+		return fmt.Errorf("write chart: %w", err)
 	}
 	return nil
 }

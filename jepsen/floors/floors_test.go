@@ -26,12 +26,12 @@ func TestErr(t *testing.T) {
 		want string // empty: it holds
 	}{
 		{"both reached", Result{Row: both, Throughput: at(2), CPU: at(3.1)}, ""},
-		{"throughput below", Result{Row: both, Throughput: at(1.99), CPU: at(3)}, "PUT, 1 members, 64 connections: throughput: below its floor: ×1.99, at least ×2.00"},
-		{"CPU below", Result{Row: both, Throughput: at(2), CPU: at(2.5)}, "per CPU second: below its floor: ×2.50, at least ×3.00"},
-		{"CPU not measured", Result{Row: both, Throughput: at(2)}, "per CPU second: below its floor: not measured"},
+		{"throughput below", Result{Row: both, Throughput: at(1.99), CPU: at(3)}, "PUT, 1 members, 64 connections: throughput: below the threshold: ×1.99, at least ×2.00"},
+		{"CPU below", Result{Row: both, Throughput: at(2), CPU: at(2.5)}, "per CPU second: below the threshold: ×2.50, at least ×3.00"},
+		{"CPU not measured", Result{Row: both, Throughput: at(2)}, "per CPU second: below the threshold: not measured"},
 		{"nothing measured", Result{Row: both, Throughput: at(2), CPU: at(3), Missing: errors.New("it ended")}, "not measured: it ended"},
-		{"slower than allowed", Result{Row: Row{Name: "PUT", P99: 0.5}, Latency: at(0.6)}, "p99: below its floor: ×0.60 (0.30 to 1.20), at most ×0.50"},
-		{"latency not measured", Result{Row: Row{Name: "PUT", P99: 0.5}}, "p99: below its floor: not measured"},
+		{"slower than allowed", Result{Row: Row{Name: "PUT", P99: 0.5}, Latency: at(0.6)}, "p99: below the threshold: ×0.60 (0.30 to 1.20), at most ×0.50"},
+		{"latency not measured", Result{Row: Row{Name: "PUT", P99: 0.5}}, "p99: below the threshold: not measured"},
 		{"no floor", Result{Row: Row{Name: "PUT"}}, ""},
 	} {
 		err := c.r.Err()

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrBelow is wrapped by errors about a ratio below its floor.
-var ErrBelow = errors.New("below its floor")
+var ErrBelow = errors.New("below the threshold")
 
 // Result is a row with its figures; a nil figure was not measured.
 type Result struct {

@@ -50,13 +50,13 @@ type Config struct {
 // Check returns an error if nothing could be measured like this.
 func (cfg *Config) Check() error {
 	if !(cfg.Least >= 0) {
-		return fmt.Errorf("floors: at least %v: no ratio; choose one above 0", cfg.Least)
+		return fmt.Errorf("floors: invalid minimum ratio %v; must be greater than 0", cfg.Least)
 	}
 	if cfg.Theirs.Consul && cfg.TLS {
-		return errors.New("floors: TLS is not possible with Consul; leave one of them out")
+		return errors.New("floors: TLS is not supported with Consul; disable TLS or compare with another store")
 	}
 	if len(cfg.rows()) == 0 {
-		return fmt.Errorf("floors: only %q: no row is called so; %q is the first", cfg.Only, Table[0].title())
+		return fmt.Errorf("floors: no benchmark matches %q; the first benchmark is named %q", cfg.Only, Table[0].title())
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	}
 	if cfg.TLS {
 		if err := cfg.certify(ctx); err != nil {
-			return nil, fmt.Errorf("floors: make certificates: %w", err)
+			return nil, fmt.Errorf("floors: create certificates: %w", err)
 		}
 	}
 	var report Report
@@ -203,7 +203,7 @@ func (cfg *Config) through(ctx context.Context, c *process.Cluster, follower boo
 			return m, nil
 		}
 	}
-	return nil, errors.New("a cluster of one has no follower")
+	return nil, errors.New("a single-member cluster has no follower")
 }
 
 // bareServer is a bare HTTP server in a process of its own.
@@ -225,7 +225,7 @@ func (cfg *Config) bare(ctx context.Context, like *process.Member) (*bareServer,
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
 		b.stop()
-		return nil, fmt.Errorf("bare server: it did not say where it listens: %q: %w", line, err)
+		return nil, fmt.Errorf("bare server: read listen address: got %q: %w", line, err)
 	}
 	b.address = strings.TrimSpace(line)
 	return b, nil

@@ -30,7 +30,7 @@ type Steady struct {
 // Err returns an error that wraps [ErrBelow] if the leader has changed.
 func (s *Steady) Err() error {
 	if s.Looks == 0 || len(s.Terms) != 1 {
-		return fmt.Errorf("%w: terms %v in %d looks; expected one", ErrBelow, s.Terms, s.Looks)
+		return fmt.Errorf("%w: observed terms %v in %d samples; expected a single term", ErrBelow, s.Terms, s.Looks)
 	}
 	return nil
 }
@@ -69,13 +69,13 @@ func KeepWriting(ctx context.Context, cfg Config, long time.Duration) (s *Steady
 		select {
 		case err := <-done:
 			if err != nil {
-				return s, fmt.Errorf("write without a pause: %w", err)
+				return s, fmt.Errorf("write continuously: %w", err)
 			}
 			s.Load = report.Runs[0]
 			return s, nil
 		case <-time.After(time.Second):
 			if err := s.look(ctx, c); err != nil {
-				cfg.progress("look at the terms: %v", err)
+				cfg.progress("read terms: %v", err)
 			}
 		}
 	}

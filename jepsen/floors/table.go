@@ -46,7 +46,7 @@ var Table = []Row{
 	put(3, 64, 2.3, 0),
 	put(3, 256, 2.5, 0),
 	{Name: "PUT", Members: 3, Follower: true, Workload: load.Put, Connections: 1, PerSecond: 0.9},
-	{Name: "PUT, 4000 a second", Members: 3, Workload: load.Put, Connections: 64, Rate: 4000, P99: 0.9},
+	{Name: "PUT, 4000 per second", Members: 3, Workload: load.Put, Connections: 64, Rate: 4000, P99: 0.9},
 	{Name: "GET", Members: 1, Bare: true, Workload: load.Get, Connections: 64, PerCPU: 0.75},
 	quorumGet(1, 64, 3.5),
 	quorumGet(3, 1, 4),

@@ -145,7 +145,7 @@ func (s *stage) look(m *process.Member, state string, serves bool, message *rege
 			err = json.Unmarshal([]byte(body), &status)
 		}
 		if err != nil || code != http.StatusOK || status.Health != state || !message.MatchString(status.Message) {
-			return "", fmt.Errorf("%s: %s expected, and the answer is %d %s: %w", path, state, code, body, errors.Join(err, errOther))
+			return "", fmt.Errorf("%s: expected %s, got %d %s: %w", path, state, code, body, errors.Join(err, errOther))
 		}
 	}
 	ready, code, err := s.get(m.OpsURL + "/readyz")
@@ -158,7 +158,7 @@ func (s *stage) look(m *process.Member, state string, serves bool, message *rege
 	}
 	metrics, err := m.Metrics(s.ctx)
 	if sum, _ := metrics.Sum("holdfast_health{"); err != nil || sum != 1 || metrics[fmt.Sprintf("holdfast_health{state=%q}", state)] != 1 {
-		return "", fmt.Errorf("/metrics: there is no holdfast_health that says %s: %w", state, errors.Join(err, errOther))
+		return "", fmt.Errorf("/metrics: holdfast_health does not report %s: %w", state, errors.Join(err, errOther))
 	}
 	out, errOut, code, err := s.holdfast(m, "status")
 	lines := strings.Split(out, "\n")

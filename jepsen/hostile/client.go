@@ -67,7 +67,7 @@ func (s *Served) ask(c *jepsen.Client, n int) {
 		s.Worst = max(s.Worst, took)
 		switch {
 		case o.Outcome != jepsen.OK:
-			s.Wrong = fmt.Sprintf("a well-behaved client's %v number %d was not answered within %v: %s", o.Op, n, took.Round(time.Millisecond), o.Error)
+			s.Wrong = fmt.Sprintf("a well-behaved client's %v number %d got no response within %v: %s", o.Op, n, took.Round(time.Millisecond), o.Error)
 			return
 		case o.Op.Reads() && o.Result != value:
 			s.Wrong = fmt.Sprintf("a well-behaved client wrote %s and read %q", value, o.Result)

@@ -40,7 +40,7 @@ func WriteTable(w io.Writer, results []Result) error {
 		return fmt.Errorf("write the heading: %w", err)
 	}
 	t := figures.Table{Heads: []string{
-		"attack", "what was done", "what the daemon answered", "goroutines before, peak, after", "descriptors", "resident MiB", "served",
+		"attack", "what was done", "response", "goroutines before, peak, after", "descriptors", "resident MiB", "served",
 	}}
 	three := func(before, peak, after int) string { return fmt.Sprintf("%d, %d, %d", before, peak, after) }
 	for i := range results {

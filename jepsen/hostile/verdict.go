@@ -41,7 +41,7 @@ func evaluate(r *Result) string {
 	case r.Served.Wrong != "":
 		say("%s", r.Served.Wrong)
 	case r.Served.Asked == 0:
-		say("no well-behaved client asked")
+		say("no well-behaved client sent a request")
 	case r.Served.Worst > ServedWithin:
 		say("a well-behaved client waited for %v", r.Served.Worst.Round(time.Millisecond))
 	}

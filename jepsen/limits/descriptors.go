@@ -57,15 +57,15 @@ func Descriptors(ctx context.Context, cfg Config, files, members int) error {
 	for _, m := range cluster.Members {
 		err = errors.Join(err, m.Unexpected())
 	}
-	fmt.Fprintf(cfg.Report, "%s: of %d clients %d were served, %d told that there are too many, %d got no answer; then %d of %d writes of 900 kB\n",
+	fmt.Fprintf(cfg.Report, "%s: of %d clients, %d were served, %d were rejected as too many, and %d got no response; then %d of %d writes of 900 kB\n",
 		what, files*members, crowd.served, crowd.refused, len(crowd.unanswered), written, descriptorWrites)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w: %w", what, ErrBeyond, err)
 	case len(crowd.unanswered) > 0:
-		return fmt.Errorf("%s: %w: no answer: %w", what, ErrBeyond, crowd.unanswered[0])
+		return fmt.Errorf("%s: %w: no response: %w", what, ErrBeyond, crowd.unanswered[0])
 	case crowd.served == 0 || crowd.refused == 0:
-		return fmt.Errorf("%s: %w: either nobody was served or nobody refused", what, ErrBeyond)
+		return fmt.Errorf("%s: %w: expected some clients to be served and some to be rejected", what, ErrBeyond)
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (r *replays) read() (got, status int, err error) {
 	}
 	index, err := strconv.Atoi(now.Header.Get("X-Etcd-Index"))
 	if err != nil {
-		return 0, 0, fmt.Errorf("ask for the index: %w", err)
+		return 0, 0, fmt.Errorf("read the index: %w", err)
 	}
 	answer, err := c.ask(http.MethodGet, fmt.Sprint("/v2/keys/replayed?wait=true&stream=true&recursive=true&waitIndex=", index+1-r.Back), "")
 	if err != nil {

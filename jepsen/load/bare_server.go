@@ -72,7 +72,7 @@ func Bare(ctx context.Context, store, listen string, out io.Writer) error {
 	o := Defaults()
 	answer, err := CaptureAnswer(strings.TrimPrefix(store, "http://"), o.ValueBytes, o.Timeout)
 	if err != nil {
-		return fmt.Errorf("%s: %w; is the store running?", store, err)
+		return fmt.Errorf("%s: %w; check that the store is running", store, err)
 	}
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {

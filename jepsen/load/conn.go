@@ -132,7 +132,7 @@ func (c *conn) ask(request []byte) (head, error) {
 	}
 	h, err := c.readHead()
 	if err != nil {
-		return head{}, fmt.Errorf("read answer: %w", err)
+		return head{}, fmt.Errorf("read response: %w", err)
 	}
 	return h, nil
 }
@@ -151,11 +151,11 @@ func (c *conn) readHead() (head, error) {
 		return head{}, err
 	}
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
-		return head{}, fmt.Errorf("%.40q is no HTTP status line", line)
+		return head{}, fmt.Errorf("invalid HTTP status line %.40q", line)
 	}
 	status, err := strconv.Atoi(string(line[9:12]))
 	if err != nil {
-		return head{}, fmt.Errorf("%.40q has no HTTP status", line)
+		return head{}, fmt.Errorf("missing HTTP status in %.40q", line)
 	}
 	h := head{status: status, length: -1, last: line[7] == '0'}
 	for range maxHeadLines {
@@ -179,7 +179,7 @@ func (h *head) parseLine(line []byte) error {
 		if value, ok := headerValue(line, "content-length:"); ok {
 			n, err := strconv.Atoi(string(value))
 			if err != nil || n < 0 {
-				return fmt.Errorf("%.40q is no length", line)
+				return fmt.Errorf("invalid content length %.40q", line)
 			}
 			h.length = n
 		} else if value, ok := headerValue(line, "connection:"); ok {
@@ -215,7 +215,7 @@ func headerValue(line []byte, name string) ([]byte, bool) {
 func (c *conn) line() ([]byte, error) {
 	line, err := c.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
-		return nil, fmt.Errorf("a line longer than %d bytes", bufferBytes)
+		return nil, fmt.Errorf("line is longer than %d bytes", bufferBytes)
 	}
 	if errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("the server closed the connection: %w", io.ErrUnexpectedEOF)
@@ -231,14 +231,14 @@ func (c *conn) readBody(h head, keep int) error {
 	c.kept = c.kept[:0]
 	if !h.chunked {
 		if h.length < 0 {
-			return errors.New("read answer: neither a length nor chunks")
+			return errors.New("read response: missing Content-Length or chunked encoding")
 		}
 		return c.readBytes(h.length, keep)
 	}
 	for {
 		n, err := c.chunk()
 		if err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read response: %w", err)
 		}
 		if err := c.readBytes(n, keep); err != nil {
 			return err
@@ -258,7 +258,7 @@ func (c *conn) chunk() (int, error) {
 	size, _, _ := bytes.Cut(line, []byte{';'})
 	n, err := strconv.ParseUint(string(size), 16, 31)
 	if err != nil {
-		return 0, fmt.Errorf("%.40q is no length of a chunk", line)
+		return 0, fmt.Errorf("invalid chunk length %.40q", line)
 	}
 	return int(n), nil
 }
@@ -267,10 +267,10 @@ func (c *conn) chunk() (int, error) {
 func (c *conn) chunkEnd() error {
 	line, err := c.line()
 	if err == nil && len(line) > 0 {
-		err = fmt.Errorf("%.40q stands behind a chunk", line)
+		err = fmt.Errorf("unexpected data %.40q after a chunk", line)
 	}
 	if err != nil {
-		return fmt.Errorf("read answer: %w", err)
+		return fmt.Errorf("read response: %w", err)
 	}
 	return nil
 }
@@ -282,11 +282,11 @@ func (c *conn) readBytes(n, keep int) error {
 	if wanted > 0 {
 		c.kept = append(c.kept, make([]byte, wanted)...)
 		if _, err := io.ReadFull(c.in, c.kept[before:]); err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read response: %w", err)
 		}
 	}
 	if _, err := c.in.Discard(n - wanted); err != nil {
-		return fmt.Errorf("read answer: %w", err)
+		return fmt.Errorf("read response: %w", err)
 	}
 	return nil
 }

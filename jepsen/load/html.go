@@ -48,7 +48,7 @@ func WriteHTML(w io.Writer, r Report) error {
 // curve shows the latency by percentile. Each nine has the same width, so that the slowest operations are visible.
 func (r Run) curve() figures.Chart {
 	c := figures.Chart{
-		Title: "latency, ms", X: figures.Axis{Name: "% of the operations", Scale: figures.Nines},
+		Title: "latency, ms", X: figures.Axis{Name: "% of operations", Scale: figures.Nines},
 		Y: figures.Axis{Scale: figures.Logarithmic},
 	}
 	for _, target := range r.Targets {
@@ -66,7 +66,7 @@ func (r Run) curve() figures.Chart {
 func (s Settings) String() string {
 	rate := ""
 	if s.Rate > 0 {
-		rate = fmt.Sprintf("%d requests a second; ", s.Rate)
+		rate = fmt.Sprintf("%d requests per second; ", s.Rate)
 	}
 	return fmt.Sprintf("%s%d slices of %gs after %gs of warm-up; %d keys, values of %d bytes",
 		rate, s.Slices, s.SliceSeconds, s.WarmupSeconds, s.Keys, s.ValueBytes)

@@ -211,7 +211,7 @@ func (f Floor) Misses(r Report) []string {
 		}
 	}
 	if r.Interrupted && f != (Floor{}) {
-		misses = append(misses, "interrupted before all was measured")
+		misses = append(misses, "interrupted before the measurement was complete")
 	}
 	return misses
 }

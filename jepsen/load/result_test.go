@@ -64,7 +64,7 @@ func TestFloor(t *testing.T) {
 	assert.Len(t, Floor{2, 4}.Misses(report(ratio)), 2)
 	assert.Equal(t, []string{"cas, 8 connections: a/b, wins per second: nothing to compare"}, Floor{PerSecond: 1}.Misses(report(Ratio{Of: "a", Over: "b"})))
 	assert.Empty(t, Floor{}.Misses(Report{Interrupted: true}))
-	assert.Equal(t, []string{"interrupted before all was measured"}, Floor{PerSecond: 1}.Misses(Report{Interrupted: true}))
+	assert.Equal(t, []string{"interrupted before the measurement was complete"}, Floor{PerSecond: 1}.Misses(Report{Interrupted: true}))
 }
 
 func TestLatency(t *testing.T) {

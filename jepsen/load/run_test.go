@@ -160,7 +160,7 @@ func TestUnusable(t *testing.T) {
 	refusing, _ := serveText(t, "HTTP/1.1 503 No\r\nContent-Length: 9\r\n\r\nno leader")
 	foreign, _ := serveText(t, "SSH-2.0-OpenSSH_9\r\n\r\n")
 	for address, cause := range map[string]string{
-		nobody: "connect: connection refused", refusing: "status 503: no leader", foreign: "is no HTTP status line",
+		nobody: "connect: connection refused", refusing: "status 503: no leader", foreign: "invalid HTTP status line",
 	} {
 		for _, w := range []Workload{Get, Watch} {
 			_, err := Measure(t.Context(), small(w, address), func(Run) {})

@@ -253,7 +253,7 @@ func (s *store) workAt(ctx context.Context, w Workload, length time.Duration, la
 	<-ended
 	if left := pace.Stop(); left > 0 && ctx.Err() == nil {
 		got.Errors += left
-		got.failure = fmt.Errorf("%d requests were never sent: the store does not reach %d a second", left, s.options.Rate)
+		got.failure = fmt.Errorf("%d requests were never sent, because the store cannot sustain %d per second", left, s.options.Rate)
 	}
 	<-slice.Done() // the last request may have been due before the end
 	return got

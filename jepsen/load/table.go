@@ -30,7 +30,7 @@ func WriteTable(text *bytes.Buffer, run Run) {
 	}
 	for _, r := range run.Targets {
 		if r.Errors > 0 {
-			fmt.Fprintf(text, "  %s: an error: %s\n", r.Target, r.ErrorSample)
+			fmt.Fprintf(text, "  %s: sample error: %s\n", r.Target, r.ErrorSample)
 		}
 	}
 	text.WriteByte('\n')

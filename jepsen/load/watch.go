@@ -198,7 +198,7 @@ func (w *watcher) stream(index uint64) error {
 		return err
 	}
 	if h.status != 200 || !h.chunked {
-		return &statusError{h.status, "no stream"}
+		return &statusError{h.status, "the response is not a stream"}
 	}
 	w.register(h)
 	for {
@@ -218,7 +218,7 @@ func (w *watcher) stream(index uint64) error {
 			return err
 		}
 		if n == 0 {
-			return errors.New("the server ended the stream")
+			return errors.New("the server closed the stream")
 		}
 	}
 }

@@ -46,7 +46,7 @@ type Result struct {
 // in the results.
 func Run(ctx context.Context, cfg Config) ([]Result, error) {
 	if cfg.Runs < 1 || cfg.Beside < 1 {
-		return nil, fmt.Errorf("mistakes: configuration: %d runs, %d at a time; ask for at least 1", cfg.Runs, cfg.Beside)
+		return nil, fmt.Errorf("mistakes: invalid configuration: %d runs, %d in parallel; both must be at least 1", cfg.Runs, cfg.Beside)
 	}
 	results := make([]Result, len(cfg.Scenarios))
 	var (

@@ -177,7 +177,7 @@ func (s *stage) refused(m *process.Member, words ...string) {
 	s.step(func() error {
 		code, _, err := m.Wait(s.ctx)
 		if err == nil && code != 1 {
-			err = fmt.Errorf("%s was to refuse its start with exit code 1, and ended with %d: %s", m.Name, code, m.LogTail())
+			err = fmt.Errorf("%s should have failed to start with exit code 1, but exited with %d: %s", m.Name, code, m.LogTail())
 		}
 		return err
 	})
@@ -196,7 +196,7 @@ func (s *stage) says(members []*process.Member, words ...string) {
 			}
 			silent := !slices.ContainsFunc(members, (*process.Member).Running)
 			if silent || time.Now().After(deadline) || s.ctx.Err() != nil {
-				return fmt.Errorf("nobody says %q; see %s", words, members[0].LogFile)
+				return fmt.Errorf("no log contains %q; see %s", words, members[0].LogFile)
 			}
 		}
 	})

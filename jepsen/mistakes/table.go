@@ -9,7 +9,7 @@ import (
 
 // WriteTable writes the results as Markdown.
 func WriteTable(w io.Writer, results []Result) error {
-	t := figures.Table{Heads: []string{"scenario", "runs", "keys acknowledged", "lost", "what was said"}}
+	t := figures.Table{Heads: []string{"scenario", "runs", "keys acknowledged", "lost", "message"}}
 	for _, r := range results {
 		var said []string
 		for _, line := range r.Said {

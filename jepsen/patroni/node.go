@@ -151,16 +151,16 @@ func (n *node) call(ctx context.Context, method, path, body string, answer any) 
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, n.api+path, strings.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", n.Name, err)
+		return fmt.Errorf("query %s: %w", n.Name, err)
 	}
 	request.Close = true
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", n.Name, err)
+		return fmt.Errorf("query %s: %w", n.Name, err)
 	}
 	defer response.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(response.Body, answerBytes)).Decode(answer); err != nil {
-		return fmt.Errorf("ask %s: %s: status %d: %w", n.Name, path, response.StatusCode, err)
+		return fmt.Errorf("query %s: %s: status %d: %w", n.Name, path, response.StatusCode, err)
 	}
 	return nil
 }

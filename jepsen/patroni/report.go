@@ -96,7 +96,7 @@ func (r *Report) read(name, log string, from int64) error {
 		said := string(m[2])
 		s.Lines[said[:min(len(said), shownBytes)]]++
 		if changed.MatchString(said) {
-			r.Wrong = append(r.Wrong, fmt.Sprintf("%s said at %s: %s", name, m[1], said))
+			r.Wrong = append(r.Wrong, fmt.Sprintf("%s logged at %s: %s", name, m[1], said))
 		}
 		if !strings.HasSuffix(said, "the leader with the lock") {
 			continue
@@ -121,7 +121,7 @@ func (r *Report) read(name, log string, from int64) error {
 func (r *Report) Write(w io.Writer) error {
 	var b bytes.Buffer
 	for _, n := range r.Nodes {
-		fmt.Fprintf(&b, "%s said:\n", n.Name)
+		fmt.Fprintf(&b, "log of %s:\n", n.Name)
 		often := func(x, y string) int { return cmp.Or(n.Lines[y]-n.Lines[x], strings.Compare(x, y)) }
 		for _, text := range slices.SortedFunc(maps.Keys(n.Lines), often) {
 			fmt.Fprintf(&b, "%5d  %s\n", n.Lines[text], text)

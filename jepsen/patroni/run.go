@@ -184,7 +184,7 @@ func (r *run) trouble(ctx context.Context) error {
 		if err := errors.Join(next.Kill(), gone.Start()); err != nil {
 			return err
 		}
-		r.progress("%s is back, %s is killed; it led: %v", gone.Name, next.Name, n%2 == 1)
+		r.progress("%s is back, %s is killed; was leader: %v", gone.Name, next.Name, n%2 == 1)
 		if err := r.primary.wake(ctx); err != nil {
 			r.progress("%v", err) // its round then comes later
 		}

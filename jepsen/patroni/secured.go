@@ -90,6 +90,6 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	if err != nil {
 		return nil, nil, err
 	}
-	r.progress("the user patroni may read and write /service/*, and nobody else anything")
+	r.progress("the user patroni can read and write /service/*; all other access is denied")
 	return urls, &credentials{dir, "patroni", patroniPassword}, nil
 }

@@ -65,7 +65,7 @@ func newRemains(root, record string, rng *rand.Rand) (*remains, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look at %s: %w", root, err)
+		return nil, fmt.Errorf("inspect %s: %w", root, err)
 	}
 	// Half of the power cuts treat all files alike. This tests what one file says about another,
 	// such as the hint about the log.
@@ -183,9 +183,9 @@ func lossOf(before, now uint64) string {
 	case before == 0:
 		return "entry lost"
 	case now == 0:
-		return "removed entry back"
+		return "removed entry reappeared"
 	}
-	return "replaced entry back"
+	return "replaced entry reappeared"
 }
 
 // makeFile creates what is left of a file, whatever its name is.

@@ -104,13 +104,13 @@ func TestBuild(t *testing.T) {
 		assert.Equal(t, left, build(seed))
 		_, gone := left["gone"]
 		_, made := left["made"]
-		seen["removed entry back"] = seen["removed entry back"] || gone && left["gone"] == "gone"
+		seen["removed entry reappeared"] = seen["removed entry reappeared"] || gone && left["gone"] == "gone"
 		seen["entry lost"] = seen["entry lost"] || !made
 		seen["entry kept"] = seen["entry kept"] || made
-		seen["replaced entry back"] = seen["replaced entry back"] || left["replaced"] == "before"
+		seen["replaced entry reappeared"] = seen["replaced entry reappeared"] || left["replaced"] == "before"
 		seen["replaced"] = seen["replaced"] || left["replaced"] != "before"
 	}
-	assert.Equal(t, map[string]bool{"removed entry back": true, "entry lost": true, "entry kept": true, "replaced entry back": true, "replaced": true}, seen)
+	assert.Equal(t, map[string]bool{"removed entry reappeared": true, "entry lost": true, "entry kept": true, "replaced entry reappeared": true, "replaced": true}, seen)
 }
 
 func contents(t *testing.T, dir string) map[string]string {

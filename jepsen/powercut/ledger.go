@@ -72,7 +72,7 @@ func (l *ledger) settle(held map[string]string) (wrong []string) {
 	for key, got := range held {
 		_, known := l.acked[key]
 		if strings.HasPrefix(got, refused) || !known && !slices.Contains(l.unsure[key], got) {
-			wrong = append(wrong, fmt.Sprintf("%s: holds %.40q, which nobody wrote or which was refused", key, got))
+			wrong = append(wrong, fmt.Sprintf("%s: contains %.40q, which was never written or was rejected", key, got))
 		}
 	}
 	slices.Sort(wrong)

@@ -22,7 +22,7 @@ import (
 )
 
 // ErrUnsound is wrapped by the error about a broken promise.
-var ErrUnsound = errors.New("promise broken")
+var ErrUnsound = errors.New("durability violated")
 
 // Config describes a run.
 type Config struct {
@@ -72,7 +72,7 @@ func (r *Report) Err() error {
 	case r.Wrong != "":
 		return fmt.Errorf("%w: %s", ErrUnsound, r.Wrong)
 	case 4*r.Tails < 3*r.Rounds:
-		return fmt.Errorf("%d of %d rounds only cut the power over an unsynced tail of the log: too few to prove anything", r.Tails, r.Rounds)
+		return fmt.Errorf("only %d of %d rounds cut the power with an unsynced log tail, too few for a meaningful test", r.Tails, r.Rounds)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) { return cfg.run(ctx,
 
 func (cfg Config) run(ctx context.Context, planted []faults.Rule) (*Report, error) {
 	if cfg.Rounds < 1 {
-		return nil, errors.New("powercut: configuration: no rounds; ask for at least 1")
+		return nil, errors.New("powercut: invalid configuration: at least 1 round is required")
 	}
 	r := &run{Config: cfg, planted: planted, start: time.Now(), report: &Report{Cuts: map[string]int{}, Damage: map[string]int{}}}
 	for round := range cfg.Rounds {
@@ -168,7 +168,7 @@ func (r *run) round(ctx context.Context, round int) error {
 	cancel()
 	r.report.Acknowledged += r.ledger.total - acked
 	if !r.cutOver() {
-		name = "at no drawn place" // it was not reached in time
+		name = "outside the selected points" // it was not reached in time
 	}
 	if err := r.end(); err != nil {
 		return err
@@ -206,7 +206,7 @@ func (r *run) begin(ctx context.Context, rules []faults.Rule) error {
 	r.report.Compared += len(r.ledger.acked)
 	if wrong := r.ledger.settle(held); len(wrong) > 0 {
 		r.report.Lost = len(wrong)
-		r.wrong("%d keys are not as they must be; first: %s", len(wrong), wrong[0])
+		r.wrong("%d keys have incorrect values; first: %s", len(wrong), wrong[0])
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (r *run) notStarted(ctx context.Context, rules []faults.Rule, cause error) 
 		return ctx.Err()
 	}
 	if len(rules) == 0 || !r.cutOver() {
-		r.wrong("it does not start: %v", cause)
+		r.wrong("the member does not start: %v", cause)
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (r *run) damage(ctx context.Context, round int, name string) error {
 		return err
 	}
 	if err := os.Rename(r.recordDir(), record); err != nil {
-		return fmt.Errorf("keep the record: %w; the daemon has to be built with: go build -tags faults", err)
+		return fmt.Errorf("record disk operations: %w; build the daemon with: go build -tags faults", err)
 	}
 	if err := os.Rename(r.member.DataDir, before); err != nil {
 		return err
@@ -275,7 +275,7 @@ func (r *run) damage(ctx context.Context, round int, name string) error {
 		return err
 	}
 	if err := left.build(after); err != nil {
-		return fmt.Errorf("build what is left: %w", err)
+		return fmt.Errorf("reconstruct the disk after the cut: %w", err)
 	}
 	if err := os.CopyFS(r.member.DataDir, os.DirFS(after)); err != nil {
 		return err
@@ -312,7 +312,7 @@ func (r *run) verify(ctx context.Context) error {
 		return fmt.Errorf("wal verify: %w: %.200s", err, out)
 	}
 	if found.Term < r.term {
-		r.wrong("the term has gone back from %d to %d", r.term, found.Term)
+		r.wrong("the term decreased from %d to %d", r.term, found.Term)
 	}
 	r.term = found.Term
 	return nil

@@ -22,7 +22,7 @@ type Cluster struct {
 // arguments come last on each command line. If it fails no process is left running.
 func StartCluster(ctx context.Context, p Program, dir string, n int, extra ...string) (*Cluster, error) {
 	if n < 1 || n > MaxMembers {
-		return nil, fmt.Errorf("start cluster: %d members: out of range; ask for 1 to %d", n, MaxMembers)
+		return nil, fmt.Errorf("start cluster: invalid size %d; must be between 1 and %d members", n, MaxMembers)
 	}
 	c := &Cluster{}
 	var initial []string
@@ -175,7 +175,7 @@ func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 		State string `json:"state"`
 	}
 	if err := json.Unmarshal(body, &self); err != nil {
-		return false, fmt.Errorf("ask %s for its state: status %d: %w", m.Name, status, err)
+		return false, fmt.Errorf("query the state of %s: status %d: %w", m.Name, status, err)
 	}
 	return self.State == "StateLeader", nil
 }
@@ -215,7 +215,7 @@ func (c *Cluster) Follower(ctx context.Context) (*Member, error) {
 			return m, nil
 		}
 	}
-	return nil, errors.New("find a follower: the leader runs alone; start more members")
+	return nil, errors.New("find a follower: the leader is the only running member; start more members")
 }
 
 // retryTime is the longest time after which a leader of either store tries again to reach a member
@@ -260,7 +260,7 @@ func (m *Member) failures(ctx context.Context) (sum uint64, err error) {
 		Followers map[string]struct{ Counts struct{ Fail uint64 } }
 	}
 	if err := json.Unmarshal(body, &stats); err != nil {
-		return 0, fmt.Errorf("ask %s for its followers: status %d: %w", m.Name, status, err)
+		return 0, fmt.Errorf("query the followers of %s: status %d: %w", m.Name, status, err)
 	}
 	for _, f := range stats.Followers {
 		sum += f.Counts.Fail

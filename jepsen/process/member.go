@@ -181,7 +181,7 @@ func (m *Member) Unexpected() error {
 	if m.end != nil {
 		how = m.end.Error()
 	}
-	return fmt.Errorf("%s ended by itself: %s; its last output:\n%s", m.Name, how, m.LogTail())
+	return fmt.Errorf("%s exited unexpectedly: %s; its last output:\n%s", m.Name, how, m.LogTail())
 }
 
 // signal sends sig and returns a channel that is closed when the process has ended.
@@ -260,7 +260,7 @@ func (m *Member) WaitReady(ctx context.Context) error {
 		}
 		select {
 		case <-done:
-			return fmt.Errorf("wait for %s: it ended (%w); its last output:\n%s", m.Name, m.end, m.LogTail())
+			return fmt.Errorf("wait for %s: the process exited (%w); its last output:\n%s", m.Name, m.end, m.LogTail())
 		case <-ctx.Done():
 			return fmt.Errorf("wait for %s: %w (%w); its last output:\n%s", m.Name, ctx.Err(), last, m.LogTail())
 		case <-time.After(pollEvery):
@@ -291,12 +291,12 @@ func (m *Member) Wait(ctx context.Context) (code int, signal syscall.Signal, err
 	done := m.done
 	m.mu.Unlock()
 	if done == nil {
-		return 0, 0, fmt.Errorf("wait for the end of %s: %w", m.Name, ErrNotRunning)
+		return 0, 0, fmt.Errorf("wait for %s to exit: %w", m.Name, ErrNotRunning)
 	}
 	select {
 	case <-done:
 	case <-ctx.Done():
-		return 0, 0, fmt.Errorf("wait for the end of %s: %w", m.Name, ctx.Err())
+		return 0, 0, fmt.Errorf("wait for %s to exit: %w", m.Name, ctx.Err())
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -332,7 +332,7 @@ func Fetch(ctx context.Context, url string) (body []byte, status int, err error)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, 0, fmt.Errorf("ask %s: %w", url, err)
+		return nil, 0, fmt.Errorf("query %s: %w", url, err)
 	}
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
@@ -341,7 +341,7 @@ func Fetch(ctx context.Context, url string) (body []byte, status int, err error)
 	}
 	defer resp.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, answerBytes)); err != nil {
-		return nil, 0, fmt.Errorf("ask %s: %w", url, err)
+		return nil, 0, fmt.Errorf("query %s: %w", url, err)
 	}
 	return body, resp.StatusCode, nil
 }

@@ -50,5 +50,5 @@ func FreeURL() (string, error) {
 		}
 		return "http://" + addr, nil
 	}
-	return "", fmt.Errorf("find a free port: 127.0.0.1:%d to %d: all taken; end some daemons", firstPort, lastPort)
+	return "", fmt.Errorf("find a free port: all ports from 127.0.0.1:%d to %d are in use; stop some daemons", firstPort, lastPort)
 }

@@ -44,12 +44,12 @@ func parseMemory(status string) (u Usage, err error) {
 		kibibytes, known := strings.CutSuffix(strings.TrimSpace(rest), " kB")
 		n, err := strconv.ParseUint(kibibytes, 10, 53)
 		if err != nil || !known {
-			return u, fmt.Errorf("status: %s: %q is no number of kB", name, rest)
+			return u, fmt.Errorf("status: %s: %q is not a size in kB", name, rest)
 		}
 		*into = int64(n) << 10
 	}
 	if u.Resident == 0 || u.Anonymous == 0 || u.Peak == 0 {
-		return u, errors.New("status: VmRSS, RssAnon or VmHWM is missing: the process has ended")
+		return u, errors.New("status: VmRSS, RssAnon, or VmHWM is missing; the process has exited")
 	}
 	return u, nil
 }

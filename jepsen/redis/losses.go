@@ -225,7 +225,7 @@ func (r *run) recoverCluster(ctx context.Context, old []*node, from string) erro
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if err := old[1].use(short); err == nil {
-		return errors.New("an old node takes writes beside the recovered cluster")
+		return errors.New("an old node still accepts writes alongside the recovered cluster")
 	}
 	return nil
 }
@@ -311,7 +311,7 @@ func (r *run) race(ctx context.Context, n *node, path string, body any) error {
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil || accepted != 1 {
-		return fmt.Errorf("%d of %d requests at once were accepted: %w", accepted, posts, errors.Join(err, io.EOF))
+		return fmt.Errorf("%d of %d concurrent requests were accepted: %w", accepted, posts, errors.Join(err, io.EOF))
 	}
 	_, err := n.await(ctx, "", "completed")
 	return err

@@ -64,7 +64,7 @@ func stateHash(ctx context.Context, m *process.Member) (string, error) {
 		Hash string `json:"state_hash"`
 	}
 	if err := json.Unmarshal(answer, &state); err != nil || state.Hash == "" {
-		return "", fmt.Errorf("ask %s for its state: %.200s: %w", m.Name, answer, err)
+		return "", fmt.Errorf("query the state of %s: %.200s: %w", m.Name, answer, err)
 	}
 	return state.Hash, nil
 }

@@ -304,7 +304,7 @@ func (r *run) restoreUnderLoad(ctx context.Context, l *load, archive []byte, let
 	r.rep.Restores++
 	r.values(ctx, through, letter)
 	r.waitWatches(ctx, l, through)
-	how := "nobody was killed"
+	how := "no member was killed"
 	if kill {
 		how = fmt.Sprintf("the leader was killed after %v", after.Round(time.Millisecond))
 		if err := errors.Join(leader.Start(), r.ready(ctx, leader)); err != nil {
@@ -359,7 +359,7 @@ func (r *run) waitWatches(ctx context.Context, l *load, m *process.Member) {
 	o := c.Do(ctx, jepsen.Operation{Op: jepsen.LocalRead, Key: workDir})
 	for o.Outcome != jepsen.OK {
 		if time.Now().After(deadline) {
-			r.wrong("after the restore %s does not answer: %s", m.Name, o.Error)
+			r.wrong("%s does not respond after the restore: %s", m.Name, o.Error)
 			return
 		}
 		pause(ctx, retryPause)
@@ -426,6 +426,6 @@ func (r *run) damaged(ctx context.Context) error {
 	if after.Peak-before.Peak > mostGrowth {
 		r.wrong("damaged archives cost %d MiB of memory", (after.Peak-before.Peak)>>20)
 	}
-	r.say("%d of %d altered archives were refused; they cost %d MiB of memory", r.rep.Refused, r.Altered, (after.Peak-before.Peak)>>20)
+	r.say("%d of %d corrupted archives were rejected, using %d MiB of memory", r.rep.Refused, r.Altered, (after.Peak-before.Peak)>>20)
 	return r.agree(ctx, r.cluster, want)
 }

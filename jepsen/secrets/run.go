@@ -252,7 +252,7 @@ func (r *run) requestAll(n *process.Member) error {
 func (r *run) put(n *process.Member, name string) error {
 	status, err := r.ask(n.ClientURL, http.MethodPut, "/api/v1/secrets/"+name, `{"value":"`+r.value+`"}`)
 	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("store secret %s: status %d; see the answers in %s", name, status, r.Dir)
+		err = fmt.Errorf("store secret %s: status %d; see the responses in %s", name, status, r.Dir)
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func (k *key) learn(o *jepsen.Operation) string {
 	case o.ErrorCode == codeTestFailed && o.Result != o.Prev:
 		return k.see(o, o.Result)
 	case o.ErrorCode != 0:
-		return fmt.Sprintf("%s of %s was refused: code %d: %s", o.Op, o.Key, o.ErrorCode, o.Error)
+		return fmt.Sprintf("%s of %s was rejected: code %d: %s", o.Op, o.Key, o.ErrorCode, o.Error)
 	}
 	return ""
 }
@@ -47,7 +47,7 @@ func (k *key) learn(o *jepsen.Operation) string {
 // see compares the value in the store with the expected ones.
 func (k *key) see(o *jepsen.Operation, value string) string {
 	if !k.may(value) {
-		return fmt.Sprintf("%s of %s through %s shows %.40q; acknowledged was %.40q, and %d changes are of unknown outcome",
+		return fmt.Sprintf("%s of %s via %s returned %.40q; the last acknowledged value is %.40q, and %d writes have an unknown outcome",
 			o.Op, k.path, o.Member, value, k.acked, len(k.unsure))
 	}
 	k.acked = value

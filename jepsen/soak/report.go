@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotFlat is wrapped by errors about growth or a broken promise.
-var ErrNotFlat = errors.New("not flat")
+var ErrNotFlat = errors.New("resource usage is growing")
 
 // Upheaval is a disturbance of a member, and the time in which clients may get no answer because of
 // it.
@@ -73,17 +73,17 @@ func (r *Report) Err() error {
 	if len(all) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %d faults; first: %s", ErrNotFlat, len(all), all[0])
+	return fmt.Errorf("%w: %d violations; first: %s", ErrNotFlat, len(all), all[0])
 }
 
 // Show prints the results, with a line for each series.
 func (r *Report) Show(w io.Writer) {
 	if r.Most > 0 {
-		fmt.Fprintf(w, "the most       %.0f operations a second\n", r.Most)
+		fmt.Fprintf(w, "maximum        %.0f operations per second\n", r.Most)
 	}
-	fmt.Fprintf(w, "load           %.0f a second asked for, %.0f done, for %v\n", r.Asked, r.Done, r.Took.Round(time.Second))
-	fmt.Fprintf(w, "operations     %d, of them %d changes acknowledged; %d left out, for all clients waited\n", r.Operations, r.Acknowledged, r.Left)
-	fmt.Fprintf(w, "watches        %d came and went, and saw %d events\n", r.Watches, r.Events)
+	fmt.Fprintf(w, "load           %.0f per second requested, %.0f achieved, for %v\n", r.Asked, r.Done, r.Took.Round(time.Second))
+	fmt.Fprintf(w, "operations     %d, including %d acknowledged writes; %d skipped because all clients were busy\n", r.Operations, r.Acknowledged, r.Left)
+	fmt.Fprintf(w, "watches        %d opened and closed, %d events received\n", r.Watches, r.Events)
 	how := map[string]int{}
 	for _, u := range r.Upheavals {
 		how[u.How]++
@@ -91,14 +91,14 @@ func (r *Report) Show(w io.Writer) {
 			how["leader"]++
 		}
 	}
-	fmt.Fprintf(w, "members        %d stopped, %d killed, %d held up; %d of them led; %d operations without an answer meanwhile\n",
+	fmt.Fprintf(w, "members        %d stopped, %d killed, %d paused; %d were the leader; %d operations got no response during these faults\n",
 		how["stopped"], how["killed"], how["paused"], how["leader"], r.Unanswered)
 	longest := time.Duration(0)
 	for _, s := range r.Stalls {
 		longest = max(longest, s.Until-s.At)
 	}
-	fmt.Fprintf(w, "machine        stood still %d times, for %v at the longest\n", len(r.Stalls), longest.Round(time.Millisecond))
-	fmt.Fprintf(w, "judged         from %v on\n\n", r.WarmUp.Round(time.Second))
+	fmt.Fprintf(w, "machine        stalled %d times, for at most %v\n", len(r.Stalls), longest.Round(time.Millisecond))
+	fmt.Fprintf(w, "evaluated      after %v\n\n", r.WarmUp.Round(time.Second))
 	t := figures.Table{Heads: []string{"", "", "first", "last", "slope", "allowed"}}
 	for _, v := range r.Verdicts {
 		t.Add(v.Quantity.Name+v.Quantity.unit(), v.Member, oneDigit(v.First), oneDigit(v.Last), oneDigit(v.Growth), oneDigit(v.Quantity.tolerance(v.First)))
@@ -107,14 +107,14 @@ func (r *Report) Show(w io.Writer) {
 	fmt.Fprintln(w)
 	for _, v := range r.Verdicts {
 		if v.Wrong != "" {
-			fmt.Fprintf(w, "NOT FLAT       %s of %s: %s\n", v.Quantity.Name, v.Member, v.Wrong)
+			fmt.Fprintf(w, "GROWING        %s of %s: %s\n", v.Quantity.Name, v.Member, v.Wrong)
 		}
 	}
 	for _, wrong := range r.Wrong {
 		fmt.Fprintf(w, "BROKEN         %s\n", wrong)
 	}
 	if r.Err() == nil {
-		fmt.Fprintln(w, "flat; every acknowledged change is on every member; no operation failed while no member was disturbed")
+		fmt.Fprintln(w, "resource usage is stable, every member has every acknowledged write, and no operation failed outside a fault")
 	}
 }
 

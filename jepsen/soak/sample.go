@@ -28,7 +28,7 @@ func (r *run) sampleOne(ctx context.Context, m *process.Member, s *Series) error
 		case <-tick.C:
 		}
 		if m.Unexpected() != nil {
-			return fmt.Errorf("the load was broken off: %s is gone", m.Name)
+			return fmt.Errorf("the load was aborted because %s exited", m.Name)
 		}
 		at := time.Duration(r.now())
 		values, err := sample(ctx, m)

@@ -83,7 +83,7 @@ type run struct {
 // report.
 func Run(ctx context.Context, cfg Config) (rep *Report, err error) {
 	if cfg.For < LeastFor || cfg.Load <= 0 || cfg.Load >= 1 {
-		return nil, fmt.Errorf("soak: for %v at a load of %v: out of range; at least %v, and a load between 0 and 1", cfg.For, cfg.Load, LeastFor)
+		return nil, fmt.Errorf("soak: invalid duration %v or load %v; use a duration of at least %v and a load between 0 and 1", cfg.For, cfg.Load, LeastFor)
 	}
 	r := &run{
 		Config: cfg, began: time.Now(), report: &Report{WarmUp: min(warmUp, cfg.For/3)},
@@ -144,9 +144,9 @@ func (r *run) findPace(ctx context.Context) error {
 	r.report.Most = float64(r.done.Load()) / (takes * 2 / 3).Seconds()
 	r.report.Asked = r.Load * r.report.Most
 	if r.report.Asked == 0 {
-		return fmt.Errorf("nothing was answered within %v; see the members' logs", takes)
+		return fmt.Errorf("no response within %v; see the members' logs", takes)
 	}
-	r.progress("the most is %.0f operations a second; %.0f are asked for", r.report.Most, r.report.Asked)
+	r.progress("maximum throughput is %.0f operations per second; requesting %.0f", r.report.Most, r.report.Asked)
 	return nil
 }
 
@@ -370,16 +370,16 @@ func (r *run) evaluate() {
 			continue
 		}
 		if undisturbed++; undisturbed <= maxWrong {
-			r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("no answer while no member was disturbed, from %v to %v: %s",
+			r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("no response while no fault was active, from %v to %v: %s",
 				f.from.Round(time.Millisecond), f.to.Round(time.Millisecond), f.text))
 		}
 	}
 	if undisturbed > maxWrong {
-		r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("and %d more operations without an answer while no member was disturbed", undisturbed-maxWrong))
+		r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("and %d more operations without a response while no fault was active", undisturbed-maxWrong))
 	}
 	r.report.Wrong = append(r.report.Wrong, r.wrong...)
 	if r.more > 0 {
-		r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("and %d more wrong answers", r.more))
+		r.report.Wrong = append(r.report.Wrong, fmt.Sprintf("and %d more incorrect responses", r.more))
 	}
 	for i, s := range r.report.Series {
 		for q, quantity := range Quantities() {

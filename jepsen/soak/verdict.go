@@ -70,7 +70,7 @@ type Verdict struct {
 func Evaluate(member string, q Quantity, points []Point) Verdict {
 	v := Verdict{Member: member, Quantity: q}
 	if len(points) < 3*minPoints {
-		v.Wrong = fmt.Sprintf("%d samples: too few to say anything; let it run longer", len(points))
+		v.Wrong = fmt.Sprintf("%d samples are too few to evaluate; run the test for longer", len(points))
 		return v
 	}
 	begin, end := points[0].At, points[len(points)-1].At
@@ -84,7 +84,7 @@ func Evaluate(member string, q Quantity, points []Point) Verdict {
 		}
 	}
 	if len(first) < minPoints || len(last) < minPoints {
-		v.Wrong = "too few samples in the first or the last third; was it down for long?"
+		v.Wrong = "too few samples in the first or last third of the run; the member may have been down too long"
 		return v
 	}
 	v.First, v.Last = figures.SpreadOf(first).Median, figures.SpreadOf(last).Median
@@ -92,9 +92,9 @@ func Evaluate(member string, q Quantity, points []Point) Verdict {
 	allowed := q.tolerance(v.First)
 	switch {
 	case v.Last-v.First > allowed:
-		v.Wrong = fmt.Sprintf("the level rose from %.1f to %.1f%s; %.1f more are allowed", v.First, v.Last, q.unit(), allowed)
+		v.Wrong = fmt.Sprintf("usage rose from %.1f to %.1f%s; the allowed increase is %.1f", v.First, v.Last, q.unit(), allowed)
 	case v.Growth > allowed:
-		v.Wrong = fmt.Sprintf("it grows, by %.1f%s in %v; %.1f are allowed", v.Growth, q.unit(), (end - begin).Round(time.Second), allowed)
+		v.Wrong = fmt.Sprintf("usage grew by %.1f%s in %v; the limit is %.1f", v.Growth, q.unit(), (end - begin).Round(time.Second), allowed)
 	}
 	return v
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrUnanswered is wrapped by the error about writes that were applied but not answered.
-var ErrUnanswered = errors.New("carried out and not answered")
+var ErrUnanswered = errors.New("applied without a response")
 
 // Config describes a run. Every count must be positive.
 type Config struct {
@@ -124,7 +124,7 @@ func (cfg *Config) stop(ctx context.Context, n int, m *process.Member, rep *Repo
 		}
 	}
 	rep.Stops, rep.Answered, rep.Lost, rep.Slowest = rep.Stops+1, rep.Answered+answered, rep.Lost+lost, max(rep.Slowest, took)
-	fmt.Fprintf(cfg.Progress, "stop %d of %s: %v, %d writes answered, %d without an answer, %d of them carried out\n",
+	fmt.Fprintf(cfg.Progress, "stop %d of %s: %v, %d writes got a response, %d got none, %d of those were applied\n",
 		n+1, m.Name, took.Round(time.Millisecond), answered, lost+len(rep.Wrong)-wrong, len(rep.Wrong)-wrong)
 	return nil
 }
@@ -176,7 +176,7 @@ func stored(ctx context.Context, endpoint, key string) (bool, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return false, fmt.Errorf("read %s from %s: %w; last answer: %s", key, endpoint, ctx.Err(), o.Error)
+			return false, fmt.Errorf("read %s from %s: %w; last response: %s", key, endpoint, ctx.Err(), o.Error)
 		case <-time.After(retryPause):
 		}
 	}

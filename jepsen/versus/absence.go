@@ -31,8 +31,8 @@ func newReturned(after string) *returned {
 	return &returned{
 		after:  after,
 		read:   &Line{Name: after + ": start to first read", Unit: "s", Beyond: standstill},
-		commit: &Line{Name: after + ": start to first commit with it", Unit: "s", Beyond: standstill},
-		still:  &Line{Name: after + ":   of that nothing read nor received", Unit: "s", Within: standstill},
+		commit: &Line{Name: after + ": start to first commit that needs it", Unit: "s", Beyond: standstill},
+		still:  &Line{Name: after + ":   time without reads or messages", Unit: "s", Within: standstill},
 	}
 }
 
@@ -54,7 +54,7 @@ func (r *run) away(ctx context.Context, lines []*returned) error {
 			i = (i + round) % len(lines)
 			wait := func(context.Context, *process.Member) error { return pause(ctx, r.Away[i]) }
 			if err := r.returnOnce(ctx, t, lines[i], wait); err != nil {
-				return fmt.Errorf("%s: %v away: %w", s.program.Title, r.Away[i], err)
+				return fmt.Errorf("%s: down for %v: %w", s.program.Title, r.Away[i], err)
 			}
 		}
 		return nil
@@ -197,7 +197,7 @@ func (t *trio) roles(ctx context.Context) (leader *process.Member, followers []*
 		}
 	}
 	if len(followers) == 0 {
-		return nil, nil, fmt.Errorf("%s: no follower runs", t.program.Title)
+		return nil, nil, fmt.Errorf("%s: no follower is running", t.program.Title)
 	}
 	return leader, followers, nil
 }

@@ -38,7 +38,7 @@ func TestFirstAcknowledged(t *testing.T) {
 func TestNeverAcknowledged(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	refused, gone := errors.New("refused"), errors.New("the process ended")
+	refused, gone := errors.New("refused"), errors.New("the process exited")
 	_, err := firstAcknowledged(ctx, time.Millisecond, func(_ context.Context, n int) error {
 		if n == 3 {
 			cancel(gone)

@@ -7,7 +7,7 @@ type idle struct{ requests, cpu *Line }
 
 func newIdle() *idle {
 	return &idle{
-		requests: &Line{Name: "idle, 3 members: raft's requests", Unit: "/s"},
+		requests: &Line{Name: "idle, 3 members: Raft requests", Unit: "/s"},
 		cpu:      &Line{Name: "idle, 3 members: CPU", Unit: "ms/s"},
 	}
 }

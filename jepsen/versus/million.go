@@ -28,12 +28,12 @@ func newMillion(keys int) *million {
 	name := func(what string) string { return fmt.Sprintf("%d keys: %s", keys, what) }
 	return &million{
 		loaded:    &Line{Name: name("resident memory, loaded"), Unit: "MB", AtMost: 0.75},
-		anonymous: &Line{Name: name("  of that not pages of files"), Unit: "MB"},
+		anonymous: &Line{Name: name("  anonymous memory"), Unit: "MB"},
 		goal:      &Line{Name: name("  heap at the next collection"), Unit: "MB"},
 		restarted: &Line{Name: name("resident memory, restarted"), Unit: "MB", AtMost: 0.75},
 		restart:   &Line{Name: name("restart to first write"), Unit: "s", AtMost: 0.8},
 		snapshot:  &Line{Name: name("snapshot, taken and saved"), Unit: "s", AtMost: 1},
-		size:      &Line{Name: name("  its size"), Unit: "MB"},
+		size:      &Line{Name: name("  snapshot size"), Unit: "MB"},
 	}
 }
 

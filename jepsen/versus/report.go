@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNotHeld is wrapped by errors about a comparison beyond its bound.
-var ErrNotHeld = errors.New("does not hold")
+var ErrNotHeld = errors.New("threshold missed")
 
 // Line is one comparison. Smaller values are better in all of them.
 type Line struct {
@@ -47,7 +47,7 @@ func (l *Line) Err() error {
 	case l.Missing != "" || len(l.Ours) == 0 || l.Within == 0 && !known:
 		why := l.Missing
 		if why == "" {
-			why = "no figures"
+			why = "no results"
 		}
 		return fmt.Errorf("%s: %w: not measured: %s", l.Name, ErrNotHeld, why)
 	case l.AtMost > 0 && ratio > l.AtMost:
@@ -110,7 +110,7 @@ func (r *Report) Write(w io.Writer) error {
 			verdict = "holds"
 		}
 		if l.Err() != nil {
-			verdict = "DOES NOT HOLD"
+			verdict = "FAILED"
 		}
 		t.Add(l.Name, show(l.Ours, l.Unit), show(l.Theirs, l.Unit), ratio, l.bound(), verdict)
 	}

@@ -17,7 +17,7 @@ var ReturnParts = []string{"idle", "lone", "away", "behind"}
 // write, and what idle clusters cost. Its report and its error are like those of [Run].
 func Return(ctx context.Context, cfg Config) (*Report, error) {
 	if cfg.Ours.V3 || cfg.Theirs.V3 {
-		return nil, errors.New("a store has no v2 API; name an etcd 3.4 or a holdfast")
+		return nil, errors.New("a store does not support the v2 API; specify etcd 3.4 or holdfast")
 	}
 	r := newRun(cfg)
 	return r.measure(ctx, ReturnParts, r.returnPart)
@@ -35,7 +35,7 @@ func (r *run) returnPart(name string) (lines []*Line, measure func(context.Conte
 	case "away":
 		var all []*returned
 		for _, d := range r.Away {
-			l := newReturned(fmt.Sprintf("%g s away", d.Seconds()))
+			l := newReturned(fmt.Sprintf("down for %g s", d.Seconds()))
 			all, lines = append(all, l), append(lines, l.lines()...)
 		}
 		return lines, func(ctx context.Context) error { return r.away(ctx, all) }

@@ -22,13 +22,13 @@ func TestReturnAgainstItself(t *testing.T) {
 	})
 	require.NoError(t, err)
 	want := map[string]int{
-		"idle, 3 members: raft's requests": 1, "idle, 3 members: CPU": 1,
-		"lone write to read on a follower": 3, "lone write to event on a follower": 3,
-		"  answered, but missing in the next read": 1,
-		"0.001 s away: start to first read":        1, "0.001 s away: start to first commit with it": 1,
-		"0.001 s away:   of that nothing read nor received": 1,
-		"300 keys behind: start to first read":              1, "300 keys behind: start to first commit with it": 1,
-		"300 keys behind:   of that nothing read nor received": 1,
+		"idle, 3 members: Raft requests": 1, "idle, 3 members: CPU": 1,
+		"single write to read on a follower": 3, "single write to event on a follower": 3,
+		"  acknowledged, but missing from the next read": 1,
+		"down for 0.001 s: start to first read":          1, "down for 0.001 s: start to first commit that needs it": 1,
+		"down for 0.001 s:   time without reads or messages": 1,
+		"300 keys behind: start to first read":               1, "300 keys behind: start to first commit that needs it": 1,
+		"300 keys behind:   time without reads or messages": 1,
 	}
 	require.Len(t, report.Lines, len(want))
 	for _, l := range report.Lines {
@@ -42,5 +42,5 @@ func TestReturnAgainstItself(t *testing.T) {
 // A store without the v2 API is refused before anything is started.
 func TestReturnNeedsV2(t *testing.T) {
 	_, err := Return(t.Context(), Config{Only: ReturnParts, Theirs: process.Program{V3: true}})
-	assert.ErrorContains(t, err, "no v2 API")
+	assert.ErrorContains(t, err, "does not support the v2 API")
 }

@@ -23,7 +23,7 @@ func TestAgainstItself(t *testing.T) {
 	require.NoError(t, err)
 	want := map[string]int{
 		"leader killed to next write, 3 members": 1, "empty start to first write, 1 member": 1,
-		"300 keys: resident memory, loaded": memoryReadings, "300 keys:   of that not pages of files": memoryReadings,
+		"300 keys: resident memory, loaded": memoryReadings, "300 keys:   anonymous memory": memoryReadings,
 		"300 keys:   heap at the next collection": memoryReadings,
 		"300 keys: resident memory, restarted":    1, "300 keys: restart to first write": 1,
 		"300 keys: snapshot, taken and saved": 1, "300 keys:   its size": 1,

@@ -23,9 +23,9 @@ type followed struct{ read, watch, missed *Line }
 
 func newFollowed() *followed {
 	return &followed{
-		read:   &Line{Name: "lone write to read on a follower", Unit: "ms", AtMost: 2},
-		watch:  &Line{Name: "lone write to event on a follower", Unit: "ms", AtMost: 2},
-		missed: &Line{Name: "  answered, but missing in the next read", Unit: "%"},
+		read:   &Line{Name: "single write to read on a follower", Unit: "ms", AtMost: 2},
+		watch:  &Line{Name: "single write to event on a follower", Unit: "ms", AtMost: 2},
+		missed: &Line{Name: "  acknowledged, but missing from the next read", Unit: "%"},
 	}
 }
 
@@ -39,7 +39,7 @@ func (r *run) singleWrites(ctx context.Context, lines *followed) error {
 			for _, s := range r.turns(n) {
 				late, err := r.follow(ctx, trios[s], lines, n)
 				if err != nil {
-					return fmt.Errorf("%s: lone write %d: %w", s.program.Title, n+1, err)
+					return fmt.Errorf("%s: single write %d: %w", s.program.Title, n+1, err)
 				}
 				if late {
 					missed[s]++
@@ -48,7 +48,7 @@ func (r *run) singleWrites(ctx context.Context, lines *followed) error {
 		}
 		for _, s := range r.sides {
 			lines.missed.add(s, 100*float64(missed[s])/float64(r.Writes))
-			r.progress("%s: %d lone writes, %d missing in the next read elsewhere", s.program.Title, r.Writes, missed[s])
+			r.progress("%s: %d single writes, %d missing from the next read on another member", s.program.Title, r.Writes, missed[s])
 		}
 		return nil
 	})

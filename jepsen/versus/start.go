@@ -54,7 +54,7 @@ func (s *side) untilWritten(ctx context.Context, m *process.Member) (time.Durati
 	defer cancel(nil)
 	go func() {
 		if _, _, err := m.Wait(ctx); err == nil {
-			cancel(errors.New("the process ended"))
+			cancel(errors.New("the process exited"))
 		}
 	}()
 	at, err := firstAcknowledged(ctx, startPace, func(ctx context.Context, n int) error {

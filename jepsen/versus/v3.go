@@ -80,20 +80,20 @@ func readMessages(r io.Reader, receive func([]byte) error) error {
 		case err == io.EOF:
 			return nil
 		case err != nil:
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read response: %w", err)
 		case head[0] != 0:
-			return errors.New("read answer: a compressed message, which was not asked for")
+			return errors.New("read response: unexpected compressed message")
 		}
 		n := binary.BigEndian.Uint32(head[1:])
 		if n > maxMessageBytes {
-			return fmt.Errorf("read answer: a message of %d bytes, the limit is %d", n, maxMessageBytes)
+			return fmt.Errorf("read response: message of %d bytes exceeds the limit of %d", n, maxMessageBytes)
 		}
 		if uint32(cap(message)) < n {
 			message = make([]byte, n)
 		}
 		message = message[:n]
 		if _, err := io.ReadFull(r, message); err != nil {
-			return fmt.Errorf("read answer: %w", errors.Join(err, io.ErrUnexpectedEOF))
+			return fmt.Errorf("read response: %w", errors.Join(err, io.ErrUnexpectedEOF))
 		}
 		if err := receive(message); err != nil {
 			return err
@@ -198,7 +198,7 @@ func (a *v3) snapshot(ctx context.Context, endpoint string, w io.Writer) error {
 		return errors.Join(err, written)
 	})
 	if err == nil && (size <= snapshotSum || size%snapshotPage != snapshotSum) {
-		err = fmt.Errorf("Maintenance/Snapshot: %d bytes are no whole snapshot", size)
+		err = fmt.Errorf("Maintenance/Snapshot: incomplete snapshot of %d bytes", size)
 	}
 	return err
 }

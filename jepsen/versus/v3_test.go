@@ -82,7 +82,7 @@ func TestRefusedAndBroken(t *testing.T) {
 		{"cut in the head", answer("\x00\x00", "0", ""), "unexpected EOF"},
 		{"cut in the message", answer(frameOf("abc")[:6], "0", ""), "unexpected EOF"},
 		{"compressed", answer("\x01\x00\x00\x00\x00", "0", ""), "compressed"},
-		{"too long", answer("\x00\xff\xff\xff\xff", "0", ""), "the limit is"},
+		{"too long", answer("\x00\xff\xff\xff\xff", "0", ""), "exceeds the limit"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, url := serveV3(t, c.answer)

@@ -101,11 +101,11 @@ func (cfg Config) Args() []string {
 // ParseArgs is the inverse of Args.
 func ParseArgs(args []string) (Config, error) {
 	if len(args) != 1 {
-		return Config{}, fmt.Errorf("client arguments: %d; expect one, of JSON", len(args))
+		return Config{}, fmt.Errorf("client arguments: got %d; expected one JSON argument", len(args))
 	}
 	var cfg Config
 	if err := json.Unmarshal([]byte(args[0]), &cfg); err != nil {
-		return Config{}, fmt.Errorf("client arguments: %w; expect what Args makes", err)
+		return Config{}, fmt.Errorf("client arguments: %w; expected the output of Args", err)
 	}
 	return cfg, nil
 }

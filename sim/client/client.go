@@ -18,7 +18,7 @@ import (
 // the history. An error means that the history is incomplete.
 func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if cfg.Clients() < 1 {
-		return fmt.Errorf("clients: %d workloads, no clients; name one at least", len(cfg.Workloads))
+		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))
 	}
 	rec, epoch := jepsen.NewRecorder(history), cfg.Epoch.UnixNano()
 	env := jepsen.Env{

@@ -21,7 +21,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("guest: no role; expect member, node, client or operator")
+		return fmt.Errorf("guest: missing role; expected member, node, client, or operator")
 	}
 	switch args[0] {
 	case "member":
@@ -41,5 +41,5 @@ func run(args []string) error {
 		}
 		return operator.Run(transport.Sim(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
 	}
-	return fmt.Errorf("guest: role %q; expect member, node, client or operator", args[0])
+	return fmt.Errorf("guest: unknown role %q; expected member, node, client, or operator", args[0])
 }

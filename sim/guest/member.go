@@ -32,7 +32,7 @@ import (
 func member(args []string) error {
 	existing := len(args) == 5 && args[4] == "existing"
 	if len(args) != 4 && !existing {
-		return fmt.Errorf("guest: member: arguments %q; expect NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
+		return fmt.Errorf("guest: member: invalid arguments %q; expected NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
 	}
 	run, err := configure(args[0], args[1], args[3], transport.Sim())
 	if err != nil {
@@ -42,7 +42,7 @@ func member(args []string) error {
 	for _, one := range strings.Split(args[2], ",") {
 		peer, url, ok := strings.Cut(one, "=")
 		if !ok {
-			return fmt.Errorf("guest: member: initial cluster: %q; expect NAME=URL", one)
+			return fmt.Errorf("guest: member: invalid initial cluster %q; expected NAME=URL", one)
 		}
 		run.Member.Initial = append(run.Member.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
 	}

@@ -19,7 +19,7 @@ import (
 // node runs a server or a client agent that finds its cluster by gossip.
 func node(args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("guest: node: arguments %q; expect FLAGS KNOBS", args)
+		return fmt.Errorf("guest: node: invalid arguments %q; expected FLAGS KNOBS", args)
 	}
 	flags, err := note.ParseNodeFlags(args[0])
 	if err != nil {

@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var clients = []Mutant{
 	{
 		ID:    "M73",
-		Fault: "if a client's socket takes only a part of an event, the watch sends the event again after the rest",
-		Known: "our own, against clients that read slowly",
+		Fault: "after a partial write of an event to a client's socket, the watch sends the remainder and then repeats the event",
+		Known: "synthetic: slow clients",
 		Edits: []patch.Edit{{
 			File: "httpd/watch.go",
 			Old:  "err != nil || !done || w.finished() || !ended {\n			return done, err\n		}\n		events = nil\n",
@@ -16,8 +16,8 @@ var clients = []Mutant{
 	},
 	{
 		ID:    "M74",
-		Fault: "a watch whose client does not read holds up the events of others",
-		Known: "our own, against clients that stop reading",
+		Fault: "a watch whose client stops reading blocks events for other watches",
+		Known: "synthetic: clients that stop reading",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/watcher.go",
 			Old:  "!c.to.Receive(c.events, c.ended, false)",

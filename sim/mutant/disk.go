@@ -18,7 +18,7 @@ var disk = []Mutant{
 	},
 	{
 		ID:    "M30",
-		Fault: "a torn tail of the log is read as entries: missing bytes of the last record count as zeros",
+		Fault: "a torn log tail is parsed as entries, with the missing bytes of the last record read as zeros",
 		Known: "tidwall/wal v1.2.1, which reads a tail of zeros as empty entries",
 		Edits: []patch.Edit{
 			{
@@ -87,8 +87,8 @@ var disk = []Mutant{
 	},
 	{
 		ID:    "M31",
-		Fault: "a flipped bit in the log is not detected: checksums of records are not checked",
-		Known: "jepsen.etcd's bitflip-wal; tidwall/wal v1.2.1, which has none",
+		Fault: "record checksums are not verified, so a flipped bit in the log goes undetected",
+		Known: "jepsen.etcd's bitflip-wal; tidwall/wal v1.2.1, which has no checksums",
 		Edits: []patch.Edit{
 			{
 				File: "wal/frame.go",
@@ -109,8 +109,8 @@ var disk = []Mutant{
 	},
 	{
 		ID:    "M53",
-		Fault: "the hint of how far the log is durable is written before the log is synced that far",
-		Known: "our own, against the hint's one condition",
+		Fault: "the log's durability hint is written before the log is synced to that position",
+		Known: "synthetic: ordering of the durability hint",
 		Edits: []patch.Edit{{
 			File: "wal/append.go",
 			Old: `		began := time.Now()
@@ -127,8 +127,8 @@ var disk = []Mutant{
 	},
 	{
 		ID:    "M54",
-		Fault: "damage to the end of the log is treated as a torn write and truncated, although the watermarks show that it had been synced",
-		Known: "our own; Protocol-Aware Recovery for Consensus-Based Storage (FAST 2018) found it in several stores",
+		Fault: "corruption at the end of the log is truncated as a torn write, although the watermarks show that the data was synced",
+		Known: "synthetic; found in several stores by Protocol-Aware Recovery for Consensus-Based Storage (FAST 2018)",
 		Edits: []patch.Edit{
 			{
 				File: "wal/repair.go",
@@ -139,8 +139,8 @@ var disk = []Mutant{
 	},
 	{
 		ID:    "M64",
-		Fault: "a compaction removes one segment too many: the first one with entries to keep",
-		Known: "our own, an off by one",
+		Fault: "compaction also deletes the first segment that contains live entries",
+		Known: "synthetic: off-by-one error",
 		Edits: []patch.Edit{{
 			File: "wal/truncate.go",
 			Old:  "	for len(l.segs) > 1 && l.segs[0].next()-1 <= hi {\n",

@@ -5,7 +5,7 @@ import "holdfast/sim/patch"
 var expiry = []Mutant{
 	{
 		ID:    "M18",
-		Fault: "a follower removes keys that have expired by its own clock, without waiting for the log entry",
+		Fault: "a follower expires keys by its own clock instead of waiting for the log entry",
 		Known: "etcd#2508",
 		Edits: []patch.Edit{
 			{
@@ -57,7 +57,7 @@ func (s *State) ExpireHere(later Time) {
 	},
 	{
 		ID:    "M19",
-		Fault: "a leader measures the time since its election with the wall clock: if that is set forward, keys expire too early",
+		Fault: "a leader measures the time since its election with the wall clock, so keys expire early when the clock jumps forward",
 		Known: "etcd#6700, etcd#2927",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/batcher_run.go",
@@ -67,8 +67,8 @@ func (s *State) ExpireHere(later Time) {
 	},
 	{
 		ID:    "M28",
-		Fault: "a directory that is removed, by a client or by its TTL, does not notify watches below it",
-		Known: "the clause about a removed directory in etcd's v2 watcher hub",
+		Fault: "deleting or expiring a directory does not notify watches on its descendants",
+		Known: "the special case for deleted directories in etcd's v2 watcher hub",
 		Edits: []patch.Edit{{
 			File: "kernel/event.go",
 			Old: `	if e.Action.Removes() && e.Node.Dir && Below(path, at) {
@@ -80,7 +80,7 @@ func (s *State) ExpireHere(later Time) {
 	},
 	{
 		ID:    "M37",
-		Fault: "keys that expire at the same time are collected in a map and removed in its order, which differs between members",
+		Fault: "keys that expire together are deleted in map iteration order, which differs between members",
 		Known: "cockroachdb/cockroach#7353, rabbitmq/ra#163",
 		Edits: []patch.Edit{{
 			File: "kernel/keys.go",
@@ -110,7 +110,7 @@ func (s *State) ExpireHere(later Time) {
 	},
 	{
 		ID:    "M43",
-		Fault: "cluster time jumps to the wall clock of the member that opens a clock session, instead of continuing where the last one ended",
+		Fault: "a new clock session sets cluster time to the member's wall clock instead of continuing from the previous session",
 		Known: "etcd#6700",
 		Edits: []patch.Edit{{
 			File: "kernel/time.go",
@@ -124,8 +124,8 @@ func (s *State) ExpireHere(later Time) {
 	},
 	{
 		ID:    "M51",
-		Fault: "the remaining TTL in answers does not change: a node is encoded once, and the encoding is reused",
-		Known: "our own, against remaining TTLs in answers",
+		Fault: "a node's encoding is cached, so the remaining TTL in responses never decreases",
+		Known: "synthetic: remaining TTLs in responses",
 		Edits: []patch.Edit{
 			{
 				File: "httpd/json.go",

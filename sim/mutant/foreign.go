@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var foreign = []Mutant{
 	{
 		ID:    "M67",
-		Fault: "members of different clusters accept each other if the clusters were made with the same flags",
-		Known: "our own, before clusters had a lineage id: a majority with new disks truncated the log of the surviving member",
+		Fault: "members of different clusters accept each other if the clusters were created with the same flags",
+		Known: "Holdfast, before clusters had a lineage ID: a majority with new disks truncated the surviving member's log",
 		Edits: []patch.Edit{{
 			File: "transport/identity.go",
 			Old:  "	if sameCluster && sameLineage {\n",
@@ -16,8 +16,8 @@ var foreign = []Mutant{
 	},
 	{
 		ID:    "M68",
-		Fault: "a copy of a member's directory that runs at another address gets votes as if it were the member",
-		Known: "our own, against an operator who believes a member lost and starts its backup on another machine",
+		Fault: "a copy of a member's data directory that runs at another address receives votes as that member",
+		Known: "synthetic: an operator assumes that a member is lost and starts its backup on another machine",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/lineage.go",
 			Old:  "s.ID == id && r.locate(id, s.Address) != addr {\n",
@@ -26,8 +26,8 @@ var foreign = []Mutant{
 	},
 	{
 		ID:    "M80",
-		Fault: "a member that has lost its log votes for a member that still has it, and stores its entries",
-		Known: "our own, before members remembered who has had a log: entries were committed on a disk that was there by mistake",
+		Fault: "a member that has lost its log votes for a member that still has one, and accepts its entries",
+		Known: "Holdfast, before members tracked which peers had a log: entries were committed on a disk that was attached by mistake",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/lostlog.go",
 			Old:  "	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {\n",

@@ -7,7 +7,7 @@ var formation = []Mutant{
 	{
 		ID:    "M116",
 		Fault: "servers with --bootstrap-expect create a cluster although addresses in their join list do not respond",
-		Known: "Holdfast itself",
+		Known: "Holdfast",
 		Edits: []patch.Edit{{
 			File: "kernel/cluster/expect.go",
 			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case silent >= expect:",
@@ -17,7 +17,7 @@ var formation = []Mutant{
 	{
 		ID:    "M117",
 		Fault: "a server accepts requests from a client agent of another cluster",
-		Known: "Holdfast itself",
+		Known: "Holdfast",
 		Edits: []patch.Edit{{
 			File: "httpd/proxy.go",
 			Old:  "meant := proxy.ClusterOf(h); len(meant) > 0 &&",
@@ -27,7 +27,7 @@ var formation = []Mutant{
 	{
 		ID:    "M118",
 		Fault: "members that restart at new addresses do not use these addresses to elect a leader",
-		Known: "Holdfast itself",
+		Known: "Holdfast",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/addresses.go",
 			Old:  "moved[id] = newAddress{a.from, a.to, true}",
@@ -37,7 +37,7 @@ var formation = []Mutant{
 	{
 		ID:    "M119",
 		Fault: "a server that rejoins deletes its old data before it has a new copy",
-		Known: "Holdfast itself",
+		Known: "Holdfast",
 		Edits: []patch.Edit{{
 			File: "kernel/cluster/kept.go",
 			Old:  "	if !hasLog {\n		entries",

@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var limits = []Mutant{
 	{
 		ID:    "M77",
-		Fault: "a watch whose queue is full leaves out the event that did not fit, and goes on with the next",
-		Known: "our own, against limits that no run reaches",
+		Fault: "a watch with a full queue drops an event and continues with the next one",
+		Known: "synthetic: rarely reached limits",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/watcher.go",
 			Old:  "		w.readHistoryFrom(shared.Index)\n		return true\n",
@@ -16,8 +16,8 @@ var limits = []Mutant{
 	},
 	{
 		ID:    "M78",
-		Fault: "a snapshot lacks each node that does not fit into the current block",
-		Known: "our own, against limits that no run reaches",
+		Fault: "a snapshot omits every node that does not fit in the current block",
+		Known: "synthetic: rarely reached limits",
 		Edits: []patch.Edit{{
 			File: "kernel/block.go",
 			Old:  "		bw.flush()\n	}\n	if len(bw.buf) == 0 {",
@@ -26,8 +26,8 @@ var limits = []Mutant{
 	},
 	{
 		ID:    "M79",
-		Fault: "if not all entries fit into one request to a follower, the leader counts all of them as stored there",
-		Known: "our own, against limits that no run reaches",
+		Fault: "when only some entries fit in a request to a follower, the leader counts all of them as replicated",
+		Known: "synthetic: rarely reached limits",
 		Edits: []patch.Edit{{
 			File: "transport/raftrpc/instance_transport.go",
 			Old:  "		args.Entries = args.Entries[:fitEntries(args.Entries)]\n",

@@ -5,9 +5,9 @@ import "holdfast/sim/patch"
 var members = []Mutant{
 	{
 		ID:    "M34",
-		Fault: "a leader makes the next change of members before the last one is committed, also before any entry of its term is",
+		Fault: "a leader starts a membership change before the previous change, or any entry of its own term, is committed",
 		Known: "Ongaro on raft-dev in 2015, copycat#23, hydro#3192",
-		Hard:  "Two changes of members must meet a change of leaders, and few runs of fourteen seconds have that. Longer ones would help.",
+		Hard:  "Two membership changes must coincide with a leader change, which is rare in a 14-second run. Longer runs would help.",
 		Edits: []patch.Edit{
 			{
 				Module: moduleRaft, File: "raft.go",
@@ -40,7 +40,7 @@ var members = []Mutant{
 	},
 	{
 		ID:    "M35",
-		Fault: "a member goes on with the configuration of an entry that it has deleted, because its leader has another one there",
+		Fault: "a member keeps using the configuration from an entry that it truncated because of a conflict with the leader's log",
 		Known: "camunda/camunda#57393, scylladb/scylladb#30936, canonical/raft#323",
 		Edits: []patch.Edit{{
 			Module: moduleRaft, File: "raft.go",
@@ -53,10 +53,11 @@ var members = []Mutant{
 	},
 	{
 		ID:    "M85",
-		Fault: "a change of members without a known outcome is answered as done",
-		Known: "our own, against the answers of the members API",
-		Hard: "An operator must ask a leader that is deposed before any other member has the change. Only one run in six changes members. " +
-			"With `--faults add-member,remove-member,replace-member,stale-leader` the second seed from 0x26900000 caught it.",
+		Fault: "a membership change with an unknown outcome is reported as successful",
+		Known: "synthetic: responses of the members API",
+		Hard: "The request must go to a leader that is deposed before it replicates the change, and only one run in six " +
+			"changes membership. With `--faults add-member,remove-member,replace-member,stale-leader`, the second seed " +
+			"from 0x26900000 caught the mutant.",
 		Edits: []patch.Edit{{
 			File: "httpd/member_changes.go",
 			Old:  "	case err != nil:\n		sendChangeError(ctx, err)\n	case answer.Err == nil && c.Op == kernel.OpMemberAdd:\n",
@@ -65,8 +66,8 @@ var members = []Mutant{
 	},
 	{
 		ID:    "M86",
-		Fault: "a leader removes a member although the others that answer are no majority then",
-		Known: "our own, against the check before a change of members",
+		Fault: "a leader removes a member even if the remaining reachable members do not form a majority",
+		Known: "synthetic: the quorum check before a membership change",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/memberchecks.go",
 			Old:  "	return missingQuorum(\"without this member,\", others, len(others), responded)\n",
@@ -75,8 +76,8 @@ var members = []Mutant{
 	},
 	{
 		ID:    "M87",
-		Fault: "the state machine forgets the ids of removed members, so nobody tells them that they were removed",
-		Known: "our own, against members that come back",
+		Fault: "the state machine does not record the IDs of removed members, so they are never notified of their removal",
+		Known: "synthetic: removed members that return",
 		Edits: []patch.Edit{{
 			File: "kernel/members.go",
 			Old:  "		s.rememberRemoved(c.Member.ID)\n",
@@ -85,10 +86,10 @@ var members = []Mutant{
 	},
 	{
 		ID:    "M88",
-		Fault: "a member that was removed ends at once, without answering what it has read",
-		Known: "Holdfast itself, until the simulator changed members",
-		Hard: "Only a request that arrives in the moment of the removal shows it, and few runs of fourteen seconds remove a member. Longer " +
-			"ones would help.",
+		Fault: "a removed member exits immediately, without responding to requests that it has already read",
+		Known: "Holdfast, until the simulator tested membership changes",
+		Hard: "A request must arrive at the moment of the removal, and few 14-second runs remove a member. Longer runs would " +
+			"help.",
 		Edits: []patch.Edit{{
 			File: "httpd/agent/agent.go",
 			Old:  "		if errors.Is(err, replica.ErrRemoved) {",

@@ -5,7 +5,7 @@ import "holdfast/sim/patch"
 var reads = []Mutant{
 	{
 		ID:    "M01",
-		Fault: "a member that believes to be the leader answers quorum reads without confirming it with the others",
+		Fault: "a leader serves quorum reads without confirming its leadership with the other members",
 		Known: "etcd 0.4.1 and Consul 2014 (aphyr.com/posts/316, hashicorp/consul#54)",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/readindexer.go",
@@ -15,12 +15,12 @@ var reads = []Mutant{
 	},
 	{
 		ID:    "M41",
-		Fault: "quorum reads are confirmed by raft's VerifyLeader, which counts answers to heartbeats sent before the read",
+		Fault: "quorum reads are confirmed with raft's VerifyLeader, which counts responses to heartbeats sent before the read",
 		Known: "hashicorp/raft v1.8.0, raft.go, verifyLeader; a stale read was reproduced with it",
-		Hard: "This needs a follower's answer that was on its way when the read arrived, and a leader that does not notice " +
-			"that it was deposed until it gets that answer. There must also be no read before the first write of the new " +
-			"leader, because a waiting read delays all others. The fault stale-leader, forms 6 and 7, causes this, but a " +
-			"client must read the written key through the deposed leader at that moment. More seeds would help.",
+		Hard: "A follower's response must be in flight when the read arrives, and the leader must not detect that it was " +
+			"deposed before it receives that response. No read may arrive before the new leader's first write, because a " +
+			"pending read delays all others. Variants 6 and 7 of the stale-leader fault create these conditions, but a " +
+			"client must also read the written key through the deposed leader at that moment. More seeds would help.",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/readindexer.go",
 			Old: `		ri.raft().VerifyLeader()
@@ -40,8 +40,8 @@ var reads = []Mutant{
 	},
 	{
 		ID:    "M50",
-		Fault: "a follower answers a write that it forwarded before it has applied it itself",
-		Known: "our own, against reading one's own writes through one member",
+		Fault: "a follower responds to a forwarded write before applying it locally",
+		Known: "synthetic: read-your-writes consistency on one member",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/forwarder.go",
 			Old: `	if err := f.state.waitApplied(ctx, result.LogIndex); err != nil && !errors.Is(err, ErrRemoved) {
@@ -54,8 +54,8 @@ var reads = []Mutant{
 	},
 	{
 		ID:    "M55",
-		Fault: "a new leader answers quorum reads before an entry of its own term is committed, so it may not know the last commits",
-		Known: "our own; Raft dissertation, section 6.4, first step",
+		Fault: "a new leader serves quorum reads before committing an entry of its own term, so it may miss the latest commits",
+		Known: "synthetic; Raft dissertation, section 6.4, step 1",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/readindexer.go",
 			Old:  "	if rf.State() != raft.Leader || ri.lastCommandTerm() != round.term {\n",
@@ -64,8 +64,8 @@ var reads = []Mutant{
 	},
 	{
 		ID:    "M56",
-		Fault: "a leader refuses conditional writes by its local view alone, so a deposed one uses an old state",
-		Known: "our own, against refusals without an entry",
+		Fault: "a leader rejects conditional writes based only on its local state, which is stale if it has been deposed",
+		Known: "synthetic: rejections that bypass the log",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/conditions.go",
 			Old: `	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
@@ -82,9 +82,9 @@ var reads = []Mutant{
 	},
 	{
 		ID:    "M59",
-		Fault: "a restarted member serves local reads as soon as it has applied any entry of the leader's term, even an old one",
-		Known: "our own, against local reads that go back",
-		Hard: "A client must read from a member in the moments after its restart, and must have seen something newer before. Runs with " +
+		Fault: "a restarted member serves local reads as soon as it has applied any entry of the leader's term, however old",
+		Known: "synthetic: monotonic local reads",
+		Hard: "A client that has already seen newer data must read from a member right after that member restarts. Runs with " +
 			"more restarts would help.",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/read.go",
@@ -99,9 +99,10 @@ var reads = []Mutant{
 	{
 		ID:    "M63",
 		Fault: "a quorum read joins a confirmation round in progress, whose read index may be older than the read",
-		Known: "our own; etcd#20418 reused a read index",
-		Hard: "The answer is old only if a write is committed and answered within the round, and the follower that reads " +
-			"has not applied it when the round ends. Both take about as long as a round, and a leader has always applied it.",
+		Known: "synthetic; etcd#20418 reused a read index",
+		Hard: "The response is stale only if a write is committed and acknowledged during the round, and the follower " +
+			"serving the read has not applied it by the end of the round. Each step takes about as long as a round, and a " +
+			"leader has always applied the write.",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/readindexer.go",
 			Old:  "	round := ri.next\n	if round == nil {\n		round = &readRound",

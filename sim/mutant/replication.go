@@ -5,10 +5,10 @@ import "holdfast/sim/patch"
 var replication = []Mutant{
 	{
 		ID:    "M09",
-		Fault: "a leader commits an entry of an earlier term as soon as a majority has it, before one of its own term",
+		Fault: "a leader commits an entry from an earlier term as soon as a majority stores it, before committing an entry of its own term",
 		Known: "the Raft paper's figure 8, LogCabin#44, canonical/raft 524f735",
-		Hard: "A new leader must have entries that no majority has, and apply one of them before an entry of its own term " +
-			"has reached another member. The fault short-leaderships causes such sequences. More seeds would help.",
+		Hard: "A new leader must hold entries that are not on a majority, and apply one of them before it replicates an " +
+			"entry of its own term. The short-leaderships fault produces such sequences. More seeds would help.",
 		Edits: []patch.Edit{
 			{
 				Module: moduleRaft, File: "commitment.go",
@@ -25,7 +25,7 @@ var replication = []Mutant{
 	},
 	{
 		ID:    "M11",
-		Fault: "AppendEntries truncates the log after its entries although the log has them already",
+		Fault: "AppendEntries truncates the log after the request's entries even if the log already contains them",
 		Known: "akka-entity-replication#151, RedisLabs/raft#49",
 		Edits: []patch.Edit{
 			{
@@ -58,7 +58,7 @@ var replication = []Mutant{
 	},
 	{
 		ID:    "M13",
-		Fault: "the cache of the log keeps truncated entries and returns them instead of the new ones",
+		Fault: "the log cache keeps truncated entries and returns them instead of their replacements",
 		Known: "cockroachdb/cockroach#63302",
 		Edits: []patch.Edit{{
 			File: "wal/truncate.go",
@@ -68,7 +68,7 @@ var replication = []Mutant{
 	},
 	{
 		ID:    "M22",
-		Fault: "a forwarded write without an answer is sent again, so it may be applied twice",
+		Fault: "a forwarded write that gets no response is retried, so it may be applied twice",
 		Known: "RedisLabs/redisraft#52, Raft dissertation section 6.3",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/forwarder.go",
@@ -79,7 +79,7 @@ var replication = []Mutant{
 	},
 	{
 		ID:    "M24",
-		Fault: "the member that gets a compare-and-swap compares before it proposes the change, not when it is applied",
+		Fault: "a compare-and-swap is evaluated before it is proposed instead of when it is applied",
 		Known: "the register test of aphyr.com/posts/316",
 		Edits: []patch.Edit{
 			{
@@ -131,8 +131,8 @@ func (s *Server) sendEvent(`,
 	},
 	{
 		ID:    "M65",
-		Fault: "if a write has both a value and an index as conditions only the value is compared",
-		Known: "our own, against prevValue and prevIndex in one request",
+		Fault: "when a write has conditions on both the value and the index, only the value is compared",
+		Known: "synthetic: prevValue and prevIndex in one request",
 		Edits: []patch.Edit{{
 			File: "kernel/keys.go",
 			Old:  "	return (c.PrevValue == \"\" || c.PrevValue == n.Value) && (c.PrevIndex == 0 || c.PrevIndex == n.Modified)\n",
@@ -141,8 +141,8 @@ func (s *Server) sendEvent(`,
 	},
 	{
 		ID:    "M66",
-		Fault: "a leader does not hold requests to a member that is away, and pauses longer after each that fails; nor does a member greet",
-		Known: "hashicorp/raft v1.8.0, replication.go, replicateTo; Holdfast itself until it held them",
+		Fault: "a leader backs off after each failed request to an unreachable member instead of holding the request, and returning members do not announce themselves",
+		Known: "hashicorp/raft v1.8.0, replication.go, replicateTo; Holdfast, until it held such requests",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/replica/replica.go",

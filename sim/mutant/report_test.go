@@ -38,12 +38,12 @@ func TestWriteTable(t *testing.T) {
 	assert.Contains(t, text, "| M01 | reads are stale | etcd | 1 of 1 | order\\|linearizable | 3 | 12.3 s | `0x2a` |\n")
 	assert.Contains(t, text, "| M02 | nothing | nobody | 0 of 1 |  | > 18 | > 180.0 s |  |\n")
 	assert.Contains(t, text, "Caught: 1 of 2. Missed: 1")
-	assert.Contains(t, text, "## Missed\n\n- **M02**, in 1 of 1 campaigns: The reason is not known")
-	assert.Contains(t, text, "300 seeds, all that were spent above, none red, in 3600.0 s of CPU time.")
-	assert.Contains(t, text, "without a conclusion, mutants' included: 1")
+	assert.Contains(t, text, "## Missed mutants\n\n- **M02**, in 1 of 1 campaigns: The reason is unknown")
+	assert.Contains(t, text, "All 300 seeds used above passed, in 3600.0 s of CPU time.")
+	assert.Contains(t, text, "Undecided runs, including runs of mutants: 1")
 
 	r.Clean = Score{Seeds: 1, Seed: 7, Caught: true, Outcome: Outcome{Verdict: sim.VerdictCrash, Checker: "crash", Detail: "m1 ended"}}
-	assert.Contains(t, page(t, r), "Red with seed `0x7`: crash, crash: m1 ended")
+	assert.Contains(t, page(t, r), "Failed with seed `0x7`: crash, crash: m1 ended")
 
 	require.ErrorIs(t, WriteTable(full{}, r), errFull)
 }
@@ -64,7 +64,7 @@ func TestWriteTableOfSeveralCampaigns(t *testing.T) {
 	assert.Contains(t, text, "| 2 of 3 | watch ×1, order ×1 | 8 | 20.0 s | `0x9` |\n")
 	assert.Contains(t, text, "| 1 of 3 | ttl ×1 | > 90 | > 180.0 s | `0x5` |\n")
 	assert.Contains(t, text, "| 3 of 3 | ttl ×2, order ×1 | 3 | 3.0 s | `0x3` |\n")
-	assert.Contains(t, text, "Caught: 2 of 3. Missed: 1; each of them is a gap in the simulator. The median mutant takes 20.0 s of CPU time.")
+	assert.Contains(t, text, "Caught: 2 of 3. Missed: 1; each miss is a gap in the simulator's coverage. The median CPU time per mutant is 20.0 s.")
 	assert.Contains(t, text, "- **M01**, in 1 of 3 campaigns: It is rare.\n- **M02**, in 2 of 3 campaigns:")
 	assert.NotContains(t, text, "**M03**")
 	assert.Equal(t, 1, r.Missed(), "one campaign of three is not enough")

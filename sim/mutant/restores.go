@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var restores = []Mutant{
 	{
 		ID:    "M89",
-		Fault: "a restore keeps the old ring of events, so watches go on as if nothing had happened",
-		Known: "our own, against watches across a restore",
+		Fault: "a restore keeps the old event history, so watches continue as if nothing had changed",
+		Known: "synthetic: watches across a restore",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/swap.go",
@@ -23,8 +23,8 @@ var restores = []Mutant{
 	},
 	{
 		ID:    "M91",
-		Fault: "a restore whose last command is repeated, because its outcome is unknown, takes place twice",
-		Known: "our own, against repeated commands",
+		Fault: "a restore is applied twice if its final command is retried after an unknown outcome",
+		Known: "synthetic: retried commands",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/swap.go",
@@ -40,8 +40,8 @@ var restores = []Mutant{
 	},
 	{
 		ID:    "M92",
-		Fault: "the clock session goes on after a restore, so the time since its opening is added to that of the archive, and keys expire early",
-		Known: "our own, against times to live in archives",
+		Fault: "a restore does not end the clock session, so the session's age is added to the archive's time and keys expire early",
+		Known: "synthetic: TTLs in archives",
 		Edits: []patch.Edit{{
 			File: "kernel/time.go",
 			Old:  "	c.session = ClockSession{ArchiveRestores: c.session.ArchiveRestores + 1}\n",

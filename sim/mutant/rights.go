@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var rights = []Mutant{
 	{
 		ID:    "M98",
-		Fault: "a write is not checked again when it is applied, so it takes place although its right was taken away meanwhile",
-		Known: "our own, against changes of rights",
+		Fault: "permissions are not rechecked when a write is applied, so the write succeeds even if they were revoked in the meantime",
+		Known: "synthetic: permission changes",
 		Edits: []patch.Edit{{
 			File: "kernel/access.go",
 			Old:  "if !s.access.Enabled || c.AccessRevision == s.access.Revision {",
@@ -16,8 +16,8 @@ var rights = []Mutant{
 	},
 	{
 		ID:    "M99",
-		Fault: "a watch goes on after its right was taken away",
-		Known: "our own, against changes of rights",
+		Fault: "a watch continues after its permission is revoked",
+		Known: "synthetic: permission changes",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/hub.go",
 			Old:  "if !w.isAllowed(a) {",
@@ -26,8 +26,8 @@ var rights = []Mutant{
 	},
 	{
 		ID:    "M113",
-		Fault: "a joining member treats its unknown permissions as authentication being off",
-		Known: "Holdfast itself, until a security audit",
+		Fault: "a joining member that has not yet received the permissions behaves as if authentication were disabled",
+		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/permission.go",
 			Old:  "func (r *Replica) CurrentAccess() *kernel.Access {\n",
@@ -36,8 +36,8 @@ var rights = []Mutant{
 	},
 	{
 		ID:    "M114",
-		Fault: "a restarted member without a leader takes its permissions from its snapshot and ignores its log, and does not check the snapshots that it serves",
-		Known: "Holdfast itself, until a security audit",
+		Fault: "a restarted member without a leader uses the permissions in its snapshot, ignoring its log, and does not check the snapshots that it serves",
+		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/replica/permission.go",
@@ -54,7 +54,7 @@ var rights = []Mutant{
 	{
 		ID:    "M115",
 		Fault: "a restore is authorized only when its headers arrive",
-		Known: "Holdfast itself, until a security audit",
+		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{{
 			File: "httpd/restore.go",
 			Old:  "s.onBehalf(context.Background(), &ctx.Request.Header, x)",

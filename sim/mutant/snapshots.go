@@ -5,7 +5,7 @@ import "holdfast/sim/patch"
 var snapshots = []Mutant{
 	{
 		ID:    "M14",
-		Fault: "an installed snapshot keeps a log that contradicts it: the log store does not report that it must have no gaps",
+		Fault: "the log store does not declare that it forbids gaps, so a conflicting log survives a snapshot install",
 		Known: "hashicorp/raft#697, PR#704",
 		Edits: []patch.Edit{{
 			File: "wal/log.go",
@@ -15,7 +15,7 @@ var snapshots = []Mutant{
 	},
 	{
 		ID:    "M15",
-		Fault: "a snapshot that arrives a second time, late, resets a follower to its old state",
+		Fault: "a delayed duplicate of a snapshot resets a follower to an old state",
 		Known: "etcd#18055, openraft PR#560; reproduced with hashicorp/raft v1.8.0",
 		Edits: []patch.Edit{
 			{
@@ -47,7 +47,7 @@ var snapshots = []Mutant{
 	},
 	{
 		ID:    "M16",
-		Fault: "snapshots lack the ring of events, so a member that installed one has no old events for watches",
+		Fault: "snapshots omit the event history, so a member that installs one cannot serve past events to watches",
 		Known: "etcd's v2 store saves its watcher hub (v3.3.27 store.go), etcd#20221",
 		Edits: []patch.Edit{{
 			File: "kernel/snapshot.go",
@@ -57,11 +57,11 @@ var snapshots = []Mutant{
 	},
 	{
 		ID:    "M42",
-		Fault: "the Raft instance is not rebuilt after a snapshot with an index below its cached last index, and refuses all later entries",
+		Fault: "the Raft instance is not rebuilt after a snapshot below its cached last index, and rejects all later entries",
 		Known: "hashicorp/raft#697",
-		Hard: "The next snapshot beyond the cached index frees a stuck member, and while clients write that takes less than a " +
-			"second. So the fault only shows in seeds whose clients stop when the faults end, with a leader that was just " +
-			"deposed and whose log is longer than the snapshot that it gets. More seeds of this kind would help.",
+		Hard: "The next snapshot beyond the cached index unblocks the member, which takes less than a second while clients " +
+			"write. The bug is visible only if the clients stop when the faults end, and a recently deposed leader has a " +
+			"log that is longer than the snapshot it receives. More seeds of this kind would help.",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/replica/logstore.go",
@@ -78,8 +78,8 @@ var snapshots = []Mutant{
 	},
 	{
 		ID:    "M76",
-		Fault: "a member sends a client the copy of its state that it made for another client up to a second ago",
-		Known: "our own, against saved snapshots without acknowledged changes",
+		Fault: "a member serves a snapshot that it created for another client up to a second earlier",
+		Known: "synthetic: saved snapshots that miss acknowledged writes",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/replica/backup.go",

@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var stops = []Mutant{
 	{
 		ID:    "M71",
-		Fault: "a member that stops waits until its peers close their connections",
-		Known: "our own, against stops that do not end",
+		Fault: "during shutdown, a member waits for its peers to close their connections",
+		Known: "synthetic: shutdowns that hang",
 		Edits: []patch.Edit{{
 			File: "transport/raftrpc/transport.go",
 			Old:  "	for _, c := range t.conns {\n		c.Close()\n	}\n	t.conns, t.idle = nil, nil\n",
@@ -16,8 +16,8 @@ var stops = []Mutant{
 	},
 	{
 		ID:    "M72",
-		Fault: "closing the log cuts off the end of its last record together with the preallocated space",
-		Known: "our own, against members that do not start again after an orderly stop",
+		Fault: "closing the log truncates the end of the last record along with the preallocated space",
+		Known: "synthetic: restart after a graceful shutdown",
 		Edits: []patch.Edit{{
 			File: "wal/log.go",
 			Old:  "l.tailFile.trim(l.segs[len(l.segs)-1].size)",
@@ -26,8 +26,8 @@ var stops = []Mutant{
 	},
 	{
 		ID:    "M75",
-		Fault: "a member that stops closes the connections of the changes that it is carrying out",
-		Known: "our own, against changes without an answer",
+		Fault: "during shutdown, a member closes connections that have writes in progress",
+		Known: "synthetic: writes without a response",
 		Edits: []patch.Edit{{
 			File: "httpd/shutdown.go",
 			Old:  "			w.stop()\n		}\n",

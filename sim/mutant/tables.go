@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var tables = []Mutant{
 	{
 		ID:    "M93",
-		Fault: "the restore of a table keeps the keys that were made since the backup",
-		Known: "our own, against restores that mix two states",
+		Fault: "a table restore keeps keys that were created after the backup",
+		Known: "synthetic: restores that mix two states",
 		Edits: []patch.Edit{{
 			File: "kernel/swap.go",
 			Old:  "	for _, n := range old {\n		s.drop(n)\n	}\n",
@@ -16,9 +16,9 @@ var tables = []Mutant{
 	},
 	{
 		ID:    "M94",
-		Fault: "each table of a backup is of the moment at which it is written",
-		Known: "Antfly's backups, whose shards are of different moments",
-		Hard:  "A table has to change in the milliseconds between the files of one backup, and then to be restored. Clients that write more would help.",
+		Fault: "a backup captures each table when it is written instead of at a single point in time",
+		Known: "Antfly's backups, which capture shards at different times",
+		Hard:  "A table must change in the milliseconds between two files of a backup, and then be restored. A higher write rate would help.",
 		Edits: []patch.Edit{
 			{
 				File: "kernel/archive/backup/create.go",
@@ -34,7 +34,7 @@ var tables = []Mutant{
 	},
 	{
 		ID:    "M95",
-		Fault: "only the manifest of a backup is synced, so it can outlive the tables",
+		Fault: "only the manifest of a backup is synced, so a crash can keep the manifest and lose the tables",
 		Known: "programs that rename a file before its data is durable",
 		Edits: []patch.Edit{{
 			File: "kernel/archive/backup/directory.go",
@@ -44,8 +44,8 @@ var tables = []Mutant{
 	},
 	{
 		ID:    "M96",
-		Fault: "keys of a restored table keep their deadlines, so the time since the backup counts",
-		Known: "our own, against times to live in backups",
+		Fault: "keys in a restored table keep their original deadlines, so the time since the backup counts against their TTLs",
+		Known: "synthetic: TTLs in backups",
 		Edits: []patch.Edit{{
 			File: "kernel/swap.go",
 			Old:  "max(min(s.clock.now+max(n.Deadline-w.Now, 0), maxDeadline), 1)",
@@ -54,8 +54,8 @@ var tables = []Mutant{
 	},
 	{
 		ID:    "M97",
-		Fault: "a new directory for backups is not made durable, so a power cut takes it away with the backups in it",
-		Known: "our own, found by the simulator",
+		Fault: "a new backup directory is not synced, so a power failure loses the directory and its backups",
+		Known: "Holdfast, found by the simulator",
 		Edits: []patch.Edit{{
 			File: "kernel/archive/backup/directory.go",
 			Old:  "	for name := d.path; name != \".\"; {\n",

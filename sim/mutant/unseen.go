@@ -7,8 +7,8 @@ import "holdfast/sim/patch"
 var unseen = []Mutant{
 	{
 		ID:    "M100",
-		Fault: "a watch joins the others after it has released the lock under which it read its index",
-		Known: "our own, against a switch between two statements",
+		Fault: "a watch is registered after releasing the lock under which it read its index",
+		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/watcher.go",
 			Old:  "	if err := r.hub.add(w, s.kernel.Access()); err != nil {\n",
@@ -23,7 +23,7 @@ var unseen = []Mutant{
 	{
 		ID:    "M101",
 		Fault: "a read takes its content from one view and its headers from the next",
-		Known: "our own, against a switch between two statements",
+		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
 			File: "httpd/keys.go",
 			Old:  "	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)\n	w := lister{view: view.View,",
@@ -37,8 +37,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M102",
-		Fault: "a renewal with a condition loses the value",
-		Known: "our own, against requests that no workload sent",
+		Fault: "a conditional refresh discards the value",
+		Known: "synthetic: requests that no workload sent",
 		Edits: []patch.Edit{{
 			File: "kernel/keys.go",
 			Old:  "	n.Modified = s.nextIndex()\n	n.Deadline = s.deadline(c)\n	if !c.Refresh {\n",
@@ -47,8 +47,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M103",
-		Fault: "a write with prevExist=true forgets its other conditions",
-		Known: "our own, against requests that no workload sent",
+		Fault: "a write with prevExist=true ignores its other conditions",
+		Known: "synthetic: requests that no workload sent",
 		Edits: []patch.Edit{{
 			File: "httpd/keys_request.go",
 			Old:  "	compares := c.PrevIndex > 0 || c.PrevValue != \"\"\n",
@@ -57,8 +57,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M104",
-		Fault: "a change whose connection to the leader broke is answered as not done",
-		Known: "our own, against promises in texts",
+		Fault: "a write whose connection to the leader broke is reported as not applied",
+		Known: "synthetic: guarantees stated in error messages",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/forwarder.go",
 			Old:  "(lost the connection to the leader)\", ErrUnknown)",
@@ -67,8 +67,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M105",
-		Fault: "the expiration in answers is cut to whole seconds",
-		Known: "our own, against fields that nobody read",
+		Fault: "the expiration time in responses is truncated to whole seconds",
+		Known: "synthetic: fields that no checker read",
 		Edits: []patch.Edit{{
 			File: "httpd/json.go",
 			Old:  "clock.UnixNano(n.Deadline)).UTC()",
@@ -77,8 +77,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M106",
-		Fault: "a leader whose command to expire keys has failed makes no other one",
-		Known: "our own, against a checker that took the silence of the cluster for an excuse",
+		Fault: "a leader does not retry after its command to expire keys fails",
+		Known: "synthetic: a checker that tolerated late expiration in an idle cluster",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/batcher.go",
 			Old:  "	b.expiring = false\n	b.mu.Unlock()\n	if applied",
@@ -87,8 +87,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M107",
-		Fault: "a listing of a directory whose nodes are all hidden panics, which the client sees as an internal error",
-		Known: "our own, against a checker that excused each answer with status 500",
+		Fault: "listing a directory that contains only hidden nodes panics, and the client receives an internal error",
+		Known: "synthetic: a checker that tolerated every response with status 500",
 		Edits: []patch.Edit{{
 			File: "httpd/listing.go",
 			Old:  "		if child.Hidden() ||",
@@ -97,8 +97,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M108",
-		Fault: "a leader whose disk hangs keeps its followers quiet, and the cluster takes no writes",
-		Known: "hashicorp/raft#503, and Holdfast itself, until an fsync no longer stopped the whole process in a run",
+		Fault: "a leader with a hung disk keeps its followers from starting an election, so the cluster accepts no writes",
+		Known: "hashicorp/raft#503; Holdfast, until a simulated fsync no longer blocked the whole process",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/replica.go",
 			Old:  "return r.pendingStore.check(r.cfg.ElectionTimeout) }",
@@ -107,8 +107,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M109",
-		Fault: "the same, because only the entries are held back and not the heartbeats",
-		Known: "the same",
+		Fault: "a leader with a hung disk holds back entries but keeps sending heartbeats, so the cluster accepts no writes",
+		Known: "same as the previous mutant",
 		Edits: []patch.Edit{{
 			File: "transport/raftrpc/instance_transport.go",
 			Old:  "	if err := t.cfg.CheckAppend(); err != nil {\n",
@@ -117,8 +117,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M110",
-		Fault: "a view is kept for later readers after the deferred release of its lock, when it may be old already",
-		Known: "our own, against a switch between two statements",
+		Fault: "a view is cached for later readers after its lock is released, when it may already be stale",
+		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/state.go",
 			Old:  "	s.mu.Lock()\n	defer s.mu.Unlock()\n	v := s.cachedView.Load()\n	if v == nil {\n		v = s.kernel.View()\n		s.cachedView.Store(v)\n	}\n",
@@ -133,8 +133,8 @@ var unseen = []Mutant{
 	},
 	{
 		ID:    "M111",
-		Fault: "a full disk is not fatal: entries that did not fit count as stored",
-		Known: "our own, against error paths that differed under WebAssembly",
+		Fault: "a full disk is not fatal, and entries that did not fit are treated as stored",
+		Known: "synthetic: error paths that differed under WebAssembly",
 		Edits: []patch.Edit{{
 			Module: "github.com/tidwall/wal", File: "wal.go",
 			Old: "func (l *Log) writeBatch(b *Batch) error {\n",
@@ -154,8 +154,8 @@ func (l *Log) writeAll(b *Batch) error {
 	},
 	{
 		ID:    "M112",
-		Fault: "a failed fdatasync is repeated, and then counts as done",
-		Known: "PostgreSQL until 2018; against error paths that differed under WebAssembly",
+		Fault: "a failed fdatasync is retried, and the retry is treated as a success",
+		Known: "PostgreSQL until 2018; error paths that differed under WebAssembly",
 		Edits: []patch.Edit{{
 			File: "wal/sync.go",
 			Old:  "!errors.Is(failed, syscall.EINTR) {",

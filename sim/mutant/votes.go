@@ -5,7 +5,7 @@ import "holdfast/sim/patch"
 var votes = []Mutant{
 	{
 		ID:    "M05",
-		Fault: "term and vote are acknowledged before they are durable: the rename of their file is not synced",
+		Fault: "the rename of the file that holds the term and vote is not synced, so a vote is acknowledged before it is durable",
 		Known: "seaweedfs/raft#9, ClickHouse#111454",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
@@ -29,7 +29,7 @@ var votes = []Mutant{
 	},
 	{
 		ID:    "M06",
-		Fault: "the term of a vote is durable before its candidate, so a crash in between leaves the new term with an older candidate",
+		Fault: "a vote's term is persisted before its candidate, so a crash in between pairs the new term with an old candidate",
 		Known: "hashicorp/raft#661",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
@@ -43,8 +43,8 @@ var votes = []Mutant{
 	},
 	{
 		ID:    "M07",
-		Fault: "the vote is lost at each start, when the record of term and vote is rewritten",
-		Known: "RedisLabs/raft 46a6ad0, where a rewritten log forgot term and vote",
+		Fault: "the vote is lost at startup, when the term and vote record is rewritten",
+		Known: "RedisLabs/raft 46a6ad0, where rewriting the log lost the term and vote",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
 			Old: `	if err := s.put(maps.Clone(s.values)); err != nil {
@@ -96,10 +96,10 @@ var votes = []Mutant{
 	},
 	{
 		ID:    "M39",
-		Fault: "a follower refuses the pre-vote of the member that it believes to be the leader",
+		Fault: "a follower rejects a pre-vote request from its current leader",
 		Known: "hashicorp/raft#606, PR#605",
-		Hard: "The refusing follower forgets its leader after an election timeout at the latest. So elections only take " +
-			"longer, and no promise is broken. A promise about the time without a leader would help.",
+		Hard: "The follower drops its leader after at most one election timeout, so elections take longer but no guarantee " +
+			"is violated. A bound on the time without a leader would help.",
 		Edits: []patch.Edit{{
 			Module: moduleRaft, File: "raft.go",
 			Old: `leaderAddr != "" && leaderAddr != candidate {

@@ -6,7 +6,7 @@ var watches = []Mutant{
 	{
 		ID:    "M52",
 		Fault: "a stream loses an event that occurs while the previous one is still waiting to be sent",
-		Known: "our own; etcd#17529 lost events of starved streams",
+		Known: "synthetic; etcd#17529 lost events on starved streams",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/watcher.go",
 			Old:  "	w.hub.countQueued(shared)\n	w.queue = append(w.queue, shared)\n	w.ended = !w.stream\n",
@@ -15,8 +15,8 @@ var watches = []Mutant{
 	},
 	{
 		ID:    "M57",
-		Fault: "if several entries are applied at once watches only get the last one",
-		Known: "our own, against a member that catches up under parked watches",
+		Fault: "when several entries are applied in a batch, watches receive only the last one",
+		Known: "synthetic: a member that catches up while watches are waiting",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/fsm.go",
 			Old:  "			events = append(events, done.Events...)\n",
@@ -25,8 +25,8 @@ var watches = []Mutant{
 	},
 	{
 		ID:    "M58",
-		Fault: "watches are not ended when a snapshot is installed, and never get the events in between",
-		Known: "our own; etcd#15271, etcd#20221 are watches across snapshots",
+		Fault: "installing a snapshot does not end watches, so they miss the skipped events",
+		Known: "synthetic; etcd#15271 and etcd#20221 involve watches across snapshots",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/fsm.go",
 			Old:  "	f.r.hasTTLs.Store(deadlines)\n	f.r.hub.endAll(false)\n",
@@ -35,8 +35,8 @@ var watches = []Mutant{
 	},
 	{
 		ID:    "M60",
-		Fault: "a watch begins one event too early, and gets an event twice that was just applied and is still being delivered",
-		Known: "our own; etcd#17247 was a duplicate event",
+		Fault: "a watch starts one event too early, so it receives a duplicate of an event that is still being delivered",
+		Known: "synthetic; etcd#17247 was a duplicate event",
 		Edits: []patch.Edit{{
 			File: "kernel/replica/watcher.go",
 			Old:  "next: s.kernel.Index() + 1,\n",
@@ -45,8 +45,8 @@ var watches = []Mutant{
 	},
 	{
 		ID:    "M61",
-		Fault: "the X-Raft-Index of a change is not that of its own entry but of the last one that its member has applied",
-		Known: "our own, against wrong headers",
+		Fault: "a write reports the member's last applied index as X-Raft-Index instead of the index of its own entry",
+		Known: "synthetic: incorrect headers",
 		Edits: []patch.Edit{{
 			File: "httpd/keys.go",
 			Old:  "	setIndices(&ctx.Response.Header, e.Index, a.LogIndex, a.Term)\n",
@@ -55,8 +55,8 @@ var watches = []Mutant{
 	},
 	{
 		ID:    "M62",
-		Fault: "snapshots lack the older half of the ring of events, so a member that installed one refuses watches that it should serve",
-		Known: "our own; etcd#19179 missed an event at the compacted revision",
+		Fault: "snapshots omit the older half of the event history, so a member that installs one rejects watches that it should serve",
+		Known: "synthetic; etcd#19179 missed an event at the compacted revision",
 		Edits: []patch.Edit{{
 			File: "kernel/snapshot.go",
 			Old:  "events: s.eventHistory.list(), members",

@@ -6,8 +6,8 @@ import "holdfast/sim/patch"
 var work = []Mutant{
 	{
 		ID:    "M69",
-		Fault: "a view shares its pages with the state: a long listing shows changes that were made after it began",
-		Known: "our own, against copies on write",
+		Fault: "a view shares its pages with the live state, so a long listing includes changes made after it started",
+		Known: "synthetic: copy-on-write",
 		Edits: []patch.Edit{{
 			File: "kernel/view.go",
 			Old:  "		tree: s.tree.copy(), Index: s.index, AppliedIndex",
@@ -16,8 +16,8 @@ var work = []Mutant{
 	},
 	{
 		ID:    "M70",
-		Fault: "the headers of a listing have the index at which its encoding ended, not that of the state that it shows",
-		Known: "our own, against headers that belong to another state",
+		Fault: "the headers of a listing report the index at the end of encoding instead of the index of the listed state",
+		Known: "synthetic: headers that do not match the body",
 		Edits: []patch.Edit{{
 			File: "httpd/keys.go",
 			Old:  "	if w.list(node, limit); w.tooLong {\n",

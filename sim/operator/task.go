@@ -77,13 +77,13 @@ func encode(v any) string {
 // ParseArgs is the inverse of Arg.
 func ParseArgs(args []string) (t Task, err error) {
 	if len(args) != 1 {
-		return t, fmt.Errorf("operator: %d arguments; expect one, of JSON", len(args))
+		return t, fmt.Errorf("operator: got %d arguments; expected one JSON argument", len(args))
 	}
 	if err := json.Unmarshal([]byte(args[0]), &t); err != nil {
-		return t, fmt.Errorf("operator: %w; expect what Arg makes", err)
+		return t, fmt.Errorf("operator: %w; expected the output of Arg", err)
 	}
 	if len(t.Endpoints) == 0 {
-		return t, fmt.Errorf("operator: no endpoints; name one at least")
+		return t, fmt.Errorf("operator: no endpoints; specify at least one")
 	}
 	return t, nil
 }

@@ -8,7 +8,7 @@ import (
 
 // ErrStale is wrapped by errors about edits whose old text is not in the file exactly once. The
 // source has changed since the edit was written.
-var ErrStale = errors.New("the source has changed: bring the edit up to date")
+var ErrStale = errors.New("the source has changed; update the edit")
 
 // GOROOT is the Module for files of the standard library. Their paths are relative to its src.
 const GOROOT = "GOROOT"
@@ -28,9 +28,9 @@ type Edit struct {
 func (e Edit) Apply(content string) (string, error) {
 	switch n := strings.Count(content, e.Old); {
 	case e.Old == "":
-		return "", fmt.Errorf("edit %s: no text to look for: %w", e.name(), ErrStale)
+		return "", fmt.Errorf("edit %s: the search text is empty: %w", e.name(), ErrStale)
 	case n != 1:
-		return "", fmt.Errorf("edit %s: found %d times instead of once: %w; looked for:\n%s", e.name(), n, ErrStale, e.Old)
+		return "", fmt.Errorf("edit %s: found %d matches instead of one: %w; searched for:\n%s", e.name(), n, ErrStale, e.Old)
 	}
 	return strings.Replace(content, e.Old, e.New, 1), nil
 }

@@ -108,7 +108,7 @@ func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
 	for _, e := range edits {
 		path := filepath.Join(dirs[e.Module].dir, filepath.FromSlash(e.File))
 		if by, ok := p.replace[path]; ok {
-			return nil, fmt.Errorf("edit %s: the given overlay puts %s in its place: %w; leave the file out of one of the two", e.name(), by, ErrConflict)
+			return nil, fmt.Errorf("edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay", e.name(), by, ErrConflict)
 		}
 		content, seen := p.changed[path]
 		if !seen {
@@ -188,15 +188,15 @@ func (s Sources) given() (map[string]string, error) {
 	}
 	b, err := os.ReadFile(s.Overlay)
 	if err != nil {
-		return nil, fmt.Errorf("read the given overlay: %w", err)
+		return nil, fmt.Errorf("read overlay: %w", err)
 	}
 	var o overlay
 	if err := json.Unmarshal(b, &o); err != nil {
-		return nil, fmt.Errorf("read the given overlay: %s: %w", s.Overlay, err)
+		return nil, fmt.Errorf("read overlay: %s: %w", s.Overlay, err)
 	}
 	base, err := filepath.Abs(s.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("read the given overlay: %w", err)
+		return nil, fmt.Errorf("read overlay: %w", err)
 	}
 	whole := func(path string) string {
 		if path == "" || filepath.IsAbs(path) {
@@ -223,7 +223,7 @@ func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[stri
 		p.cachedGOROOT = goroot
 	}
 	if gomod == "" || gomod == os.DevNull {
-		return nil, fmt.Errorf("%s: no go.mod here or above", cmp.Or(s.Dir, "."))
+		return nil, fmt.Errorf("%s: no go.mod in this directory or any parent", cmp.Or(s.Dir, "."))
 	}
 	p.main, p.gomod = filepath.Dir(gomod), gomod
 	dirs := map[string]module{"": {dir: p.main}, GOROOT: {dir: filepath.Join(goroot, "src")}}
@@ -254,7 +254,7 @@ func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[stri
 	}
 	for _, path := range args[known:] {
 		if _, ok := dirs[path]; !ok {
-			return nil, fmt.Errorf("module %s: its sources are not here; run go mod download", path)
+			return nil, fmt.Errorf("module %s has not been downloaded; run go mod download", path)
 		}
 	}
 	return dirs, nil

@@ -167,7 +167,7 @@ func TestCheckFails(t *testing.T) {
 		edit Edit
 		text string
 	}{
-		"stale":         {Edit{File: "main.go", Old: "nowhere"}, "bring the edit up to date"},
+		"stale":         {Edit{File: "main.go", Old: "nowhere"}, "update the edit"},
 		"stale runtime": {Edit{Module: GOROOT, File: "runtime/proc.go", Old: "nowhere"}, "GOROOT: runtime/proc.go"},
 		"no file":       {Edit{File: "gone.go", Old: "x"}, "gone.go"},
 		"no module":     {Edit{Module: "example.com/none", File: "x.go", Old: "x"}, "example.com/none"},

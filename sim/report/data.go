@@ -204,7 +204,7 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		last = max(last, h[i].Process)
 	}
 	for p := range last + 1 {
-		c := client{Process: p, Does: "reads back"}
+		c := client{Process: p, Does: "final reads"}
 		switch {
 		case p < len(does):
 			c.Does = does[p]

@@ -17,7 +17,7 @@ func (t *summarizer) finding() []string {
 	} else {
 		if f.main >= 0 {
 			o := &t.src.Recording.History[f.main]
-			out = append(out, fmt.Sprintf("%s, called at %s; %s: that cannot be.", t.asks(o), seconds(o.Call), t.came(o)))
+			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.", t.asks(o), seconds(o.Call), t.came(o)))
 		}
 		out = append(out, strings.Split(squeeze(f.finding.Detail), "\n")...)
 		if f.finding.Checker == sim.FiredLimit || f.finding.Checker == "" {
@@ -30,9 +30,9 @@ func (t *summarizer) finding() []string {
 	if e := f.explanation; e != nil && !f.unordered() {
 		of := e.Key
 		if of == "" {
-			of = "the whole tree"
+			of = "the entire tree"
 		}
-		out = append(out, fmt.Sprintf("No order of the operations on %s explains all answers, either: %d of %d can be placed.", of, len(e.Order), len(e.Ops)))
+		out = append(out, fmt.Sprintf("The operations on %s are also not linearizable: only %d of %d can be ordered.", of, len(e.Order), len(e.Ops)))
 	}
 	return out
 }
@@ -43,14 +43,14 @@ func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
 	o := &h[t.focus.main]
 	of := e.Key
 	if of == "" {
-		of = "the whole tree"
+		of = "the entire tree"
 	}
-	out := []string{fmt.Sprintf("%s, called at %s; %s: no order of the operations on %s allows that.", t.asks(o), seconds(o.Call), t.came(o), of)}
+	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.asks(o), seconds(o.Call), t.came(o), of)}
 	state := "nothing"
 	if n := len(e.States); n > 0 {
 		state = e.States[n-1]
 	}
-	out = append(out, fmt.Sprintf("The longest order explains %d of %d operations, and ends in %s. Nothing can follow:", len(e.Order), len(e.Ops), state))
+	out = append(out, fmt.Sprintf("The longest valid ordering covers %d of %d operations and ends in state %s. No remaining operation can come next:", len(e.Order), len(e.Ops), state))
 	for _, n := range e.Next {
 		out = append(out, fmt.Sprintf("- %s at %s: %s.", t.asks(&e.Ops[n.Op]), seconds(e.Ops[n.Op].Call), n.Why))
 	}

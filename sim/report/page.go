@@ -38,7 +38,7 @@ var scripts = []string{"data.js", "lanes.js", "draw.js", "pick.js", "panels.js",
 func (r *Report) WritePage(w io.Writer) error {
 	values, err := json.Marshal(r.data())
 	if err != nil {
-		return fmt.Errorf("page: encode its data: %w", err)
+		return fmt.Errorf("page: encode data: %w", err)
 	}
 	var script, text strings.Builder
 	for _, name := range scripts {

@@ -30,7 +30,7 @@ func (r *Report) faults(d *data) {
 		}
 		text := describeFault(f)
 		if len(f.Hits) == 0 {
-			text += "; that never happened"
+			text += "; never triggered"
 		}
 		d.Faults = append(d.Faults, fault{
 			ID: f.ID, Kind: f.Kind, At: f.At, End: max(ends(f, rec), f.At), Members: d.struckBy(f), Struck: len(f.Hits), Text: clip(text), Index: i,
@@ -164,7 +164,7 @@ func (r *Report) order(e *jepsen.Explanation) *order {
 		at, log := find(h, op.Process, op.Call), ""
 		if at >= 0 { // as its client saw it, not as the log shows it
 			if h[at].Outcome != op.Outcome {
-				log = fmt.Sprintf(" (it did: the committed log has it, with index %d)", op.ModifiedIndex)
+				log = fmt.Sprintf(" (the write was committed at index %d)", op.ModifiedIndex)
 			}
 			op = &h[at]
 		}

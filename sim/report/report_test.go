@@ -30,15 +30,15 @@ func scene() *Source {
 		Members: []string{"m1", "m2", "m3"},
 		Acts: []sim.Act{
 			{At: 0, Who: "m1", What: "start", Detail: "incarnation 1"}, {At: 30 * ms, Who: "m2", What: "start", Detail: "incarnation 1"},
-			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"}, {At: 2600 * ms, Who: "m3", What: "dark", Detail: "torn: 2 sectors lost, 0 zeroed, 0 names"},
+			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"}, {At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 names"},
 			{At: 2600 * ms, Who: "m3", What: "killed", Detail: "incarnation 1"}, {At: 2900 * ms, Who: "m3", What: "restart", Detail: "incarnation 2"},
-			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit of its log flips while it is down #5 for 1s"}, {At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
+			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit in its log flips while it is down #5 for 1s"}, {At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
 			{At: 4000 * ms, Who: "all", What: "quiet", Detail: "phase two"},
 		},
 		Faults: []sim.Struck{
 			{Fault: sim.Fault{ID: 1, Kind: "isolate", At: 1204 * ms, For: 2000 * ms, Member: "m1"}, Detail: "from all other members", Hits: []int64{1204 * ms}, End: 3204 * ms},
-			{Fault: sim.Fault{ID: 2, Kind: "power-cut", At: 2590 * ms, For: 300 * ms, Member: "m3", N: 9}, Detail: "at its host call 9 from now", Hits: []int64{2590 * ms}},
-			{Fault: sim.Fault{ID: 3, Kind: "aimed-kill", At: 3300 * ms, For: 300 * ms, Member: "m2"}, Detail: "4 host calls after it works on /log/"},
+			{Fault: sim.Fault{ID: 2, Kind: "power-cut", At: 2590 * ms, For: 300 * ms, Member: "m3", N: 9}, Detail: "after 9 more host calls", Hits: []int64{2590 * ms}},
+			{Fault: sim.Fault{ID: 3, Kind: "aimed-kill", At: 3300 * ms, For: 300 * ms, Member: "m2"}, Detail: "4 host calls after accessing /log/"},
 			{Fault: sim.Fault{ID: 4, Kind: "kill", At: 3400 * ms, Member: "m2"}},
 		},
 		Messages: []sim.Message{
@@ -110,7 +110,7 @@ func golden(t *testing.T, name, got string) {
 func TestSummaries(t *testing.T) {
 	for name, src := range map[string]*Source{
 		"green":        scene(),
-		"linearizable": red(scene(), "linearizable", "/a", "no order of the operations on /a explains all answers", 2704*ms),
+		"linearizable": red(scene(), "linearizable", "/a", "the operations on /a are not linearizable", 2704*ms),
 		"order": red(scene(), "order", "/a",
 			`p4's read of /a through m1 from 2.700000 s to 2.704000 s shows "2"; p1's write of /a = "3" through m2 from 2.100000 s to 2.110000 s came before`, 2704*ms),
 		"crash": func() *Source {
@@ -138,7 +138,7 @@ func TestExplanation(t *testing.T) {
 	require.NotNil(t, f.explanation)
 	assert.Len(t, f.explanation.Order, 3, "two writes and the refused swap")
 	require.Len(t, f.explanation.Next, 1)
-	assert.Equal(t, `it returned "2"; here the key is "3" (index = 2)`, f.explanation.Next[0].Why)
+	assert.Equal(t, `it returned "2", but the key is "3" (index = 2)`, f.explanation.Next[0].Why)
 	assert.Equal(t, 4, f.main)
 }
 
@@ -152,7 +152,7 @@ func TestFindingWithoutOperation(t *testing.T) {
 // A finding about missing progress covers the time from the start of the quiet period.
 func TestFindingOfProgress(t *testing.T) {
 	src := scene()
-	src.Report.Verdict, src.Report.Fired, src.Report.Detail = sim.VerdictLiveness, "progress", "no write was confirmed after 4s, when all was healed"
+	src.Report.Verdict, src.Report.Fired, src.Report.Detail = sim.VerdictLiveness, "progress", "no write was acknowledged after all faults were healed at 4s"
 	f := focusOn(src)
 	assert.Equal(t, []int64{4000 * ms, 5000 * ms}, []int64{f.from, f.to})
 	assert.Equal(t, []string{src.Report.Detail, promises["progress"]}, Summarize(src).Finding)
@@ -164,7 +164,7 @@ func TestExplanationBesideAnotherFinding(t *testing.T) {
 	r := Make(src)
 	require.NotNil(t, r.focus.explanation)
 	assert.Equal(t, "p4's index is too old", r.Summary.Finding[0])
-	assert.Equal(t, "No order of the operations on /a explains all answers, either: 3 of 4 can be placed.", r.Summary.Finding[2])
+	assert.Equal(t, "The operations on /a are also not linearizable: only 3 of 4 can be ordered.", r.Summary.Finding[2])
 	assert.Len(t, r.data().Order.Next, 1)
 }
 
@@ -173,12 +173,12 @@ func TestExplanationBesideAnotherFinding(t *testing.T) {
 func TestLongSummaryIsCut(t *testing.T) {
 	src := red(scene(), "order", "", "wrong", 900_000*ms)
 	for i := range 500 {
-		src.Recording.Faults = append(src.Recording.Faults, sim.Struck{Fault: sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"}, Detail: "no turns", Hits: []int64{1}})
+		src.Recording.Faults = append(src.Recording.Faults, sim.Struck{Fault: sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"}, Detail: "process paused", Hits: []int64{1}})
 	}
 	s := Summarize(src)
 	assert.LessOrEqual(t, len(s.Lines), 2*maxChanges+2)
-	assert.Contains(t, s.Lines[0].Text, "m1 no longer leads")
-	assert.Contains(t, s.Lines[1].Text, "left out here")
+	assert.Contains(t, s.Lines[0].Text, "m1 steps down")
+	assert.Contains(t, s.Lines[1].Text, "omitted)")
 }
 
 // embedded returns the data of a page as a browser finds it: up to the first end of its element.

@@ -87,15 +87,15 @@ func (t *summarizer) member(url string) string {
 
 func (t *summarizer) title() string {
 	rep := t.src.Report
-	outcome := "green: nothing wrong was found"
+	outcome := "passed: no violations found"
 	switch {
 	case rep.Verdict == sim.VerdictOK:
 	case rep.Fired != "":
-		outcome = fmt.Sprintf("red: %s, found by %s", rep.Verdict, rep.Fired)
+		outcome = fmt.Sprintf("failed: %s, detected by %s", rep.Verdict, rep.Fired)
 	default:
-		outcome = "red: " + string(rep.Verdict)
+		outcome = "failed: " + string(rep.Verdict)
 	}
-	return fmt.Sprintf("%d members, %s of work, %s — %s.", rep.Plan.Nodes, after(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
+	return fmt.Sprintf("%d members, %s of load, %s — %s.", rep.Plan.Nodes, after(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -151,10 +151,10 @@ func (t *summarizer) leaders() {
 	for _, r := range t.src.Recording.Run.Roles {
 		switch {
 		case r.State == "leader":
-			t.add(r.At, "leader", "%s leads term %d.", r.Member, r.Term)
+			t.add(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
 			leads[r.Member] = r
 		case leads[r.Member].Life == r.Life: // a leader that died meanwhile has a line about its death
-			t.add(r.At, "leader", "%s no longer leads term %d: it is a %s of term %d now.", r.Member, leads[r.Member].Term, r.State, r.Term)
+			t.add(r.At, "leader", "%s steps down as leader of term %d and becomes a %s in term %d.", r.Member, leads[r.Member].Term, r.State, r.Term)
 			delete(leads, r.Member)
 		}
 	}
@@ -171,7 +171,7 @@ func (t *summarizer) faults() {
 			text += ", for " + after(f.For)
 		}
 		if len(f.Hits) == 0 {
-			text += "; that never happens"
+			text += "; never triggered"
 		}
 		t.add(f.At, "fault", "%s (%s).", text, named(f)).Fault = i
 		if f.End > f.At {
@@ -186,33 +186,33 @@ func (t *summarizer) acts() {
 	for i, a := range acts {
 		switch a.What {
 		case "killed":
-			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool { return b.What == "dark" && b.Who == a.Who && b.At == a.At }) ||
-				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool { return b.What == "dark" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond) })
+			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool { return b.What == "power-off" && b.Who == a.Who && b.At == a.At }) ||
+				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool { return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond) })
 			if !dark {
 				t.add(a.At, "process", "%s is killed.", a.Who)
 			}
-		case "dark":
-			t.add(a.At, "process", "%s loses its power (%s).", a.Who, a.Detail)
+		case "power-off":
+			t.add(a.At, "process", "%s loses power (%s).", a.Who, a.Detail)
 		case "upgrade":
 			t.add(a.At, "process", "%s is upgraded: %s.", a.Who, a.Detail)
 		case "restart":
-			t.add(a.At, "process", "%s starts again (%s).", a.Who, a.Detail)
+			t.add(a.At, "process", "%s restarts (%s).", a.Who, a.Detail)
 		case "rot":
 			if strings.HasPrefix(a.Detail, "{") { // otherwise it is the fault itself, which has its own line
-				t.add(a.At, "process", "bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
+				t.add(a.At, "process", "Bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
 			}
 		case "EIO", "ENOSPC":
 			t.add(a.At, "process", "%s's %s fails.", a.Who, a.Detail)
 		case "exit":
 			if slices.Contains(t.src.Recording.Members, a.Who) {
-				t.add(a.At, "process", "%s ends by itself: %s.", a.Who, a.Detail)
+				t.add(a.At, "process", "%s exits: %s.", a.Who, a.Detail)
 			}
 		case "excused":
-			t.add(a.At, "process", "%s is excused, %s.", a.Who, a.Detail)
+			t.add(a.At, "process", "The exit of %s is expected, %s.", a.Who, a.Detail)
 		case "violation":
 			t.add(a.At, "note", "The simulator reports a violation: %s.", a.Detail)
 		case "quiet":
-			t.add(a.At, "note", "The quiet period begins: no faults from here on.")
+			t.add(a.At, "note", "The quiet period begins, and no more faults are injected.")
 		}
 	}
 }
@@ -266,7 +266,7 @@ func (t *summarizer) cutToFocus() {
 	if lead >= 0 {
 		kept, n = append(kept, t.lines[lead]), n-1
 	}
-	kept = append(kept, Line{At: max(from, 0), Kind: "note", Op: -1, Fault: -1, Text: fmt.Sprintf("(%s of the time before left out here)", count(n, "line"))})
+	kept = append(kept, Line{At: max(from, 0), Kind: "note", Op: -1, Fault: -1, Text: fmt.Sprintf("(%s omitted)", count(n, "line"))})
 	if lead >= 0 {
 		n++
 	}

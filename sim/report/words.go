@@ -54,12 +54,12 @@ func after(nanos int64) string {
 var verbs = map[jepsen.Kind]string{ // read by key only
 	jepsen.Read: "quorum GET of", jepsen.LocalRead: "local GET of", jepsen.List: "quorum list of", jepsen.LocalList: "local list of",
 	jepsen.Write: "PUTs", jepsen.Create: "creates", jepsen.Update: "updates", jepsen.CAS: "swaps", jepsen.Refresh: "refreshes",
-	jepsen.Delete: "DELETEs", jepsen.CAD: "DELETEs", jepsen.InOrder: "POSTs to", jepsen.MakeDir: "makes the directory",
+	jepsen.Delete: "DELETEs", jepsen.CAD: "DELETEs", jepsen.InOrder: "POSTs to", jepsen.MakeDir: "creates the directory",
 	jepsen.Save: "snapshot of", jepsen.StaleSave: "stale snapshot of", jepsen.Restore: "restores",
-	jepsen.PutAccess: "changes users or roles by a PUT to", jepsen.DeleteAccess: "changes users or roles by a DELETE of",
-	jepsen.PostAccess: "makes a token by a POST to", jepsen.Manage: "request",
-	jepsen.Backup: "backup of tables of", jepsen.RestoreTable: "restores a table of",
-	jepsen.RemoveDir: "removes the directory", jepsen.RemoveAll: "removes, with all below it,", jepsen.Watch: "watch of", jepsen.Stream: "watch stream of",
+	jepsen.PutAccess: "changes users or roles with a PUT to", jepsen.DeleteAccess: "changes users or roles with a DELETE of",
+	jepsen.PostAccess: "creates a token with a POST to", jepsen.Manage: "request",
+	jepsen.Backup: "table backup of", jepsen.RestoreTable: "restores a table in",
+	jepsen.RemoveDir: "removes the directory", jepsen.RemoveAll: "recursively removes", jepsen.Watch: "watch of", jepsen.Stream: "watch stream of",
 }
 
 // asks describes a request: "p2 PUTs /a = "3" through m1".
@@ -78,17 +78,17 @@ func (t *summarizer) asks(o *jepsen.Operation) string {
 	case o.Op == jepsen.CAD && o.PrevIndex != 0:
 		fmt.Fprintf(&b, " if at index %d", o.PrevIndex)
 	case o.Op == jepsen.CAD:
-		fmt.Fprintf(&b, " if %s", short(o.Prev))
+		fmt.Fprintf(&b, " if its value is %s", short(o.Prev))
 	case o.Arg != "":
 		fmt.Fprintf(&b, " = %s", short(o.Arg))
 	}
 	if o.TTL != 0 {
-		fmt.Fprintf(&b, " for %d s", o.TTL)
+		fmt.Fprintf(&b, " with a TTL of %d s", o.TTL)
 	}
 	if o.WaitIndex != 0 {
-		fmt.Fprintf(&b, " from index %d on", o.WaitIndex)
+		fmt.Fprintf(&b, " starting at index %d", o.WaitIndex)
 	}
-	fmt.Fprintf(&b, " through %s", t.member(o.Member))
+	fmt.Fprintf(&b, " via %s", t.member(o.Member))
 	return b.String()
 }
 
@@ -97,27 +97,27 @@ func (t *summarizer) came(o *jepsen.Operation) string {
 	took := after(o.Return - o.Call)
 	switch {
 	case o.Outcome == jepsen.Unknown && o.Op.Reads():
-		return fmt.Sprintf("no answer within %s", took)
+		return fmt.Sprintf("no response within %s", took)
 	case o.Outcome == jepsen.Unknown:
-		return fmt.Sprintf("no answer within %s: it may have happened or not", took)
+		return fmt.Sprintf("no response within %s, outcome unknown", took)
 	case o.Outcome == jepsen.Fail && o.ErrorCode != 0:
-		text := fmt.Sprintf("refused with code %d after %s", o.ErrorCode, took)
+		text := fmt.Sprintf("rejected with code %d after %s", o.ErrorCode, took)
 		if o.Result != "" {
-			text += ", because of " + short(o.Result)
+			text += ", current value " + short(o.Result)
 		}
 		return text
 	case o.Outcome == jepsen.Fail:
-		return fmt.Sprintf("it fails after %s", took)
+		return fmt.Sprintf("failed after %s", took)
 	case o.Op == jepsen.Watch || o.Op == jepsen.Stream:
-		return fmt.Sprintf("after %s it has shown %s", took, shown(o.Events))
+		return fmt.Sprintf("in %s, received %s", took, shown(o.Events))
 	case o.Op == jepsen.List || o.Op == jepsen.LocalList || o.Op == jepsen.Save || o.Op == jepsen.StaleSave:
-		return fmt.Sprintf("%s later it shows %s as of index %d", took, count(len(o.Nodes), "node"), o.EtcdIndex)
+		return fmt.Sprintf("after %s, returned %s at index %d", took, count(len(o.Nodes), "node"), o.EtcdIndex)
 	case o.Op.Reads() && o.Missing:
-		return fmt.Sprintf("absent, it says %s later", took)
+		return fmt.Sprintf("key not found after %s", took)
 	case o.Op.Reads():
-		return fmt.Sprintf("%s later it returns %s of index %d", took, short(o.Result), o.ModifiedIndex)
+		return fmt.Sprintf("after %s, returned %s at index %d", took, short(o.Result), o.ModifiedIndex)
 	}
-	return fmt.Sprintf("confirmed %s later with index %d", took, o.ModifiedIndex)
+	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
 }
 
 // shown lists the events that a watch received.
@@ -132,34 +132,34 @@ func shown(events []jepsen.Event) string {
 			parts = append(parts, fmt.Sprintf("%d more", len(events)-most))
 			break
 		}
-		parts = append(parts, fmt.Sprintf("%s %s of index %d", events[i].Action, events[i].Key, events[i].Index))
+		parts = append(parts, fmt.Sprintf("%s %s at index %d", events[i].Action, events[i].Key, events[i].Index))
 	}
 	return strings.Join(parts, ", ")
 }
 
 // promises has for each checker the property that it checks.
 var promises = map[string]string{ // read by key only
-	"invariants":    "The reports of all members must agree: one leader per term, and one history.",
-	"members":       "Only voters elect and lead, and the table of members and Raft's configuration agree in the end.",
-	"order":         "The indices in answers are the order of all changes, and each answer must fit it.",
-	"durable":       "A confirmed change stays until another change replaces it.",
-	"in-order":      "In-order keys are created once each, in the order of their names.",
-	"watch":         "A watch shows every event from its start on, in order and without gaps.",
-	"ttl":           "A key expires after its TTL, and not before.",
-	"local-reads":   "A local read may be old, but never goes back, and shows a state that once existed.",
-	"lock":          "A lock has one holder at a time, as its fencing tokens show.",
-	"linearizable":  "Some order of the operations, each between its call and its return, must explain all answers.",
-	"answers":       "Each answer must be one that the API defines for the request.",
-	"unanswered":    "A change that was carried out is answered, unless its client or a fault ended the connection.",
-	"service":       "In the quiet period each request is answered in time.",
-	"one-cluster":   "Servers meant for one cluster acknowledge writes in only one, and never join another.",
-	"agent-cluster": "All responses through a client agent come from one cluster.",
-	"formed":        "After the last fault every server becomes a voter, and every node serves.",
-	"host":          "Some states must never occur, whatever the clients see.",
-	"crash":         "No member may exit without a fault that explains it.",
-	"progress":      "In the quiet period the cluster must make progress in time.",
-	"replay":        "An unedited log gives the same run if the same simulator plays it.",
-	sim.FiredLimit:  "A checker did not finish its search in time: nothing is known.",
+	"invariants":    "All members must agree on a single history and on one leader per term.",
+	"members":       "Only voters may vote or lead, and the member table must eventually match the Raft configuration.",
+	"order":         "Indexes define a total order of all writes, and every response must be consistent with that order.",
+	"durable":       "An acknowledged write must persist until another write replaces it.",
+	"in-order":      "Each in-order key must be created exactly once, and key names must increase in creation order.",
+	"watch":         "A watch must deliver every event from its starting index, in order and without gaps.",
+	"ttl":           "A key must expire after its TTL has elapsed, and never earlier.",
+	"local-reads":   "A local read may be stale, but it must return a state that existed and must never go backward.",
+	"lock":          "A lock must have at most one holder at a time, as shown by its fencing tokens.",
+	"linearizable":  "Every operation must appear to take effect atomically between its call and its return.",
+	"answers":       "Every response must be valid for its request, as defined by the API.",
+	"unanswered":    "Every applied write must get a response, unless the client or a fault closed the connection.",
+	"service":       "During the quiet period, every request must get a timely response.",
+	"one-cluster":   "Servers configured as one cluster must acknowledge writes in only one cluster, and must never join another.",
+	"agent-cluster": "All responses that a client agent returns must come from the same cluster.",
+	"formed":        "After the last fault, every server must become a voter and every node must serve requests.",
+	"host":          "The simulator's internal invariants must hold, even if clients cannot observe a violation.",
+	"crash":         "A member must not exit unless an injected fault explains the exit.",
+	"progress":      "During the quiet period, the cluster must make timely progress.",
+	"replay":        "Replaying an unedited log with the same simulator must produce the same run.",
+	sim.FiredLimit:  "A checker timed out, so the result is inconclusive.",
 }
 
 // describeFault describes what a fault does, without its ID and duration.
@@ -167,34 +167,34 @@ func describeFault(f *sim.Struck) string {
 	m, o := f.Member, f.Other
 	switch f.Kind {
 	case "isolate", "blink":
-		return m + " is cut off from all other members, in both directions"
+		return m + " is isolated from all other members, in both directions"
 	case "one-way":
 		if f.N == 0 {
 			return m + " receives nothing from the other members"
 		}
 		return "the other members receive nothing from " + m
 	case "split":
-		return "the members are divided, " + f.Detail
+		return "the network is partitioned, " + f.Detail
 	case "ring":
-		return "each member only reaches its neighbours"
+		return "each member can reach only its neighbors"
 	case "bridge":
-		return "the members are divided into two halves; only " + m + " reaches both"
+		return "the network is partitioned into two halves, and only " + m + " can reach both"
 	case "clog":
 		return "messages from " + m + " to " + o + " are delayed"
 	case "slow-link", "flaky", "lossy":
-		return fmt.Sprintf("the link %s→%s goes bad (%s)", m, o, strings.TrimPrefix(f.Detail, "to "+o+" "))
+		return fmt.Sprintf("the link %s→%s degrades (%s)", m, o, strings.TrimPrefix(f.Detail, "to "+o+" "))
 	case "reset":
-		return fmt.Sprintf("the connections between %s and %s break", m, o)
+		return fmt.Sprintf("the connections between %s and %s are reset", m, o)
 	case "kill":
-		return m + " is to be killed"
+		return m + " is scheduled to be killed"
 	case "power-cut":
-		return m + " is to lose its power"
+		return m + " is scheduled to lose power"
 	case "blackout":
-		return "all members are to lose their power"
+		return "all members are scheduled to lose power"
 	case "aimed-kill", "aimed-cut":
-		return fmt.Sprintf("%s is to die %s", m, f.Detail)
+		return fmt.Sprintf("%s is scheduled to crash %s", m, f.Detail)
 	case "pause", "hiccup":
-		return m + "'s process stands still"
+		return m + " is paused"
 	case "hung-disk":
 		return m + "'s disk hangs: " + f.Detail
 	case "clock-rate":
@@ -202,15 +202,15 @@ func describeFault(f *sim.Struck) string {
 	case "stale-leader":
 		return fmt.Sprintf("the leader %s becomes stale: %s", m, f.Detail)
 	case "rot":
-		return m + " is to be killed, and bits on its disk are to flip"
+		return m + " is scheduled to be killed and to have bits flipped on its disk"
 	case "wipe":
-		return m + " is killed and its disk replaced by an empty one"
+		return m + " is killed, and its disk is replaced with an empty disk"
 	case "vote-kill":
-		return fmt.Sprintf("%s is cut off %s", m, f.Detail)
+		return fmt.Sprintf("%s is isolated %s", m, f.Detail)
 	case "foreign":
-		return "all members but " + m + " have empty disks for a while, are a cluster of their own, and then meet " + m
+		return "all members except " + m + " temporarily get empty disks, form a new cluster, and then reconnect to " + m
 	case "clone":
-		return fmt.Sprintf("%s is cut off, and a copy of its disk runs on the machine of %s", m, o)
+		return fmt.Sprintf("%s is isolated while a copy of its disk runs on the machine of %s", m, o)
 	}
 	return m + ": " + f.Detail // the details of the other kinds are clear enough
 }

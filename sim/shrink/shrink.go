@@ -115,16 +115,16 @@ var passes = []struct {
 	{"upgrades", func(w *work) { w.descend(fewerUpgrades) }},
 	{"limits", func(w *work) { w.minimise(len(w.best.Plan.Limits), withLimits) }},
 	{"special conditions", func(w *work) { w.descend(plainer) }},
-	{"what is special in the schedule", func(w *work) { w.descend(simplerSchedule) }},
+	{"scheduling options", func(w *work) { w.descend(simplerSchedule) }},
 	{"clients", func(w *work) { w.minimise(len(clients(w.best)), withClients) }},
-	{"clients, with other seeds", func(w *work) { w.descend(fewerClientsRedrawn) }},
+	{"clients, using other seeds", func(w *work) { w.descend(fewerClientsRedrawn) }},
 	{"operations", func(w *work) { w.descend(fewerOperations) }},
 	{"members", func(w *work) { w.descend(fewerMembers) }},
 	{"time", func(w *work) { w.descend(lessTime) }},
 }
 
 func (w *work) singleOperations() {
-	w.what = "single operations"
+	w.what = "individual operations"
 	began := operations(w.best, w.Operations)
 	w.minimise(len(began), func(d *sim.Decisions, keep []int) *sim.Decisions { return withOperations(d, began, keep) })
 }

@@ -354,15 +354,15 @@ func TestTells(t *testing.T) {
 			return o, err
 		},
 		Tell: func(p Progress) {
-			if told = append(told, p.What); p.What == "single operations" {
+			if told = append(told, p.What); p.What == "individual operations" {
 				assert.Empty(t, p.Smallest.Faults)
 			}
 		},
 	}.Run(t.Context(), d)
 	require.NoError(t, err)
 	told = slices.Compact(told)
-	first := slices.Index(told, "single operations")
-	round := []string{"faults", "special conditions", "what is special in the schedule", "clients", "operations", "members", "time"}
+	first := slices.Index(told, "individual operations")
+	round := []string{"faults", "special conditions", "scheduling options", "clients", "operations", "members", "time"}
 	assert.Equal(t, round, told[:len(round)])
 	assert.NotContains(t, told[len(round):first], "members", "all was taken")
 	assert.Contains(t, told[first:], "operations", "it goes round again")

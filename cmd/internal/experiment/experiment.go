@@ -48,8 +48,8 @@ func (e Experiment) Command() *cli.Command {
 	return &cli.Command{
 		Name: e.Name, Usage: e.Usage, Description: e.Description,
 		Flags: append([]cli.Flag{
-			program.Text("bin", bin, "daemon to run: `FILE`"),
-			program.Text("dir", "", "`DIRECTORY` for data and logs, which must be empty or new; default: a temporary one, kept only on failure"),
+			program.Text("bin", bin, "holdfast executable `FILE` to test"),
+			program.Text("dir", "", "empty or new `DIRECTORY` for data and logs (default: a temporary directory, kept only on failure)"),
 		}, e.Flags...),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
@@ -99,7 +99,7 @@ func (r *Run) makeDir() (err error) {
 	}
 	entries, err := os.ReadDir(r.Dir)
 	if err == nil && len(entries) > 0 {
-		err = fmt.Errorf("%s: not empty; name a new one", r.Dir)
+		err = fmt.Errorf("%s is not empty; specify an empty or new directory", r.Dir)
 	}
 	return err
 }

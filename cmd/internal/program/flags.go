@@ -37,7 +37,7 @@ func Names(name string, names []string, usage string) cli.Flag {
 		Validator: func(text string) error {
 			for _, given := range strings.Split(text, ",") {
 				if !slices.Contains(names, given) {
-					return fmt.Errorf("%q is none of %s", given, strings.Join(names, ", "))
+					return fmt.Errorf("%q is not one of %s", given, strings.Join(names, ", "))
 				}
 			}
 			return nil
@@ -48,7 +48,7 @@ func Names(name string, names []string, usage string) cli.Flag {
 // InBounds returns an error for a value that is not from least to most.
 func InBounds[T int | float64 | time.Duration](n, least, most T) error {
 	if !(n >= least && n <= most) {
-		return fmt.Errorf("must be from %v to %v", least, most)
+		return fmt.Errorf("must be between %v and %v", least, most)
 	}
 	return nil
 }

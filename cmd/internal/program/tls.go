@@ -13,7 +13,7 @@ import (
 func ClientTLS(cmd *cli.Command) (*tls.Config, error) {
 	o := certs.Options{CertFile: cmd.String("cert-file"), KeyFile: cmd.String("key-file"), CAFile: cmd.String("ca-file")}
 	if (o.CertFile == "") != (o.KeyFile == "") {
-		return nil, errors.New("--cert-file and --key-file belong together; name both")
+		return nil, errors.New("--cert-file and --key-file must be specified together")
 	}
 	store, err := certs.Open(o)
 	if err != nil {

@@ -73,12 +73,12 @@ func DecodeApplied(b []byte) (*Applied, error) {
 		return nil, err
 	}
 	if len(b) < 9 {
-		return nil, fmt.Errorf("%w: the hash is cut off", ErrMalformed)
+		return nil, fmt.Errorf("%w: truncated hash", ErrMalformed)
 	}
 	a.Hash, b = binary.LittleEndian.Uint64(b), b[8:]
 	if b[0] == limited {
 		if b, err = numbers(b[1:], &a.Quota); err != nil || len(b) == 0 {
-			return nil, fmt.Errorf("%w: the quota is cut off", ErrMalformed)
+			return nil, fmt.Errorf("%w: truncated quota", ErrMalformed)
 		}
 	}
 	kind := b[0]
@@ -89,7 +89,7 @@ func DecodeApplied(b []byte) (*Applied, error) {
 			return nil, err
 		}
 		if length > uint64(len(b)) {
-			return nil, fmt.Errorf("%w: the name of a table is cut off", ErrMalformed)
+			return nil, fmt.Errorf("%w: truncated table name", ErrMalformed)
 		}
 		a.Swapped = &kernel.Swapped{
 			Index: kernel.StoreIndex(index), From: kernel.StoreIndex(from), FromTime: kernel.Time(at), Overwrite: overwrite == 1, Table: string(b[:length]),
@@ -98,7 +98,7 @@ func DecodeApplied(b []byte) (*Applied, error) {
 	}
 	for len(b) > 0 {
 		if len(b) < 4 || uint64(binary.LittleEndian.Uint32(b)) > uint64(len(b)-4) {
-			return nil, fmt.Errorf("%w: an event is cut off", ErrMalformed)
+			return nil, fmt.Errorf("%w: truncated event", ErrMalformed)
 		}
 		size := int(binary.LittleEndian.Uint32(b))
 		e, err := kernel.DecodeEvent(b[4 : 4+size])
@@ -115,7 +115,7 @@ func numbers(b []byte, to ...*uint64) ([]byte, error) {
 	for _, v := range to {
 		n, size := binary.Uvarint(b)
 		if size <= 0 {
-			return nil, fmt.Errorf("%w: a number is cut off", ErrMalformed)
+			return nil, fmt.Errorf("%w: truncated number", ErrMalformed)
 		}
 		*v, b = n, b[size:]
 	}

@@ -46,7 +46,7 @@ async function check(context, page, name) {
   assert.equal(await count('leader-changes'), want.leaderChanges, 'leader changes on the page and in the report');
   if (want.red) await checkFinding(tab, want);
   else {
-    assert.equal(await tab.textContent('#badge'), 'green');
+    assert.equal(await tab.textContent('#badge'), 'passed');
     assert.ok(await tab.locator('#failing').isHidden(), 'nothing is marked in a green run');
   }
   await checkHands(tab);
@@ -75,7 +75,7 @@ async function checkFinding(tab, want) {
     assert.ok(want.report.detail.includes((o.call / 1e9).toFixed(6)), 'at the time that the report tells');
   }
   const member = 'm' + /10\.0\.0\.(\d+)/.exec(o.member)[1];
-  for (const [what, text] of [['member', `through ${member}`], ['time', (o.call / 1e9).toFixed(6)], ['key', o.key], ['client', `p${o.process}`]]) {
+  for (const [what, text] of [['member', `via ${member}`], ['time', (o.call / 1e9).toFixed(6)], ['key', o.key], ['client', `p${o.process}`]]) {
     assert.ok(said.includes(text), `the summary names the ${what}: ${text}`);
   }
   const mark = tab.locator('#failing');
@@ -104,7 +104,7 @@ async function checkHands(tab) {
   await tab.keyboard.press('n');
   assert.match(await tab.textContent('#details'), /called/, 'N chooses an operation');
   await tab.keyboard.press('Escape');
-  assert.match(await tab.textContent('#details'), /Choose an operation/, 'Esc lets go of it');
+  assert.match(await tab.textContent('#details'), /Click an operation/, 'Esc lets go of it');
   if (await tab.evaluate(() => (JSON.parse(document.getElementById('data').textContent).faults || []).length > 0)) {
     await tab.keyboard.press('f');
     assert.match(await tab.textContent('#details'), /took effect/, 'F chooses a fault');

@@ -19,10 +19,10 @@ const refused = new Set(unordered ? list(D.order.next).map(n => n.i) : []);
 const groups = [
   { id: 'beats', name: 'heartbeats', color: '--beat', has: f => f[ENTRIES] === 0 && is(f, 'AppendEntries') },
   { id: 'entries', name: 'entries', color: '--append', has: f => f[ENTRIES] > 0 },
-  { id: 'answers', name: 'answers', color: '--answer', has: f => is(f, 'AppendEntries answer', 'error answer', 'TimeoutNow answer') },
+  { id: 'answers', name: 'responses', color: '--answer', has: f => is(f, 'AppendEntries response', 'error response', 'TimeoutNow response') },
   { id: 'votes', name: 'votes', color: '--vote', has: f => kinds[f[KIND]].startsWith('Request') || is(f, 'TimeoutNow') },
-  { id: 'snapshots', name: 'snapshots', color: '--install', has: f => is(f, 'InstallSnapshot', 'InstallSnapshot answer', 'snapshot part') },
-  { id: 'forwarded', name: 'forwarded', color: '--forward', has: f => is(f, 'forwarded write', 'read index', 'forwarding answer', 'table') },
+  { id: 'snapshots', name: 'snapshots', color: '--install', has: f => is(f, 'InstallSnapshot', 'InstallSnapshot response', 'snapshot chunk') },
+  { id: 'forwarded', name: 'forwarded', color: '--forward', has: f => is(f, 'forwarded write', 'read index', 'forwarding response', 'table') },
   { id: 'rest', name: 'other', color: '--beat', has: () => true },
 ];
 function is(f, ...names) { return names.includes(kinds[f[KIND]]); }

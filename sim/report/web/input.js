@@ -107,7 +107,7 @@ function search() {
     faults.forEach((f, i) => { if (`${f.kind} #${f.id} ${f.text}`.toLowerCase().includes(text)) hits.push({ what: 'fault', i, t: f.at }); });
     hits.sort((a, b) => a.t - b.t);
   }
-  $('found').textContent = text ? (hits.length ? `${hits.length} found: Enter` : 'nothing found') : '';
+  $('found').textContent = text ? (hits.length ? `${hits.length} found (press Enter)` : 'no matches') : '';
   redraw();
 }
 const matches = (text, ...whole) => whole.some(w => w.toLowerCase() === text);
@@ -128,7 +128,7 @@ function switchTheme() {
 function paint() {
   const dark = theme === 'dark' || theme === 'auto' && matchMedia('(prefers-color-scheme: dark)').matches;
   document.documentElement.dataset.theme = dark ? 'dark' : 'light';
-  $('theme').textContent = 'colours: ' + theme;
+  $('theme').textContent = 'theme: ' + theme;
   hatches.clear();
   readColors();
   redraw();

@@ -36,7 +36,7 @@ function brief(it) {
     case 'op': return `${ops[it.i].asks}; ${ops[it.i].came}`;
     case 'fault': return `${faults[it.i].kind} #${faults[it.i].id}: ${faults[it.i].text}`;
     case 'message': return says(messages[it.i]);
-    case 'role': { const s = stands(it.m, it.t); return `${members[it.m]}: ${s.role}${s.term ? ' of term ' + s.term : ''}`; }
+    case 'role': { const s = stands(it.m, it.t); return `${members[it.m]}: ${s.role}${s.term ? ' in term ' + s.term : ''}`; }
   }
   return '';
 }
@@ -44,8 +44,8 @@ function brief(it) {
 function says(f) {
   let text = `${members[f[FROM]]} → ${members[f[TO]]}: ${kinds[f[KIND]]}`;
   if (is(f, 'AppendEntries')) text += f[ENTRIES] ? `, ${f[ENTRIES]} after index ${f[INDEX]}` : ', a heartbeat';
-  if (is(f, 'RequestVote answer', 'RequestPreVote answer', 'AppendEntries answer', 'InstallSnapshot answer')) text += f[WHAT] & YES ? ': yes' : ': no';
-  text += f[LATENCY] < 0 ? '; it never arrives' : f[WHAT] & HELD ? `; held up, ${took(f[LATENCY])} on its way` : `; ${took(f[LATENCY])} on its way`;
+  if (is(f, 'RequestVote response', 'RequestPreVote response', 'AppendEntries response', 'InstallSnapshot response')) text += f[WHAT] & YES ? ': yes' : ': no';
+  text += f[LATENCY] < 0 ? '; never delivered' : f[WHAT] & HELD ? `; delayed, ${took(f[LATENCY])} in transit` : `; ${took(f[LATENCY])} in transit`;
   return text;
 }
 
@@ -84,7 +84,7 @@ function details() {
   const box = $('details');
   box.replaceChildren(el('h2', {}, 'Details'));
   if (!chosen) {
-    box.append(el('p', { class: 'empty' }, 'Choose an operation, a message, a fault or a member’s role: click it, or press N for the next operation and F for the next fault.'));
+    box.append(el('p', { class: 'empty' }, 'Click an operation, message, fault, or member role to see its details. Press N for the next operation or F for the next fault.'));
     return;
   }
   box.append(...({ op: opDetails, fault: faultDetails, message: messageDetails, role: roleDetails })[chosen.what](chosen));
@@ -92,34 +92,34 @@ function details() {
 
 function opDetails({ i }) {
   const o = ops[i], out = [el('p', { class: 'lead' }, o.asks), el('p', {}, o.came)];
-  if (focus && focus.main === o.i) out.push(el('p', { class: 'badtext' }, unordered ? 'No order of the operations allows this one.' : `This is what ${focus.checker} found to be wrong.`));
-  else if (told.has(o.i)) out.push(el('p', { class: 'badtext' }, `What ${focus.checker} found is about this one, too.`));
-  if (D.order) for (const n of list(D.order.next)) if (n.i === o.i) out.push(el('p', {}, 'It cannot follow: ' + n.state + '.'));
+  if (focus && focus.main === o.i) out.push(el('p', { class: 'badtext' }, unordered ? 'No valid ordering includes this operation.' : `The ${focus.checker} checker flagged this operation.`));
+  else if (told.has(o.i)) out.push(el('p', { class: 'badtext' }, `This operation is also involved in the finding of the ${focus.checker} checker.`));
+  if (D.order) for (const n of list(D.order.next)) if (n.i === o.i) out.push(el('p', {}, 'This operation cannot come next: ' + n.state + '.'));
   const place = placedAt.get(o.i);
   out.push(pairs(['called', seconds(o.call)], ['returned', seconds(o.ret)], ['took', took(o.ret - o.call)], ['outcome', o.out], ['key', o.key],
-    ['index', o.at], ['asked', o.m >= 0 ? members[o.m] : ''], ['client', 'p' + o.p], ['error', o.error], ['in the order', place ? `${place.n} of ${D.order.of}` : '']));
+    ['index', o.at], ['member', o.m >= 0 ? members[o.m] : ''], ['client', 'p' + o.p], ['error', o.error], ['position in the ordering', place ? `${place.n} of ${D.order.of}` : '']));
   return out;
 }
 
 function faultDetails({ i }) {
   const f = faults[i], lasts = f.end > f.at;
   return [el('p', { class: 'lead' }, `${f.kind} #${f.id}`), el('p', {}, f.text),
-    pairs(['from', seconds(f.at)], ['until', lasts ? seconds(f.end) : ''], ['lasts', lasts ? took(f.end - f.at) : ''],
-      ['strikes', list(f.members).length ? f.members.map(m => members[m]).join(', ') : 'all members'],
+    pairs(['from', seconds(f.at)], ['until', lasts ? seconds(f.end) : ''], ['duration', lasts ? took(f.end - f.at) : ''],
+      ['affects', list(f.members).length ? f.members.map(m => members[m]).join(', ') : 'all members'],
       ['took effect', f.struck === 0 ? 'never' : f.struck === 1 ? 'once' : f.struck + ' times'])];
 }
 
 function messageDetails({ i }) {
   const f = messages[i];
   return [el('p', { class: 'lead' }, says(f)), pairs(['sent', seconds(f[SENT])], ['arrived', f[LATENCY] < 0 ? 'never' : seconds(f[SENT] + f[LATENCY])],
-    ['on its way', f[LATENCY] < 0 ? '' : took(f[LATENCY])], ['bytes', f[BYTES]], ['term', f[TERM] || ''],
+    ['latency', f[LATENCY] < 0 ? '' : took(f[LATENCY])], ['bytes', f[BYTES]], ['term', f[TERM] || ''],
     [is(f, 'AppendEntries') ? 'previous index' : 'last index', f[INDEX] || ''], ['entries', f[ENTRIES] || ''], ['commit index', f[COMMIT] || ''],
-    ['lost on the way', f[WHAT] & AGAIN ? 'yes, and sent again' : '']), ];
+    ['lost in transit', f[WHAT] & AGAIN ? 'yes, and retransmitted' : '']), ];
 }
 
 function roleDetails({ m, t }) {
   const s = stands(m, t);
-  return [el('p', { class: 'lead' }, `${members[m]} at ${seconds(t)}: ${s.role}${s.term ? ' of term ' + s.term : ''}`),
+  return [el('p', { class: 'lead' }, `${members[m]} at ${seconds(t)}: ${s.role}${s.term ? ' in term ' + s.term : ''}`),
     pairs(['since', s.since !== undefined ? seconds(s.since) : ''], ['applied', s.applied ? `log index ${s.applied.log}, X-Etcd-Index ${s.applied.store || 0}` : ''],
       ['commit index', s.commit ? s.commit.log : ''])];
 }

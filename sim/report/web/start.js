@@ -6,7 +6,7 @@ inputs();
 details();
 aim();
 $('failing').textContent = '✕ ' + (focus ? focus.checker : '');
-$('failing').setAttribute('aria-label', 'what was found');
+$('failing').setAttribute('aria-label', 'finding');
 if (focus && byIndex.has(focus.main)) {
   chosen = { what: 'op', i: byIndex.get(focus.main) };
   details();
