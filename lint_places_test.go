@@ -20,7 +20,7 @@ var onePlace = []struct {
 	{"draws a chart", regexp.MustCompile(`<svg`), "jepsen/figures/"},
 	{"prints a table", regexp.MustCompile(`"text/tabwriter"|\| ---`), "jepsen/figures/"},
 	{"is the frame of a program", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
-	{"makes a directory for an experiment", regexp.MustCompile(`not empty; name a new one`), "cmd/internal/experiment/"},
+	{"makes a directory for an experiment", regexp.MustCompile(`is not empty; specify an empty or new directory`), "cmd/internal/experiment/"},
 }
 
 // checkPlaces finds code of the tools that does what another folder is for.
@@ -45,7 +45,7 @@ func TestPlaces(t *testing.T) {
 	}
 	for _, planted := range []string{
 		`os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))`, `get(m.OpsURL + "/metrics")`, "b.WriteString(`<svg viewBox`)", `import "text/tabwriter"`,
-		`"| a | b |\n| --- | --- |\n"`, `ExitErrHandler: nil`, `errors.New("not empty; name a new one")`,
+		`"| a | b |\n| --- | --- |\n"`, `ExitErrHandler: nil`, `errors.New("is not empty; specify an empty or new directory")`,
 	} {
 		assert.Len(t, checkPlaces("jepsen/a/a.go", planted), 1, planted)
 		assert.Len(t, checkPlaces("cmd/holdfast-sim/a.go", planted), 1, planted)

@@ -132,6 +132,6 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 const destroyAgain = 300_000_000
 
 // noFaultsAfterWipe is the time without faults after a wipe. The other members must be running, to
-// tell the wiped member that they know it (see docs/recovery.md on members that cannot be told from
+// tell the wiped member that they know it (see docs/troubleshooting.md on members that cannot be told from
 // new ones).
 const noFaultsAfterWipe = 4_000_000_000

@@ -22,6 +22,6 @@ func (t *timeline) line(nanos int64, who, what, detail string) {
 
 func (t *timeline) head() {
 	if t.w != nil && t.err == nil {
-		_, t.err = fmt.Fprintf(t.w, "%12s  %-4s  %-10s  %s\n", "seconds", "who", "what", "detail")
+		_, t.err = fmt.Fprintf(t.w, "%12s  %-4s  %-10s  %s\n", "seconds", "node", "event", "detail")
 	}
 }

@@ -46,7 +46,7 @@ func TestBadUsage(t *testing.T) {
 	text := filepath.Join(dir, "text.wasm")
 	require.NoError(t, os.WriteFile(text, []byte("not a module"), 0o600))
 	for want, args := range map[string][]string{
-		"missing command":                         {},
+		"a command is missing":                    {},
 		`unknown command "play"`:                  {"play"},
 		"no-such-flag":                            {"run", "--no-such-flag"},
 		`seed: "0xyz" is not`:                     {"run", "--seed", "0xyz", "--module", wasm},

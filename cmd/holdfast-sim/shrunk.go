@@ -53,7 +53,7 @@ func proveShrinking(ctx context.Context, c *cli.Command, stdout, stderr io.Write
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", log, err)
 		}
-		word := "holds"
+		word := "ok"
 		if len(p.lacking) > 0 {
 			word = "failed: " + strings.Join(p.lacking, "; ")
 		} else {

@@ -112,7 +112,7 @@ func (v Verdict) String() string {
 	if v.Ratio == 0 {
 		return fmt.Sprintf("%s, %s: FAIL: %s", v.Axis, v.Curve, v.Wrong)
 	}
-	held := "holds"
+	held := "ok"
 	if v.Wrong != "" {
 		held = "FAIL: " + v.Wrong
 	}

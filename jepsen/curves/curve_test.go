@@ -52,7 +52,7 @@ func TestEvaluate(t *testing.T) {
 // The line has places, ratio, limit and verdict.
 func TestVerdictInWords(t *testing.T) {
 	c := Curve{Name: "put", Rule: Rule{From: 10_000, Most: 2}, Points: []Point{{X: 10_000, Cost: 50}, {X: 3_000_000, Cost: 75}}}
-	assert.Equal(t, "keys, put: cost at 3,000,000 is ×1.50 of that at 10,000, at most ×2.00: holds", c.Evaluate("keys").String())
+	assert.Equal(t, "keys, put: cost at 3,000,000 is ×1.50 the value at 10,000, limit ×2.00: ok", c.Evaluate("keys").String())
 	c.Points[1].Cost, c.Rule.PerX = 1e6, true
 	assert.Equal(t, "keys, put: cost per unit at 3,000,000 is ×66.67 the value at 10,000, limit ×2.00: FAIL: grows too quickly", c.Evaluate("keys").String())
 	assert.Equal(t, "keys, : FAIL: only 0 points from 0 onward, too few to measure growth", Curve{}.Evaluate("keys").String())

@@ -48,7 +48,7 @@ func TestWalk(t *testing.T) {
 		})
 	}
 	_, err := Walk(t.Context(), cfg, "time")
-	assert.EqualError(t, err, `curves: "time" is no axis: keys, connections, watches, values`)
+	assert.EqualError(t, err, `curves: unknown axis "time"; valid axes: keys, connections, watches, values`)
 }
 
 // A parker prints a line when its watches are open, keeps them, and closes them when its input
@@ -75,7 +75,7 @@ func TestPark(t *testing.T) {
 	assert.Eventually(t, func() bool { return parked() == 0 }, 10*time.Second, 10*time.Millisecond)
 
 	err = Park(t.Context(), m.OpsURL, 0, 1, strings.NewReader(""), io.Discard)
-	assert.ErrorContains(t, err, "refused: \"HTTP/1.1 404")
+	assert.ErrorContains(t, err, "rejected: \"HTTP/1.1 404")
 }
 
 // Each parker process gets its share, and the error of a failed one is returned.

@@ -39,7 +39,7 @@ func TestErr(t *testing.T) {
 		require.NoError(t, Report{c.r}.Write(&out))
 		if c.want == "" {
 			assert.NoError(t, err, c.name)
-			assert.Contains(t, out.String(), "holds", c.name)
+			assert.Contains(t, out.String(), " ok\n", c.name)
 			continue
 		}
 		require.ErrorIs(t, err, ErrBelow, c.name)

@@ -78,7 +78,7 @@ func (r Report) Write(w io.Writer) error {
 		if row.Follower {
 			members += ", follower"
 		}
-		verdict := "holds"
+		verdict := "ok"
 		if row.Err() != nil {
 			verdict = "BELOW"
 		}

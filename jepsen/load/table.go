@@ -11,7 +11,7 @@ import (
 // table has a row for each target.
 func (r Run) table() figures.Table {
 	t := figures.Table{Heads: []string{
-		"target", r.Counts + "/s", "least", "most", "p50", "p90", "p99", "p99.9", "max", "errors",
+		"target", r.Counts + "/s", "lowest", "highest", "p50", "p90", "p99", "p99.9", "max", "errors",
 		"CPU s", r.Counts + "/CPU s", "RSS MB",
 	}}
 	for _, target := range r.Targets {

@@ -48,7 +48,7 @@ func TestSaid(t *testing.T) {
 			assert.Contains(t, out.String(), "pg1 renewed the leader's lock 3 times, missed it 1 times; longest pause 16.5 s")
 			if c.lost {
 				require.ErrorIs(t, r.Err(), ErrLost)
-				assert.Contains(t, out.String(), "LOST  pg1 said at 2026-12-18 16:00:00,00")
+				assert.Contains(t, out.String(), "LOST  pg1 logged at 2026-12-18 16:00:00,00")
 				return
 			}
 			require.NoError(t, r.Err())

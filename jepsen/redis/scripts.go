@@ -15,7 +15,7 @@ type script struct {
 	run  func(ctx context.Context, n, first *node) error
 }
 
-// scripts are those of the field: see ../../docs/bootstrap-http.md.
+// scripts are those of the field: see ../../docs/redis-enterprise.md.
 var scripts = []script{{"Terraform", terraform}, {"Ansible", ansible}, {"start script", startScript}, {"command line", commandLine}, {"curl", curl}}
 
 const clusterName = "hold.example"

@@ -107,7 +107,7 @@ func (r *Report) Write(w io.Writer) error {
 			ratio = fmt.Sprintf("×%.2f", x)
 		}
 		if l.bound() != "—" {
-			verdict = "holds"
+			verdict = "ok"
 		}
 		if l.Err() != nil {
 			verdict = "FAILED"

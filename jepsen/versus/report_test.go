@@ -67,11 +67,11 @@ func TestTable(t *testing.T) {
 	}
 	assert.Equal(t, []string{
 		"          holdfast                     etcd 3.6                     ratio  at most",
-		"restart   0.500 s (0.250 to 4.000, 3)  2.000 s (1.000 to 3.000, 2)  ×0.25  ×0.80    holds",
+		"restart   0.500 s (0.250 to 4.000, 3)  2.000 s (1.000 to 3.000, 2)  ×0.25  ×0.80    ok",
 		"memory    800 MB (800 to 800, 1)       400 MB (400 to 400, 1)       ×2.00  ×0.75    FAILED",
 		"snapshot  not measured                 1.000 s (1.000 to 1.000, 1)  —      ×1.00    FAILED",
 		"size      1 MB (1 to 1, 1)             2 MB (2 to 2, 1)             ×0.50  —",
-		"back      2.0 ms (2.0 to 2.0, 1)       1.0 ms (1.0 to 1.0, 1)       ×2.00  +5 ms    holds",
+		"back      2.0 ms (2.0 to 2.0, 1)       1.0 ms (1.0 to 1.0, 1)       ×2.00  +5 ms    ok",
 		"still     2.000 s (2.000 to 2.000, 1)  not measured                 —      0.5 s    FAILED",
 	}, lines)
 }

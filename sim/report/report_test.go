@@ -30,7 +30,7 @@ func scene() *Source {
 		Members: []string{"m1", "m2", "m3"},
 		Acts: []sim.Act{
 			{At: 0, Who: "m1", What: "start", Detail: "incarnation 1"}, {At: 30 * ms, Who: "m2", What: "start", Detail: "incarnation 1"},
-			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"}, {At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 names"},
+			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"}, {At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 directory changes lost"},
 			{At: 2600 * ms, Who: "m3", What: "killed", Detail: "incarnation 1"}, {At: 2900 * ms, Who: "m3", What: "restart", Detail: "incarnation 2"},
 			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit in its log flips while it is down #5 for 1s"}, {At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
 			{At: 4000 * ms, Who: "all", What: "quiet", Detail: "phase two"},
