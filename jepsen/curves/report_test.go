@@ -40,7 +40,7 @@ func TestTable(t *testing.T) {
 
 2 cores, load average 1.00 before and 2.00 after 3s.
 
-- keys, put: cost at 10,000 is ×2.47 of that at 100, at most ×2.00: FAIL: grows too quickly
+- keys, put: cost at 10,000 is ×2.47 the value at 100, limit ×2.00: FAIL: grows too quickly
 - keys, start: FAIL: only 1 points from 0 onward, too few to measure growth
 
 `, b.String())

@@ -187,7 +187,9 @@ func (t *summarizer) acts() {
 		switch a.What {
 		case "killed":
 			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool { return b.What == "power-off" && b.Who == a.Who && b.At == a.At }) ||
-				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool { return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond) })
+				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool {
+					return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond)
+				})
 			if !dark {
 				t.add(a.At, "process", "%s is killed.", a.Who)
 			}
