@@ -26,7 +26,7 @@ func TestAgainstItself(t *testing.T) {
 		"300 keys: resident memory, loaded": memoryReadings, "300 keys:   anonymous memory": memoryReadings,
 		"300 keys:   heap at the next collection": memoryReadings,
 		"300 keys: resident memory, restarted":    1, "300 keys: restart to first write": 1,
-		"300 keys: snapshot, taken and saved": 1, "300 keys:   its size": 1,
+		"300 keys: snapshot, taken and saved": 1, "300 keys:   snapshot size": 1,
 	}
 	require.Len(t, report.Lines, len(want))
 	for _, l := range report.Lines {
