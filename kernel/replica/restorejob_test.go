@@ -31,7 +31,7 @@ func TestRestoreJobIsTakenOver(t *testing.T) {
 				return c.live[lead].Health().Members[other].State == MemberFailed
 			})
 			health := c.live[lead].Health()
-			require.Contains(t, health.Message(), "waits for member")
+			require.Contains(t, health.Message(), "is waiting for member")
 			require.Equal(t, c.peers[other].ID, owner())
 			c.start(other)
 			<-c.live[other].OwnRestoreJob()
