@@ -7,7 +7,7 @@ import (
 	"holdfast/kernel"
 )
 
-// The model of the quota follows docs/guarantees.md. It covers only keys and directories, so runs with users must not have a
+// The model of the quota follows docs/monitoring.md. It covers only keys and directories, so runs with users must not have a
 // small quota.
 
 // OverQuota reports whether the store rejected the operation because of its quota.

@@ -3,7 +3,7 @@
 //
 // # Promise
 //
-//   - Each state is seen from every node that runs, client agents included, with the cause that docs/health.md
+//   - Each state is seen from every node that runs, client agents included, with the cause that docs/monitoring.md
 //     names.
 //   - All places agree. A run fails if one of them does not within half a minute.
 package health
