@@ -298,7 +298,7 @@ func purityOf(t *testing.T, body string) []string {
 var topLevel = []string{
 	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
-	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go", "lint_links_test.go",
+	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go", "lint_links_test.go", "lint_messages_test.go",
 }
 
 // ignored are results of work, which version control ignores too.

@@ -4,9 +4,7 @@ package diskfault
 
 import (
 	"io"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -46,25 +44,5 @@ func TestRows(t *testing.T) {
 	}
 	for _, r := range results[len(rows):] {
 		assert.NotEmpty(t, r.Wrong, "planted: %s", r.Fault)
-	}
-}
-
-// section returns the text below a heading of docs/recovery.md.
-func section(t *testing.T, page, heading string) string {
-	_, after, found := strings.Cut(page, "# "+heading+"\n")
-	require.True(t, found, "docs/recovery.md has no section %q", heading)
-	text, _, _ := strings.Cut(after, "\n#")
-	return text
-}
-
-// The section of each row has the daemon's message.
-func TestWordsAreExplained(t *testing.T) {
-	page, err := os.ReadFile("../../docs/recovery.md")
-	require.NoError(t, err)
-	for _, r := range Rows() {
-		text := section(t, string(page), r.Section)
-		for _, w := range r.Words {
-			assert.Contains(t, text, w, "%s: section %q", r.Fault, r.Section)
-		}
 	}
 }

@@ -9,7 +9,7 @@
 //   - A row fails if the daemon does anything else, has another message or exit code, panics, or if
 //     an acknowledged write is missing once the disk works again. If damage makes it refuse to
 //     start it must also refuse the second time, and "holdfast wal verify" must find the damage.
-//   - Each row names the section of docs/recovery.md that explains the message.
+//   - Each row names the section of docs/troubleshooting.md that explains the message.
 //
 // Power cuts are tested by jepsen/powercut. After them a daemon must never refuse to start.
 package diskfault

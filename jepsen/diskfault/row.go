@@ -35,8 +35,7 @@ type Row struct {
 	Damage func(dataDir string) error
 	// Rules are disk faults during the first start. The next start has none.
 	Rules []faults.Rule
-	// Expect is the expected reaction. The daemon must also print the words that follow; each is in
-	// the section of docs/recovery.md.
+	// Expect is the expected reaction. The daemon must also print the words that follow.
 	Expect Outcome
 	Words  []string
 	// Verify has words of "holdfast wal verify" before the start; none if it must not find a fault.
@@ -44,7 +43,7 @@ type Row struct {
 	// Loses says which acknowledged writes may be missing, because the fault looks like the normal
 	// work of a disk; empty: none.
 	Loses string
-	// Section is the heading in docs/recovery.md that says what to do.
+	// Section is the heading in docs/troubleshooting.md that says what to do.
 	Section string
 }
 

@@ -8,21 +8,21 @@ import (
 	"holdfast/wal/faults"
 )
 
-// Headings of docs/recovery.md.
+// Headings of docs/troubleshooting.md.
 const (
-	couldNotBeWritten = "The log could not be written"
-	cannotStart       = "The disk fails during the start"
-	snapshotFailed    = "A snapshot could not be taken"
-	interrupted       = "An interrupted write: repaired, nothing to do"
-	logDamaged        = "The log is damaged"
-	logMissing        = "The log is missing"
-	voteDamaged       = "Term and vote are missing or damaged"
-	notNeeded         = "A snapshot is damaged, and not needed"
-	needed            = "A snapshot is damaged or missing, and needed"
-	idDamaged         = "The id is damaged or missing"
-	notTold           = "What cannot be told"
-	nothingToDo       = "Nothing to do"
-	raftMissing       = "The whole of `raft/` is missing"
+	couldNotBeWritten = "Full or failing disks"
+	cannotStart       = "Full or failing disks"
+	snapshotFailed    = "Full or failing disks"
+	interrupted       = "Automatically repaired damage"
+	logDamaged        = "Damaged data directories"
+	logMissing        = "Damaged data directories"
+	voteDamaged       = "Damaged data directories"
+	notNeeded         = "Automatically repaired damage"
+	needed            = "Damaged data directories"
+	idDamaged         = "Damaged identity file"
+	notTold           = "Undetectable damage"
+	nothingToDo       = "Automatically repaired damage"
+	raftMissing       = "Cluster formation and membership errors"
 )
 
 // spoken has the error messages of the operating system.

@@ -41,7 +41,7 @@ func WriteTable(w io.Writer, results []Result) error {
 		if r.Loses != "" {
 			does += ", " + r.Loses
 		}
-		t.Add(r.Fault, does, code(r.Said), r.Code, code(r.Verified), fmt.Sprintf("[%s](recovery.md#%s)", strings.ReplaceAll(r.Section, "`", ""), anchor(r.Section)))
+		t.Add(r.Fault, does, code(r.Said), r.Code, code(r.Verified), fmt.Sprintf("[%s](troubleshooting.md#%s)", strings.ReplaceAll(r.Section, "`", ""), anchor(r.Section)))
 	}
 	return t.WriteMarkdown(w)
 }

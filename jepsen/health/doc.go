@@ -3,7 +3,6 @@
 //
 // # Promise
 //
-//   - Each state is seen from every node that runs, client agents included, with the cause that docs/monitoring.md
-//     names.
+//   - Each state is seen from every node that runs, client agents included, with the expected cause.
 //   - All places agree. A run fails if one of them does not within half a minute.
 package health

@@ -63,14 +63,3 @@ func TestRun(t *testing.T) {
 	require.NoError(t, WriteTable(&table, results))
 	assert.Contains(t, table.String(), "| planted: the disk is lost | 1 | 10 | 9 |  |\n")
 }
-
-// docs/recovery.md has all expected messages.
-func TestWordsAreExplained(t *testing.T) {
-	page, err := os.ReadFile("../../docs/recovery.md")
-	require.NoError(t, err)
-	for _, words := range [][]string{otherCluster, foreign, otherMember, otherAddress, notStanding, forgotten, majorityLeft, inUse, leftBehind, recoveredBefore} {
-		for _, w := range words {
-			assert.Contains(t, string(page), w)
-		}
-	}
-}

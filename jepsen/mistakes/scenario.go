@@ -21,7 +21,7 @@ func Scenarios() []Scenario {
 	}
 }
 
-// Messages about a mistake and what to do about it. Each is in docs/recovery.md.
+// Messages about a mistake and what to do about it.
 var (
 	otherCluster = []string{"belongs to another cluster", "use the same values on all members"}
 	foreign      = []string{"belong to different clusters", "keep the members whose data you need, and add the others again"}
