@@ -17,9 +17,9 @@ func TestBodies(t *testing.T) {
 		`[]`:                                   "invalid request body: unexpected JSON array; send a JSON object",
 		`{"backup_id":3}`:                      "invalid request body: field backup_id has the wrong type (number); ",
 		`{"table_names":"a"}`:                  "invalid request body: field table_names has the wrong type (string); ",
-		`{`:                                    "body: unexpected end of JSON input; ",
-		"{\"backup_id\":\"\xff\"}":             "body: not UTF-8; ",
-		`{"backup_id":"a","format":"another"}`: `format \"another\": unknown`,
+		`{`:                                    "invalid request body: unexpected end of JSON input; ",
+		"{\"backup_id\":\"\xff\"}":             "invalid request body: not valid UTF-8; ",
+		`{"backup_id":"a","format":"another"}`: `unsupported format \"another\"`,
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetBodyString(body)
