@@ -96,49 +96,72 @@ func agentFlags() []cli.Flag {
 	flag := func(name, usage string) cli.Flag {
 		return &parsedFlag[bool]{Name: name, Usage: usage, Config: parseBool, Sources: sources(name), Local: true}
 	}
-	return slices.Concat([]cli.Flag{
-		&cli.StringFlag{
-			Name: "config", Usage: "read settings from this YAML `FILE`",
-			Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
-		},
-		&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
-		text("name", defaultName, "unique `NAME` of this node; with --server or --client, the default is its peer host"),
-		text("data-dir", defaultDataDir, "`DIRECTORY` that stores this node's data"),
-		text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
-		text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
-		text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
-		text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
-		text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
-		flag("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
-		text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
-		text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
-		text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
-		text("discovery", "", "etcd v2 discovery `URL` used to form a new cluster"),
-		text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
-		text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
-		flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
-		flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
-		flag("bootstrap", "create a single-member cluster; use on the first node only"),
-		number("bootstrap-expect", 0, "create the cluster once this `NUMBER` of nodes with this flag have discovered each other"),
-		text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
-		list("join", "comma-separated peer `ADDRESSES` to join at startup; exit if none responds"),
-		list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
-		text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
-		text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
-		list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
-		encryptFlag(text),
-		text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets, from \"holdfast keygen\" (default: generated in --data-dir)"),
-		text("socket-dir", "", "socket `DIRECTORY`, which must match the cluster's when joining through the bootstrap API"),
-		text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
-		text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
-		millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
-		millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` to wait for a heartbeat before starting an election"),
-		number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
-		number("history-events", kernel.DefaultHistoryEvents,
-			"number of `EVENTS` retained for watches; applies only to a new cluster"),
-		text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
-		flag("enable-pprof", "serve unauthenticated Go profiles at /debug/pprof/ on the operations port"),
-	}, tlsFlags(text, flag), peerTLSFlags(text, flag), scheduleFlags(text, number), logFlags(text))
+	return slices.Concat(
+		topic("General", []cli.Flag{
+			&cli.StringFlag{
+				Name: "config", Usage: "read settings from this YAML `FILE`",
+				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
+			},
+			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
+			text("name", defaultName, "unique `NAME` of this node; with --server or --client, the default is its peer host"),
+			text("data-dir", defaultDataDir, "`DIRECTORY` that stores this node's data"),
+		}),
+		topic("Networking", []cli.Flag{
+			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
+			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
+			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
+			text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
+			text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
+			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
+			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+		}),
+		topic("Clustering", []cli.Flag{
+			flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
+			number("bootstrap-expect", 0, "create the cluster once this `NUMBER` of nodes with this flag have discovered each other"),
+			list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
+			text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
+			flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
+			text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
+			text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
+		}),
+		topic("Client TLS", tlsFlags(text, flag)),
+		topic("Peer security", []cli.Flag{
+			encryptFlag(text),
+		}, peerTLSFlags(text, flag)),
+		topic("Storage", []cli.Flag{
+			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
+			number("history-events", kernel.DefaultHistoryEvents,
+				"number of `EVENTS` retained for watches; applies only to a new cluster"),
+			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
+			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets, from \"holdfast keygen\" (default: generated in --data-dir)"),
+		}),
+		topic("Backups", scheduleFlags(text, number), []cli.Flag{
+			list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
+		}),
+		topic("Logging and monitoring", logFlags(text), []cli.Flag{
+			flag("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
+			flag("enable-pprof", "serve unauthenticated Go profiles at /debug/pprof/ on the operations port"),
+		}),
+		topic("Raft timing", []cli.Flag{
+			millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
+			millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` to wait for a heartbeat before starting an election"),
+		}),
+		topic("etcd-style cluster formation", []cli.Flag{
+			text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
+			text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
+			text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
+			text("discovery", "", "etcd v2 discovery `URL` used to form a new cluster"),
+		}),
+		topic("Consul-style cluster formation", []cli.Flag{
+			flag("bootstrap", "create a single-member cluster; use on the first node only"),
+			list("join", "comma-separated peer `ADDRESSES` to join at startup; exit if none responds"),
+		}),
+		topic("Redis Enterprise bootstrap API", []cli.Flag{
+			text("socket-dir", "", "socket `DIRECTORY`, which must match the cluster's when joining through the bootstrap API"),
+			text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
+			text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
+		}),
+	)
 }
 
 // environmentName returns the environment variable of a flag.

@@ -15,7 +15,7 @@ import (
 
 func authCommand() *cli.Command {
 	return &cli.Command{
-		Name: "auth", Category: categoryCluster,
+		Name: "auth", Category: categoryAccess,
 		Usage: "manage authentication",
 		Commands: []*cli.Command{
 			{Name: "enable", Usage: "enable authentication; the root user must exist", Action: authAction(http.MethodPut)},

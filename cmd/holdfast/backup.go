@@ -34,8 +34,8 @@ const listTimeout = 5 * time.Minute
 
 func backupCommand() *cli.Command {
 	return &cli.Command{
-		Name: "backup", Category: categoryCluster,
-		Usage: "back up tables (top-level directories)",
+		Name: "backup", Category: categoryBackup,
+		Usage: "back up and restore individual tables (top-level directories)",
 		Commands: []*cli.Command{{
 			Name: "create", Usage: "back up all or selected tables", Action: backupCreate,
 			Description: "The first endpoint that responds writes the backup, so a file:// location refers to that\n" +
@@ -53,7 +53,7 @@ func backupCommand() *cli.Command {
 			Flags: []cli.Flag{locationFlag()},
 		}, {
 			Name: "status", Usage: "show a member's current or most recent backup", Action: backupStatus,
-		}},
+		}, restoreCommand()},
 	}
 }
 

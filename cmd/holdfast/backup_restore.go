@@ -20,7 +20,7 @@ func restoreCommand() *cli.Command {
 	location := locationFlag()
 	location.Required = false // --cancel has none
 	return &cli.Command{
-		Name: "restore", Category: categoryCluster, Action: restore,
+		Name: "restore", Action: restore,
 		Usage: "restore tables from a table backup",
 		Description: "The whole backup is verified first. Each table is then replaced atomically on all members.\n" +
 			"Watches are closed, and their clients must read the keys again. The exit code is 0 only if\n" +
@@ -39,6 +39,13 @@ func restoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "cancel", Usage: "cancel the running restore, leaving the remaining tables unchanged", Local: true},
 		},
 	}
+}
+
+// antflyRestoreCommand is "holdfast restore", Antfly's spelling of "holdfast backup restore".
+func antflyRestoreCommand() *cli.Command {
+	cmd := restoreCommand()
+	cmd.Category, cmd.Usage = categoryCompatibility, `Antfly-style spelling of "backup restore"`
+	return cmd
 }
 
 func restore(ctx context.Context, cmd *cli.Command) error {

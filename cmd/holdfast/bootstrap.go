@@ -45,8 +45,8 @@ func bootstrapCommand() *cli.Command {
 		}}
 	}
 	return &cli.Command{
-		Name: "bootstrap", Category: categoryCluster,
-		Usage: "form a cluster through the Redis Enterprise bootstrap API",
+		Name: "bootstrap", Category: categoryCompatibility,
+		Usage: "Redis Enterprise-style cluster formation; prefer \"agent --retry-join\"",
 		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
 			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{

@@ -150,7 +150,7 @@ func (l *commandLine) check() error {
 			return err
 		}
 	}
-	if l.flags["output"] == formatExtended && category != categoryKeys && category != categoryWatch {
+	if l.flags["output"] == formatExtended && !slices.Contains([]string{categoryKeys, categoryConditional, categoryWatch}, category) {
 		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == categoryLocal || category == categoryServer {

@@ -23,12 +23,6 @@ type (
 	parsedFlag[T any] = cli.FlagBase[T, parser[T], *parsedValue[T]]
 )
 
-// The library's help would print all names of a listFlag twice, which widens the whole table.
-func init() {
-	describe, repetition := cli.FlagStringer, regexp.MustCompile(` \[ -[^\t]* \]\t`)
-	cli.FlagStringer = func(f cli.Flag) string { return repetition.ReplaceAllString(describe(f), "\t") }
-}
-
 // parser returns the value of a flag after an occurrence with the given text.
 type parser[T any] func(text string, before T) (T, error)
 

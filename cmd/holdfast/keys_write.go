@@ -87,7 +87,7 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 
 func setCommand() *cli.Command {
 	return &cli.Command{
-		Name: "set", Category: categoryKeys,
+		Name: "set", Aliases: []string{"put"}, Category: categoryKeys,
 		Usage:     "set the value of a key",
 		ArgsUsage: "KEY [VALUE]",
 		Description: "If VALUE is omitted, it is read from standard input. VALUE may begin with a dash; if it\n" +
@@ -136,7 +136,7 @@ func addConditions(cmd *cli.Command, to url.Values, valueFlag, indexFlag string)
 
 func mkCommand() *cli.Command {
 	return &cli.Command{
-		Name: "mk", Category: categoryKeys,
+		Name: "mk", Category: categoryConditional,
 		Usage:     "create a key if it does not exist",
 		ArgsUsage: "KEY [VALUE]",
 		Flags: []cli.Flag{
@@ -161,7 +161,7 @@ func mkCommand() *cli.Command {
 
 func updateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "update", Category: categoryKeys,
+		Name: "update", Category: categoryConditional,
 		Usage:     "update an existing key",
 		ArgsUsage: "KEY [VALUE]",
 		Flags:     []cli.Flag{ttlFlag()},
@@ -181,7 +181,7 @@ func updateCommand() *cli.Command {
 // directory may exist or not.
 func dirCommand(name, text, prevExist string) *cli.Command {
 	return &cli.Command{
-		Name: name, Category: categoryKeys, Usage: text, ArgsUsage: "KEY",
+		Name: name, Category: categoryConditional, Usage: text, ArgsUsage: "KEY",
 		Flags: []cli.Flag{ttlFlag()},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")
@@ -212,7 +212,7 @@ func updatedirCommand() *cli.Command {
 
 func rmCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rm", Category: categoryKeys,
+		Name: "rm", Aliases: []string{"del"}, Category: categoryKeys,
 		Usage: "remove a key or a directory", ArgsUsage: "KEY",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},
@@ -239,7 +239,7 @@ func rmCommand() *cli.Command {
 
 func rmdirCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rmdir", Category: categoryKeys,
+		Name: "rmdir", Category: categoryConditional,
 		Usage: "remove an empty directory or a key", ArgsUsage: "KEY",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -41,15 +42,6 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return report(stderr, line, failure)
 }
 
-// Headings of the help text.
-const (
-	categoryServer  = "server"
-	categoryKeys    = "keys"
-	categoryWatch   = "watch"
-	categoryCluster = "cluster"
-	categoryLocal   = "tools"
-)
-
 func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:   "holdfast",
@@ -57,37 +49,20 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 		Reader: stdin, Writer: stdout, ErrWriter: stderr,
 		EnableShellCompletion: true,
 		Flags:                 clientFlags(),
-		Commands: append([]*cli.Command{
-			agentCommand(),
-			getCommand(), setCommand(), mkCommand(), updateCommand(), rmCommand(), lsCommand(), duCommand(),
-			mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
-			watchCommand(), execWatchCommand(),
-			memberCommand(), statusCommand(), quotaCommand(), clusterHealthCommand(), snapshotCommand(), backupCommand(), restoreCommand(), secretsCommand(), recoverCommand(), bootstrapCommand(),
-			userCommand(), roleCommand(), authCommand(), tokenCommand(),
-			walCommand(), certCommand(), versionCommand(), helpCommand(),
-		}, nodeCommands()...),
-	}
-}
-
-// helpCommand is "holdfast help [COMMAND...]". It replaces the library's help command, which
-// each subcommand would have too: "holdfast get help" could not read the key "help".
-func helpCommand() *cli.Command {
-	return &cli.Command{
-		Name: "help", Category: categoryLocal,
-		Usage: "show help for all commands or for one of them", ArgsUsage: "[COMMAND...]",
-		Action: func(_ context.Context, cmd *cli.Command) error {
-			target := cmd.Root()
-			for _, name := range cmd.Args().Slice() {
-				next := target.Command(name)
-				if next == nil {
-					return program.UnknownCommand(cmd, target, name)
-				}
-				target = next
-			}
-			if target == cmd.Root() {
-				return cli.ShowRootCommandHelp(target)
-			}
-			return target.Run(context.Background(), []string{target.Name, "--help"})
+		ConfigureShellCompletionCommand: func(cmd *cli.Command) {
+			cmd.Hidden, cmd.Category, cmd.Usage = false, categoryLocal, "print a completion script for bash, zsh, fish or pwsh"
 		},
+		Commands: slices.Concat([]*cli.Command{
+			agentCommand(),
+			setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
+			watchCommand(), execWatchCommand(),
+			mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
+			statusCommand(), memberCommand(), quotaCommand(),
+			snapshotCommand(), backupCommand(), recoverCommand(),
+			authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
+			certCommand(), clusterHealthCommand(),
+		}, nodeCommands(), []*cli.Command{
+			bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand(), helpCommand(),
+		}),
 	}
 }

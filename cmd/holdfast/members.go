@@ -22,7 +22,7 @@ func memberCommand() *cli.Command {
 		Name: "member", Category: categoryCluster,
 		Usage: "manage cluster members",
 		Commands: append([]*cli.Command{{
-			Name: "list", Usage: "list the members",
+			Name: "list", Aliases: []string{"ls"}, Usage: "list the members",
 			Action: memberList,
 		}}, memberChangeCommands()...),
 	}
@@ -69,7 +69,7 @@ var errUnhealthy = errors.New("no member is healthy")
 
 func clusterHealthCommand() *cli.Command {
 	return &cli.Command{
-		Name: "cluster-health", Category: categoryCluster,
+		Name: "cluster-health", Category: categoryCompatibility,
 		Usage: `etcdctl-style health check; prefer "status"`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "repeat every 10 seconds", Local: true},

@@ -27,23 +27,23 @@ import (
 // nodeCommands are Consul's commands about the nodes of a cluster, with its texts.
 func nodeCommands() []*cli.Command {
 	return []*cli.Command{{
-		Name: "join", Category: categoryCluster, ArgsUsage: "ADDRESS...", Action: join,
+		Name: "join", Category: categoryCompatibility, ArgsUsage: "ADDRESS...", Action: join,
 		Usage: `Consul-style join by peer address; prefer "agent --retry-join"`,
 	}, {
-		Name: "members", Category: categoryCluster, Action: listNodes,
+		Name: "members", Category: categoryCompatibility, Action: listNodes,
 		Usage: `Consul-style list of members and client agents; prefer "member list"`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "status", Value: ".*", Usage: "show only nodes whose status (alive, leaving, left, failed) matches `REGEXP`", Local: true},
 			&cli.BoolFlag{Name: "detailed", Usage: "show all tags", Local: true},
 		},
 	}, {
-		Name: "info", Category: categoryCluster, Action: info,
+		Name: "info", Category: categoryCompatibility, Action: info,
 		Usage: `Consul-style node and Raft statistics; prefer "status"`,
 	}, {
-		Name: "leave", Category: categoryCluster, Action: leave,
+		Name: "leave", Category: categoryCompatibility, Action: leave,
 		Usage: `Consul-style removal of this node; prefer "member remove"`,
 	}, {
-		Name: "force-leave", Category: categoryCluster, ArgsUsage: "NODE", Action: forceLeave,
+		Name: "force-leave", Category: categoryCompatibility, ArgsUsage: "NODE", Action: forceLeave,
 		Usage: `Consul-style removal of a failed node; prefer "member remove"`,
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}},
 	}, {

@@ -26,7 +26,7 @@ func recoverCommand() *cli.Command {
 		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: agentVariables(name), Local: true}
 	}
 	return &cli.Command{
-		Name: "recover", Category: categoryCluster,
+		Name: "recover", Category: categoryBackup,
 		Usage: "rebuild a cluster from one member after losing quorum",
 		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
 			"everything in that member's log. The other members cannot rejoin with their old data.\n" +

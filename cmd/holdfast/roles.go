@@ -23,7 +23,7 @@ func roleCommand() *cli.Command {
 		}
 	}
 	return &cli.Command{
-		Name: "role", Category: categoryCluster,
+		Name: "role", Category: categoryAccess,
 		Usage: "manage roles and their permissions",
 		Commands: []*cli.Command{
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},

@@ -26,7 +26,7 @@ import (
 
 func secretsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "secrets", Category: categoryCluster,
+		Name: "secrets", Category: categoryAccess,
 		Usage: "manage secrets referenced by the configuration",
 		Commands: []*cli.Command{
 			{Name: "list", Usage: "list secret names and sources", Action: listSecrets},

@@ -23,7 +23,7 @@ import (
 
 func snapshotCommand() *cli.Command {
 	return &cli.Command{
-		Name: "snapshot", Category: categoryCluster,
+		Name: "snapshot", Category: categoryBackup,
 		Usage: "back up and restore the entire store",
 		Commands: []*cli.Command{
 			{

@@ -17,7 +17,7 @@ import (
 
 func tokenCommand() *cli.Command {
 	return &cli.Command{
-		Name: "token", Category: categoryCluster,
+		Name: "token", Category: categoryAccess,
 		Usage: "manage API tokens",
 		Commands: []*cli.Command{
 			{

@@ -20,7 +20,7 @@ func userCommand() *cli.Command {
 		return []cli.Flag{&listFlag{Name: "roles", Config: parseList, Usage: "comma-separated `ROLES`", Local: true}}
 	}
 	return &cli.Command{
-		Name: "user", Category: categoryCluster,
+		Name: "user", Category: categoryAccess,
 		Usage: "manage users",
 		Commands: []*cli.Command{
 			{

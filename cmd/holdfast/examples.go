@@ -1,0 +1,113 @@
+package main
+
+import (
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/internal/program"
+)
+
+// examples maps a command to its example arguments. The first example also appears in docs/cli.md.
+var examples = map[string][]string{
+	"agent": {
+		"--data-dir /var/lib/holdfast",
+		"--config holdfast.yaml",
+		"--name n1 --server --bootstrap-expect 3 --retry-join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n" +
+			"  --listen-client-urls http://10.0.0.1:2379 --listen-peer-urls http://10.0.0.1:2380",
+	},
+	"set":                    {"/config/color blue", "/sessions/42 active --ttl 30s", "/config/color green --swap-with-value blue"},
+	"get":                    {"/config/color", "/config/color --quorum --json"},
+	"rm":                     {"/config/color", "/config --recursive"},
+	"ls":                     {"/config --recursive"},
+	"du":                     {"/config"},
+	"watch":                  {"/config --recursive --forever"},
+	"exec-watch":             {"/config/color -- printenv HOLDFAST_WATCH_VALUE"},
+	"mk":                     {"/locks/deploy host1 --ttl 10m", "/queue job1 --in-order"},
+	"update":                 {"/config/color red"},
+	"mkdir":                  {"/jobs"},
+	"setdir":                 {"/jobs"},
+	"updatedir":              {"/jobs --ttl 1h"},
+	"rmdir":                  {"/jobs"},
+	"status":                 {"", "--wait --timeout 2m"},
+	"member list":            {""},
+	"member add":             {"n4 http://10.0.0.4:2380"},
+	"member remove":          {"n3"},
+	"member update":          {"n3 http://10.0.0.5:2380"},
+	"member promote":         {"n4"},
+	"member transfer-leader": {"n2"},
+	"quota get":              {""},
+	"quota set":              {"4GiB"},
+	"snapshot save":          {"store.snap", "s3://backups/holdfast/store.snap"},
+	"snapshot restore":       {"store.snap", "store.snap --data-dir /var/lib/holdfast"},
+	"snapshot list":          {"s3://backups/holdfast"},
+	"snapshot inspect":       {"store.snap"},
+	"backup create":          {"--backup-id monday --location s3://backups/tables"},
+	"backup list":            {"--location s3://backups/tables"},
+	"backup status":          {""},
+	"backup restore":         {"--backup-id monday --location s3://backups/tables"},
+	"recover":                {"--data-dir /var/lib/holdfast"},
+	"auth enable":            {""},
+	"auth disable":           {"--username root"},
+	"auth status":            {""},
+	"user add":               {"alice"},
+	"user get":               {"alice"},
+	"user list":              {""},
+	"user remove":            {"alice"},
+	"user grant":             {"alice --roles app"},
+	"user revoke":            {"alice --roles app"},
+	"user passwd":            {"alice", "root --data-dir /var/lib/holdfast"},
+	"role add":               {"app"},
+	"role get":               {"app"},
+	"role list":              {""},
+	"role remove":            {"app"},
+	"role grant":             {"app --path '/app/*' --readwrite"},
+	"role revoke":            {"app --path '/app/*' --write"},
+	"token create":           {"--role app --ttl 30d"},
+	"token list":             {""},
+	"token revoke":           {`"$TOKEN"`},
+	"secrets list":           {""},
+	"secrets set":            {"aws.secret_access_key"},
+	"secrets delete":         {"aws.secret_access_key"},
+	"secrets rotate":         {""},
+	"cert init":              {""},
+	"cert issue":             {"n1 10.0.0.1 localhost", "alice"},
+	"cert renew":             {"n1"},
+	"cert revoke":            {"alice"},
+	"keygen":                 {""},
+	"wal inspect":            {"/var/lib/holdfast"},
+	"wal verify":             {"/var/lib/holdfast"},
+	"version":                {""},
+	"help":                   {"member add"},
+	"completion bash":        {""},
+	"completion zsh":         {""},
+	"completion fish":        {""},
+	"completion pwsh":        {""},
+	"cluster-health":         {""},
+	"join":                   {"10.0.0.1"},
+	"members":                {"--status failed"},
+	"info":                   {""},
+	"leave":                  {""},
+	"force-leave":            {"n3"},
+	"bootstrap status":       {""},
+	"bootstrap create":       {"--cluster-name prod --username admin"},
+	"bootstrap join":         {"--node 10.0.0.1:2380 --username admin"},
+	"bootstrap recover":      {"--file /srv/store.snap --username admin"},
+	"bootstrap validate":     {"join --node 10.0.0.1:2380 --username admin"},
+	"restore":                {"--backup-id monday --location s3://backups/tables"},
+}
+
+// examplesOf returns the example command lines of a command. A command with subcommands shows the first example of its
+// first few subcommands.
+func examplesOf(cmd *cli.Command) (lines []string) {
+	for _, args := range examples[program.CommandName(cmd)] {
+		lines = append(lines, strings.TrimSpace(cmd.FullName()+" "+args))
+	}
+	const shown = 3
+	for _, sub := range cmd.VisibleCommands() {
+		if own := examplesOf(sub); len(own) > 0 && len(lines) < shown {
+			lines = append(lines, own[0])
+		}
+	}
+	return lines
+}

@@ -1,0 +1,188 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/internal/program"
+)
+
+// Command categories, which are the headings in the help. They also determine which global flags a command accepts; see
+// commandLine.check.
+const (
+	categoryServer        = "Running a node"
+	categoryKeys          = "Keys"
+	categoryWatch         = "Watches"
+	categoryConditional   = "Conditional writes and directories"
+	categoryCluster       = "Cluster"
+	categoryBackup        = "Backup and recovery"
+	categoryAccess        = "Access control and secrets"
+	categoryLocal         = "Tools"
+	categoryCompatibility = "Compatibility commands"
+)
+
+// categories lists the command categories in the order in which they are shown.
+var categories = []string{
+	categoryServer, categoryKeys, categoryWatch, categoryConditional, categoryCluster, categoryBackup, categoryAccess,
+	categoryLocal, categoryCompatibility,
+}
+
+// helpWidth is the column at which flag descriptions are wrapped.
+const helpWidth = 100
+
+// The library's templates sort categories alphabetically, do not wrap long lines, and have no section for examples.
+func init() {
+	cli.HelpPrinter = func(w io.Writer, _ string, cmd any) { _, _ = io.WriteString(w, helpText(cmd.(*cli.Command))) }
+}
+
+// helpCommand is "holdfast help [COMMAND...]". It replaces the library's help command, which
+// each subcommand would have too: "holdfast get help" could not read the key "help".
+func helpCommand() *cli.Command {
+	return &cli.Command{
+		Name: "help", Category: categoryLocal,
+		Usage: "show help for a command", ArgsUsage: "[COMMAND...]",
+		Action: func(_ context.Context, cmd *cli.Command) error {
+			target := cmd.Root()
+			for _, name := range cmd.Args().Slice() {
+				next := target.Command(name)
+				if next == nil {
+					return program.UnknownCommand(cmd, target, name)
+				}
+				target = next
+			}
+			return write(cmd.Root().Writer, []byte(helpText(target)))
+		},
+	}
+}
+
+// topic assigns flags to a heading in the help and in docs/configuration.md.
+func topic(name string, lists ...[]cli.Flag) []cli.Flag {
+	flags := slices.Concat(lists...)
+	for _, f := range flags {
+		f.(cli.CategorizableFlag).SetCategory(name)
+	}
+	return flags
+}
+
+// helpText returns the help of a command.
+func helpText(cmd *cli.Command) string {
+	var text strings.Builder
+	section := func(heading string, lines ...string) {
+		if body := strings.Join(lines, "\n"); body != "" {
+			fmt.Fprintf(&text, "\n%s:\n  %s\n", heading, strings.ReplaceAll(body, "\n", "\n  "))
+		}
+	}
+	fmt.Fprintf(&text, "%s - %s\n", cmd.FullName(), cmd.Usage)
+	section("Usage", synopsis(cmd))
+	section("Aliases", strings.Join(cmd.Aliases, ", "))
+	if cmd.Description != "" {
+		fmt.Fprintf(&text, "\n%s\n", strings.TrimSpace(cmd.Description))
+	}
+	section("Examples", examplesOf(cmd)...)
+	for _, category := range append([]string{""}, categories...) {
+		var lines []string
+		for _, sub := range cmd.VisibleCommands() {
+			if sub.Category == category {
+				lines = append(lines, fmt.Sprintf("%-16s %s", strings.Join(sub.Names(), ", "), sub.Usage))
+			}
+		}
+		section(cmp.Or(category, "Commands"), lines...)
+	}
+	isRoot, heading := cmd == cmd.Root(), "Options"
+	if isRoot {
+		heading = "Global options"
+	}
+	for _, group := range flagGroups(cmd) {
+		var lines []string
+		for _, f := range group {
+			description := f.description
+			for _, variable := range f.variables {
+				description += " [$" + variable + "]"
+			}
+			lines = append(lines, f.syntax, wrap(description, "    ", helpWidth-2))
+		}
+		section(cmp.Or(group[0].topic, heading), lines...)
+	}
+	if len(cmd.VisibleCommands()) > 0 {
+		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
+	} else if lineage := cmd.Lineage(); !slices.Contains([]string{categoryServer, categoryLocal}, lineage[len(lineage)-2].Category) {
+		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
+	}
+	return text.String()
+}
+
+// synopsis returns the syntax of a command.
+func synopsis(cmd *cli.Command) string {
+	if len(cmd.VisibleCommands()) > 0 {
+		return cmd.FullName() + " COMMAND [options]"
+	}
+	return strings.TrimSpace(cmd.FullName() + " [options] " + cmd.ArgsUsage)
+}
+
+// flagHelp is the documentation of a flag.
+type flagHelp struct {
+	topic       string
+	syntax      string // such as "--output, -o FORMAT"
+	description string // including the default
+	variables   []string
+}
+
+// placeholderSyntax matches the name of a flag's value in its usage text.
+var placeholderSyntax = regexp.MustCompile("`(.*?)`")
+
+// flagGroups returns the documentation of a command's own flags, with one group for each topic.
+func flagGroups(cmd *cli.Command) (groups [][]flagHelp) {
+	for _, f := range cmd.Flags {
+		if f.Names()[0] == "help" {
+			continue
+		}
+		h := describeFlag(f)
+		if len(groups) == 0 || groups[len(groups)-1][0].topic != h.topic {
+			groups = append(groups, nil)
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], h)
+	}
+	return groups
+}
+
+func describeFlag(f cli.Flag) flagHelp {
+	doc := f.(cli.DocGenerationFlag)
+	var names []string
+	for _, name := range f.Names() {
+		names = append(names, strings.Repeat("-", min(len(name), 2))+name)
+	}
+	h := flagHelp{
+		topic: f.(cli.CategorizableFlag).GetCategory(), syntax: strings.Join(names, ", "),
+		description: strings.ReplaceAll(doc.GetUsage(), "`", ""), variables: doc.GetEnvVars(),
+	}
+	if match := placeholderSyntax.FindStringSubmatch(doc.GetUsage()); match != nil {
+		h.syntax += " " + match[1]
+	}
+	switch value := strings.Trim(cmp.Or(doc.GetDefaultText(), doc.GetValue()), `"`); {
+	case f.(cli.RequiredFlag).IsRequired():
+		h.description += " (required)"
+	case doc.TakesValue() && value != "" && value != "0":
+		h.description += " (default: " + value + ")"
+	}
+	return h
+}
+
+// wrap breaks text into indented lines that fit in width columns.
+func wrap(text, indent string, width int) string {
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, indent+word)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
