@@ -103,7 +103,7 @@ func agentFlags() []cli.Flag {
 				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 			},
 			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
-			text("name", defaultName, "unique `NAME` of this node; with --server or --client, the default is its peer host"),
+			text("name", defaultName, "unique `NAME` of this node; if unset, --server and --client nodes use their peer host"),
 			text("data-dir", defaultDataDir, "`DIRECTORY` that stores this node's data"),
 		}),
 		topic("Networking", []cli.Flag{

@@ -168,7 +168,7 @@ func TestKeys(t *testing.T) {
 	a.knows(same.addr, func(n cluster.Node) bool { return n.Name == "b" })
 	other, none := start(t, cluster.Node{Name: "c"}, key(2)), start(t, cluster.Node{Name: "d"}, nil)
 	for _, pair := range [][2]*peer{{other, a}, {none, a}, {a, none}} {
-		require.ErrorContains(t, joins(pair[0], pair[1]), "start both with the same --encrypt KEY")
+		require.ErrorContains(t, joins(pair[0], pair[1]), "start both nodes with the same --encrypt key")
 		pair[1].logged("start all nodes with the same --encrypt key")
 	}
 	require.Len(t, a.Nodes(), 2)
@@ -190,7 +190,7 @@ func TestChangeOfKeys(t *testing.T) {
 		}
 		last = p
 	}
-	require.ErrorContains(t, joins(start(t, cluster.Node{Name: "old"}), last), "--encrypt KEY")
+	require.ErrorContains(t, joins(start(t, cluster.Node{Name: "old"}), last), "the same --encrypt key")
 }
 
 // A node that does not answer is named with the cause.

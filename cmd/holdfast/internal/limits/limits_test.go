@@ -27,11 +27,11 @@ func TestFor(t *testing.T) {
 		{20_000, unknown, Limits{httpd.DefaultMaxConns, 576, 256 << 20, 0}, ""},
 		{4096, unknown, Limits{3264, 576, 256 << 20, 0}, ""},
 		{1024, unknown, Limits{512, 256, 256 << 20, 0}, "limits: client connections are limited to 512: the open file limit is 1024 (ulimit -n); additional clients receive status 503 unless the limit is raised"},
-		{256, unknown, Limits{64, 64, 256 << 20, 0}, "64 client connections"},
-		{64, unknown, Limits{16, 16, 256 << 20, 0}, "16 client connections"},
-		{0, 0, Limits{1, 1, 8 << 20, 0}, "1 client connections"},
+		{256, unknown, Limits{64, 64, 256 << 20, 0}, "limited to 64:"},
+		{64, unknown, Limits{16, 16, 256 << 20, 0}, "limited to 16:"},
+		{0, 0, Limits{1, 1, 8 << 20, 0}, "limited to 1:"},
 		{20_000, 1 << 30, Limits{4096, 576, 128 << 20, 256 << 20}, ""},
-		{unknown, 64 << 20, Limits{256, 576, 8 << 20, 16 << 20}, "limits: client connections are limited to 256: the cgroup or ulimit memory limit is 64 MiB; raise"},
+		{unknown, 64 << 20, Limits{256, 576, 8 << 20, 16 << 20}, "limits: client connections are limited to 256: the cgroup or ulimit memory limit is 64 MiB; additional"},
 	} {
 		process := Process{row.files, row.memory}
 		got := For(process)
