@@ -93,7 +93,7 @@ func TestExpand(t *testing.T) {
 		assert.Equal(t, want, got)
 	}
 	for text, want := range map[string]string{
-		"hidden ${secret:a.key": `has no "}"`, "hidden ${secret:}": "invalid secret name", "hidden ${secret:a b}": "invalid secret name",
+		"hidden ${secret:a.key": `is missing the closing "}"`, "hidden ${secret:}": "invalid secret name", "hidden ${secret:a b}": "invalid secret name",
 		"hidden ${secret:none}": "environment variable NONE is not set",
 	} {
 		got, err := k.Expand(text)
