@@ -315,6 +315,11 @@ func TestProxiedToMemberWithoutLineage(t *testing.T) {
 func TestProxiedManagementNeedsLeader(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
+	// A member counts as catching up until the leader has confirmed its first read, which needs a quorum.
+	require.Eventually(t, func() bool {
+		_, err := c.members[1].Replica().Local()
+		return err == nil
+	}, 20*time.Second, time.Millisecond)
 	c.stop(2)
 	c.stop(3)
 	got, body := c.ask(1, "GET", "/v2/auth/tokens", "")
