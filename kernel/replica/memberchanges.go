@@ -199,6 +199,8 @@ func (r *Replica) changeConfiguration(rf *raftInstance, step configurationStep, 
 		return rf.await(rf.RemoveServer(s.ID, current.index, timeout))
 	case step.kind == stepDemote:
 		return rf.await(rf.DemoteVoter(s.ID, current.index, timeout))
+	case step.kind == stepAddress:
+		defer r.transport.ChangingAddress(s)()
 	}
 	if step.kind == stepPromote || s.Suffrage == raft.Voter {
 		return rf.await(rf.AddVoter(s.ID, s.Address, current.index, timeout))

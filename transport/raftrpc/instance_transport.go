@@ -118,7 +118,18 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 	if err != nil {
 		err = it.delayAppend(id, target, args, resp, err)
 	}
+	if s := it.t.moving.Load(); err == nil && s != nil && s.ID == id && s.Address != target {
+		return fmt.Errorf("raftrpc: append to %s at %s: its address is changing to %s", id, target, s.Address)
+	}
 	return err
+}
+
+// ChangingAddress reports appends to the previous address of a peer as failed until done is called. Call it around a
+// configuration change that gives the peer a new address. raft v1.8.0 reads its record of the peer without a lock after a
+// successful append, which would race with that change. It retries a failed append. Calls must not overlap.
+func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
+	t.moving.Store(&peer)
+	return func() { t.moving.Store(nil) }
 }
 
 // checkTerm stops the requests of a deposed leader. raft v1.8.0 does not wait for its replication to end. So that may

@@ -28,8 +28,9 @@ type Transport struct {
 	peerStats    peerTable
 	suppressor   heartbeatSuppressor
 	progress     progressTable
-	inboundBytes atomic.Int64 // request payloads in memory, of all inbound connections
-	installing   atomic.Int32 // snapshots that raft takes over
+	inboundBytes atomic.Int64                // request payloads in memory, of all inbound connections
+	installing   atomic.Int32                // snapshots that raft takes over
+	moving       atomic.Pointer[raft.Server] // see ChangingAddress
 
 	mu      sync.Mutex
 	closed  bool
