@@ -35,6 +35,14 @@ type TLSConfig struct {
 // silent client keeps nobody else waiting. Until then Write fails.
 func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{nw, cfg} }
 
+// WithServerName returns a context with which a TLS network checks the server's certificate against name instead of the
+// dialed host. Use it to dial an address to which name resolves.
+func WithServerName(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, serverNameKey{}, name)
+}
+
+type serverNameKey struct{}
+
 type tlsNetwork struct {
 	under Network
 	cfg   TLSConfig
@@ -60,6 +68,9 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	cfg := n.cfg.Client().Clone()
+	if name, ok := ctx.Value(serverNameKey{}).(string); ok {
+		cfg.ServerName = name
+	}
 	if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {
 		cfg.ServerName, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones
 	}

@@ -69,6 +69,10 @@ func (a *Agent) loadRetained(dirs []string) error {
 		if err != nil {
 			return err
 		}
+		a.formerPeers = nil
+		for _, s := range m.Servers {
+			a.formerPeers = append(a.formerPeers, s.Addr)
+		}
 		if m.State.Access().Enabled {
 			a.retained = m.State.Access()
 			return nil

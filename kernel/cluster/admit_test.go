@@ -262,6 +262,15 @@ func TestAgentCertificate(t *testing.T) {
 	b := c.start("b", with(certs.User, Server))
 	require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))
 	b.votes(2)
+
+	// A certificate may list the name in the join list instead of the address to which that name resolves.
+	alias := c.start("10.0.0.9", func(cfg *Config) { cfg.Name = "alias"; with(certs.Member, Server)(cfg) })
+	byName := c.start("byname", func(cfg *Config) {
+		with(certs.Member, Server)(cfg)
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
+	})
+	require.Error(t, byName.query(t.Context(), []string{"other:2380"}).unknown)
+	require.Equal(t, alias.memberID(), byName.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 }
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.

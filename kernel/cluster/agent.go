@@ -27,6 +27,10 @@ type Agent struct {
 	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
 	retained        *kernel.Access
 	retainedLineage kernel.Lineage
+	// hasData is set if an idle server holds data from a cluster. formerPeers has the addresses of the members with retainedLineage.
+	hasData     bool
+	formerPeers []string
+	network     namedNetwork // wraps the network of the caller's Config
 	// former is the ID under which an idle server was added at another address before it ever voted, or 0.
 	former    uint64
 	contacts  contacts
@@ -80,6 +84,7 @@ func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
 		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}},
 	}
+	a.network.Network, a.cfg.Network = cfg.Network, &a.network
 	a.view.Store(&clusterView{})
 	a.background, a.stop = context.WithCancel(context.Background())
 	if err := a.start(ctx); err != nil {
@@ -154,13 +159,13 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, locked.Close())
 	}
-	hasData := restart || len(kept) > 0
-	if a.cfg.Bootstrap && !hasData {
+	a.hasData = restart || len(kept) > 0
+	if a.cfg.Bootstrap && !a.hasData {
 		if a.cfg.Bootstrap, err = a.mayBootstrap(ctx); err != nil {
 			return errors.Join(err, locked.Close())
 		}
 	}
-	if a.cfg.Bootstrap && !hasData {
+	if a.cfg.Bootstrap && !a.hasData {
 		a.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
 		first, err := a.firstIdentity()
 		if err != nil {
@@ -178,7 +183,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if err := a.loadRetained(kept); err != nil {
 		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere", err)
 	}
-	if hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
+	if a.hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
 		a.ignoreBootstrap(kept[0])
 	}
 	if a.lock = locked[0]; len(locked) > 1 {

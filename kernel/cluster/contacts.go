@@ -59,6 +59,12 @@ func (c *contacts) leadTo(cluster uint64) bool {
 	return c.viaAgent || slices.Contains(slices.Collect(maps.Values(c.clusters)), cluster)
 }
 
+func (c *contacts) hasAgent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.viaAgent
+}
+
 func (c *contacts) addAgent() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +81,9 @@ func (a *Agent) lookup(ctx context.Context, entry string) (addrs []string, err e
 	host, port, _ := net.SplitHostPort(entry)
 	ips, err := a.cfg.LookupHost(ctx, host)
 	for _, ip := range ips {
-		addrs = append(addrs, net.JoinHostPort(ip, port))
+		if addrs = append(addrs, net.JoinHostPort(ip, port)); ip != host {
+			a.network.resolved(net.JoinHostPort(ip, port), host)
+		}
 	}
 	return addrs, err
 }
@@ -137,8 +145,10 @@ func (a *Agent) query(ctx context.Context, entries []string, more ...string) *ro
 			}
 		}
 		for _, addr := range group {
-			if r.failed[addr] != nil && (len(families) == 0 || families[strings.HasPrefix(addr, "[")]) {
-				silent[addr] = r.failed[addr]
+			err, v6 := r.failed[addr], strings.HasPrefix(addr, "[")
+			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[") // if it is down, count one family
+			if err != nil && (families[v6] || len(families) == 0 && !twice) {
+				silent[addr] = err
 			}
 		}
 	}
@@ -159,6 +169,17 @@ func (a *Agent) query(ctx context.Context, entries []string, more ...string) *ro
 		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list", r.unknown)
 	}
 	return r
+}
+
+// checkNoData returns an error if a server that responded holds data from a cluster that it has left. The rest of that cluster
+// may only be down.
+func (r *round) checkNoData() error {
+	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
+		if s := r.found[addr]; s.HasData {
+			return fmt.Errorf("%s has data from an earlier cluster; start a member of that cluster, run 'holdfast recover' on that data, or delete it", s.label())
+		}
+	}
+	return nil
 }
 
 // namedCluster returns a named node of the cluster that most of the named nodes report, preferably a member, or nil if
@@ -221,10 +242,9 @@ func (a *Agent) acceptIntroduction(q *request) error {
 		return err
 	}
 	switch {
-	case q.Cluster == 0:
 	case !q.Direct && (a.JoinsAtStart() || a.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
 		return ErrNotJoined
-	case !a.follows(q.Cluster, q.Lineage):
+	case q.Cluster != 0 && !a.follows(q.Cluster, q.Lineage):
 		return fmt.Errorf("%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server", a.cfg.Name, q.PeerAddr)
 	}
 	a.contacts.add(q.PeerAddr, q.Cluster)

@@ -112,10 +112,11 @@ func (a *Agent) mayBootstrap(ctx context.Context) (bool, error) {
 			a.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
 			return false, nil
 		}
-		if r.unknown == nil {
+		err := cmp.Or(r.unknown, r.checkNoData())
+		if err == nil {
 			return true, nil
 		}
-		a.logWait(r.unknown)
+		a.logWait(err)
 	}
 	return false, ctx.Err()
 }
@@ -141,6 +142,9 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	expect := a.cfg.BootstrapExpect
 	if id := cmp.Or(a.view.Load().cluster, a.contacts.anyCluster()); id != 0 {
 		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists", id)
+	}
+	if err := r.checkNoData(); err != nil {
+		return nil, err
 	}
 	candidates, names := map[uint64]acceptor{}, map[string]bool{a.cfg.Name: true}
 	for _, s := range r.found {

@@ -227,3 +227,59 @@ func TestBootstrapChecksJoinList(t *testing.T) {
 	b.votes(2)
 	b.logs("--bootstrap is ignored")
 }
+
+// New servers do not create a cluster next to a server that has left one, whose last member may only be down.
+func TestExpectWaitsForLeftServer(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	require.NoError(t, b.Leave(t.Context()))
+	b.end()
+	a.end()
+	list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+	c.start("b", expecting(2, "b:2380")) // its list leads nowhere, so it uses the members in its log
+	d, e := c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...))
+	d.logs("has data from an earlier cluster")
+	e.logs("has data from an earlier cluster")
+	c.start("a", nil).votes(4)
+}
+
+// A server with a join list does not follow a server that lists it, and that later enters an unrelated cluster.
+func TestListedServerKeepsItsOwnList(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	d, b := c.start("d", expecting(2, "d:2380")), c.start("b", nil)
+	_, err := b.contact(t.Context(), false, "d:2380")
+	require.NoError(t, err)
+	c.first("a")
+	b.joins("a")
+	require.ErrorIs(t, d.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+}
+
+// A client agent with a join list takes its cluster neither from gossip nor from a tie.
+func TestAgentChoosesByJoinList(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a := c.first("a")
+	c.first("x")
+	c.start("idle", nil)
+	for name, list := range map[string][]string{"tie": {"a:2380", "x:2380"}, "early": {"idle:2380"}} {
+		web := c.start(name, func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, list })
+		web.contacted.Store(true)
+		c.memoryGossip.forge(name+":2380", a.Self())
+		require.False(t, web.refreshServers(t.Context(), nil), name)
+		require.Empty(t, web.ServerURLs(), name)
+	}
+}
+
+// A name with an IPv4 and an IPv6 address is one server.
+func TestDualStackNameCountsOnce(t *testing.T) {
+	t.Parallel()
+	a := newServers(t).start("a", func(cfg *Config) {
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
+	})
+	r := a.query(t.Context(), []string{"down:2380"})
+	require.NoError(t, r.unknown)
+	require.Equal(t, 1, r.down)
+}

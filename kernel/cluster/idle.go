@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
 
@@ -111,13 +112,18 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 		a.contacts.add(v.Addr, 0)
 	}
 	contacts := a.contacts.addrs()
-	r := a.query(ctx, entries, slices.Concat(contacts, a.suggested(a.gossip.Nodes()))...)
+	var former []string
+	if a.JoinsAtStart() { // without a join list, a server that has left waits for an operator
+		former = a.formerPeers
+	}
+	r := a.query(ctx, entries, slices.Concat(contacts, former, a.suggested(a.gossip.Nodes()))...)
 	named, err := r.namedCluster()
 	if err != nil {
 		return nil, err
 	}
 	trusted := func(s *status) bool {
-		return s.Found == own.cluster() || !unverified && slices.Contains(r.named, s.dialed)
+		return s.Found == own.cluster() || former != nil && s.Lineage == a.retainedLineage && s.Lineage != kernel.Lineage{} ||
+			!unverified && slices.Contains(r.named, s.dialed)
 	}
 	var hints []string
 	for addr, s := range r.found {

@@ -155,7 +155,7 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 	if err := checkMerge([]Node{ours}, []Node{s.Node}); err != nil {
 		return fmt.Errorf("join %s: %w", s.dialed, err)
 	}
-	if direct && self.idle() {
+	if direct && self.Cluster == 0 {
 		a.contacts.add(s.dialed, s.Found)
 	}
 	if introduce && s.idle() {
@@ -237,7 +237,7 @@ func (a *Agent) joinAtStart(ctx context.Context) error {
 		return nil
 	}
 	_, err := a.contact(ctx, false, a.cfg.Join...)
-	if err != nil && a.Member() != nil && !errors.Is(err, ErrTwoClusters) {
+	if err != nil && a.Member() != nil {
 		a.warnf("--join: %v; retrying", err)
 		return nil
 	}
@@ -256,7 +256,11 @@ func (a *Agent) keepJoined(ctx context.Context) {
 		wg.Go(func() { a.reconnect(ctx, lost) })
 		m := a.Member()
 		if a.JoinsAtStart() && (!complete || !a.contacted.Load()) {
-			_, err := a.contact(ctx, false, a.joinList()...)
+			entries := a.joinList()
+			if a.cfg.Mode == Client && a.view.Load().cluster == 0 {
+				entries = append(entries, a.contacts.addrs()...)
+			}
+			_, err := a.contact(ctx, false, entries...)
 			// A member that is down or starts later needs no action.
 			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
 				reason = err.Error()

@@ -72,6 +72,7 @@ type status struct {
 	// must not be added. Starting is set once it has an identity.
 	Replaces, Former uint64
 	Waits, Starting  bool
+	HasData          bool     // an idle server holds data from a cluster
 	Acceptor         acceptor `json:",omitzero"`
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
 	Auth, Ready, Leader bool
@@ -283,6 +284,7 @@ func (a *Agent) status() *status {
 	s := &status{Starting: a.found.Load(), Node: a.describe(), Gossip: a.cfg.StartGossip != nil, Former: a.former}
 	if s.Found, s.FoundLineage = s.Cluster, s.Lineage; s.Cluster == 0 {
 		v := a.view.Load()
+		s.HasData = a.hasData
 		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.ownAcceptor()
 	}
 	a.mu.Lock()

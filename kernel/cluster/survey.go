@@ -95,8 +95,13 @@ func (a *Agent) exclusively(ctx context.Context, f func() error) error {
 func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = a.exclusively(ctx, func() error {
 		v, gossiped := *a.view.Load(), a.gossip.Nodes()
-		if joined != nil && joined.Cluster != 0 {
+		switch {
+		case joined != nil && joined.Cluster != 0:
 			v = v.with(joined)
+		case joined != nil && v.cluster == 0: // it is not a member either
+			v.cluster, v.lineage, v.members, v.auth = joined.Found, joined.FoundLineage, joined.Members, true
+		case v.cluster == 0 && a.JoinsAtStart() && !a.contacts.hasAgent():
+			return nil // only the named nodes determine the cluster: see chooseCluster
 		}
 		running, leaderless := map[uint64]*status{}, map[uint64]bool{}
 		ask := func(addrs []string) {
@@ -121,7 +126,7 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 		if len(running) == len(leaderless) { // a server that is cut off may not know the current members
 			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
 		}
-		if len(running) == len(leaderless) && (v.cluster != 0 || !a.JoinsAtStart() || a.contacted.Load()) {
+		if len(running) == len(leaderless) {
 			ask(a.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
