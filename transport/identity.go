@@ -57,11 +57,11 @@ func (id ClusterIdentity) Check(peer ClusterIdentity, proto Proto) error {
 // foreignError returns the error for a peer of another cluster. It contains both identities.
 func (id ClusterIdentity) foreignError(peer ClusterIdentity) error {
 	var none [16]byte
-	err := fmt.Errorf("%w: the peer has %v, this member has %v", ErrForeign, peer, id)
 	if peer.Cluster == id.Cluster && (peer.Lineage == none || id.Lineage == none) {
-		return fmt.Errorf("%w (%w)", err, ErrNoLineage)
+		// The text of ErrForeign is omitted (%.0w), because the members probably belong to the same cluster.
+		return fmt.Errorf("%.0w%w, which is normal while it initializes: the peer has %v, this member has %v", ErrForeign, ErrNoLineage, peer, id)
 	}
-	return err
+	return fmt.Errorf("%w: the peer has %v, this member has %v", ErrForeign, peer, id)
 }
 
 const identityBytes = 24

@@ -39,6 +39,9 @@ func TestIdentityCheck(t *testing.T) {
 				require.Equal(t, served, err == nil, "%v: %v", proto, err)
 				require.Equal(t, !served, errors.Is(err, ErrForeign))
 				require.Equal(t, !served && tt.name == "a new member to an old one", errors.Is(err, ErrNoLineage))
+				if errors.Is(err, ErrNoLineage) {
+					require.NotContains(t, err.Error(), ErrForeign.Error())
+				}
 			}
 		})
 	}

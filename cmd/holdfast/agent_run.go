@@ -117,7 +117,7 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	waiting := func(a *cluster.Agent) {
 		service.waiting.Store(a)
 		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
-		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) {
+		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) && !a.JoinsAtStart() {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
 	}

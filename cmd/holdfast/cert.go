@@ -177,7 +177,8 @@ func revokeAction(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return fmt.Errorf("cert revoke: %w", err)
 	}
-	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n", revoked, list)
+	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n"+
+		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/tls.md\n", revoked, list)
 	return nil
 }
 

@@ -73,6 +73,10 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 	added, raw, err := c.AddMember(ctx, urls)
+	if refusal := (*client.StoreError)(nil); errors.As(err, &refusal) && strings.Contains(refusal.Message, "peerURL exists") {
+		return fail("member add", refusal.Endpoint, err,
+			`a member already uses this address; if its data is lost, remove it first with "holdfast member remove"`)
+	}
 	if err != nil {
 		return failChange(cmd, c, err)
 	}
@@ -94,6 +98,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 			}
 		}
 	}
+	// The note goes to standard error, because scripts evaluate standard output.
+	defer fmt.Fprintln(cmd.Root().ErrWriter, "If the new node runs with --server, ignore these settings and start it with its usual configuration.")
 	return write(cmd.Root().Writer, fmt.Appendf(nil, `Added member named %s with ID %s to cluster
 
 HOLDFAST_NAME="%s"

@@ -121,7 +121,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		return printJSON(cmd.Root().Writer, meta)
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new single-member cluster.\n"+
-		"Start it with: holdfast agent --data-dir %[1]s\n"+
+		"Start the node with its usual configuration and this data directory.\n"+
 		"Add other members with empty directories. Restoring on another machine would create a separate cluster.\n", dir))
 }
 
@@ -138,9 +138,9 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 	if lost == "" {
 		return nil
 	}
-	question := fmt.Sprintf("The store at %s has %s. Replace everything with the %d keys in %s?", present.Endpoint, lost, keys, file)
+	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?", present.Endpoint, lost, keys, file)
 	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
-		return fmt.Errorf("snapshot restore: the store at %s has %s: %w", present.Endpoint, lost, err)
+		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", present.Endpoint, lost, err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 // say what it has.
 func describeContents(c *kernel.Contents) string {
 	if c == nil {
-		return "unknown contents (the node runs an older version)"
+		return "its contents are unknown because the node runs an older version"
 	}
 	var parts []string
 	for _, part := range []struct {
@@ -157,7 +157,7 @@ func describeContents(c *kernel.Contents) string {
 		name  string
 	}{{c.Nodes, "keys and directories"}, {c.Secrets, "secrets"}, {c.Access, "users, roles and tokens"}} {
 		if part.count > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", part.count, part.name))
+			parts = append(parts, fmt.Sprintf("%s: %d", part.name, part.count))
 		}
 	}
 	return strings.Join(parts, "; ")

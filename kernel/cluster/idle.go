@@ -41,7 +41,11 @@ var errNoMember = errors.New("no cluster member is reachable")
 func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
 	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.toldAlone {
 		t.toldAlone = true
-		a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.peerAddr())
+		if a.JoinsAtStart() {
+			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.joinList(), ", "))
+		} else {
+			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.peerAddr())
+		}
 	}
 	a.mu.Lock()
 	through, credential := a.entry.Through, a.entry.Credential

@@ -30,7 +30,7 @@ func (m *Member) hasMoved(known string) bool {
 		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.PeerURL)
 		return false
 	}
-	m.logf("peer URL: changed from %s to %s by --initial-advertise-peer-urls; notifying the cluster", known, m.cfg.PeerURL)
+	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.PeerURL)
 	return true
 }
 

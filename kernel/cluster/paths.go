@@ -191,7 +191,9 @@ func checkLinks(dir string) error {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
 	}
 	for _, path := range []string{to, linkTarget(filepath.Join(dir, tmpDir))} {
-		if err := makeDir(path); err != nil {
+		if err := makeDir(path); errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)
+		} else if err != nil {
 			return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 	}

@@ -2,9 +2,15 @@ package replica
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
 )
+
+// PlaceholderAddr is the address of a member that was restored offline, until it starts and publishes its own.
+const PlaceholderAddr = "127.0.0.1:2380"
 
 // Votes reports whether this member has applied a configuration in which it is a voter.
 func (r *Replica) Votes() bool {
@@ -36,8 +42,8 @@ func (r *Replica) CheckVoter(h *Health) error {
 	return nil
 }
 
-// confirmMembers waits on the leader until all members vote, have responded to a new request, and have what is committed
-// now. After an election timeout it returns what is missing.
+// confirmMembers waits on the leader until all members vote, have published their names and addresses, have responded to a
+// new request, and have what is committed now. After an election timeout it returns what is missing.
 func (r *Replica) confirmMembers() (missing []string) {
 	rf := r.currentRaft()
 	term, commit, responded := rf.CurrentTerm(), rf.CommitIndex(), r.pollVoters()
@@ -48,12 +54,17 @@ func (r *Replica) confirmMembers() (missing []string) {
 			return false
 		}
 		missing = nil
+		table, _, _ := r.Cluster()
 		for _, m := range r.members() {
 			switch p := r.transport.Progress(serverID(m.ID)); {
 			case r.MemberRemoved(m.ID):
 				missing = append(missing, m.label()+" is being removed")
 			case !m.Voter || !current.votes(m.ID):
 				missing = append(missing, m.label()+" is not a voter yet")
+			case slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && k.Name == "" && len(k.ClientURLs) == 0 }):
+				missing = append(missing, m.label()+" has not published its name yet")
+			case m.ID == r.cfg.ID && m.Addr == PlaceholderAddr && m.Addr != r.cfg.Addr:
+				missing = append(missing, m.label()+" has not published its address yet")
 			case m.ID == r.cfg.ID:
 			case !responded(serverID(m.ID)) || p.Term != term:
 				missing = append(missing, m.label()+" did not respond to the latest heartbeat")

@@ -211,6 +211,8 @@ func TestForgedLogLines(t *testing.T) {
 	for _, text := range []string{cluster.ErrTwoClusters.Error(), "UDP probes failed", "\n[ERR] memberlist: failed to receive: decrypt"} {
 		_, _ = fmt.Fprintf(&f, "[WARN] memberlist: Got ping for unexpected node %s from=10.1.2.3:1\n", text)
 	}
+	f.noUDP = true // nor does a lost packet, if packets use peer connections
+	_, _ = fmt.Fprintln(&f, "[WARN] memberlist: Was able to connect to a over TCP but UDP probes failed")
 }
 
 func invented(i int, meta string) *memberlist.Node {

@@ -58,7 +58,7 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	mc.ProtocolVersion = protocolVersion
 	mc.TCPTimeout = joinTime
 	mc.EnableCompression = false // see filter.go
-	mc.Logger = log.New(&logFilter{logf: cfg.Logf}, "", 0)
+	mc.Logger = log.New(&logFilter{logf: cfg.Logf, noUDP: o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0)}, "", 0)
 	var list *memberlist.Memberlist
 	if err = useKeys(mc, o.Keys); err == nil {
 		list, err = memberlist.Create(mc)

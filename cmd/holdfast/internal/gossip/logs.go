@@ -9,6 +9,8 @@ import (
 // reach a node that is down.
 type logFilter struct {
 	logf func(format string, args ...any)
+	// noUDP is set if packets use peer connections, so that a lost packet says nothing about UDP.
+	noUDP bool
 }
 
 // unreadable matches memberlist's lines about a message that it could not open, and captures the cause and the
@@ -20,7 +22,7 @@ func (f *logFilter) Write(line []byte) (int, error) {
 	text := string(line)
 	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
 		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key", match[2])
-	} else if strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
+	} else if !f.noUDP && strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
 		f.logf("a node is reachable over TCP but not UDP; allow both protocols on the peer port")
 	}
 	return len(line), nil
