@@ -29,7 +29,7 @@ var (
 )
 
 // placeholderAddr is the peer address of a recovered member whose address is unknown. Its next start corrects it.
-const placeholderAddr = "127.0.0.1:" + defaultPeerPort
+const placeholderAddr = replica.PlaceholderAddr
 
 // Recovery makes a cluster of one from the data directory of a stopped member. It is for a cluster whose
 // majority is lost for good.

@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-// PlaceholderAddr is the address of a member that was restored offline, until it starts and publishes its own.
+// PlaceholderAddr is the address of a member that was restored or recovered offline, until it starts and publishes its own.
 const PlaceholderAddr = "127.0.0.1:2380"
 
 // Votes reports whether this member has applied a configuration in which it is a voter.
@@ -61,7 +61,7 @@ func (r *Replica) confirmMembers() (missing []string) {
 				missing = append(missing, m.label()+" is being removed")
 			case !m.Voter || !current.votes(m.ID):
 				missing = append(missing, m.label()+" is not a voter yet")
-			case slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && k.Name == "" && len(k.ClientURLs) == 0 }):
+			case m.Name == "" && !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
 				missing = append(missing, m.label()+" has not published its name yet")
 			case m.ID == r.cfg.ID && m.Addr == PlaceholderAddr && m.Addr != r.cfg.Addr:
 				missing = append(missing, m.label()+" has not published its address yet")
