@@ -160,14 +160,11 @@ func TestLearnerIsNotReady(t *testing.T) {
 		publish("http://c:1")
 		c.eventually("promoted", learner.Votes)
 		require.ErrorContains(t, learner.CheckVoter(&h), "has not been replicated to all voters")
-		require.Contains(t, strings.Join(r.confirmMembers(), "; "), "has not published its name yet")
-		for _, other := range []*Replica{r, c.live[(leader+2)%3]} {
-			command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: other.cfg.ID, Name: "n", ClientURLs: []string{"http://c:2"}}})
-			require.NoError(t, err)
-			c.propose(r, command)
-		}
 		h = learner.FreshHealth()
 		require.True(t, h.Confirmed)
 		require.NoError(t, learner.CheckVoter(&h))
+
+		publish() // neither a name nor client URLs, like a founding member that has just started
+		require.Contains(t, strings.Join(r.confirmMembers(), "; "), "has not published its name yet")
 	})
 }
