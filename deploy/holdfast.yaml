@@ -17,7 +17,7 @@ bootstrap-expect: 3
 retry-join: [10.0.0.1, 10.0.0.2, 10.0.0.3]
 
 # This machine's addresses. To listen on 0.0.0.0, also set advertise-client-urls and
-# initial-advertise-peer-urls. The ops port serves metrics and health checks without authentication.
+# initial-advertise-peer-urls. The operations port serves metrics and health checks without authentication.
 listen-client-urls: https://10.0.0.1:2379
 listen-peer-urls: https://10.0.0.1:2380
 listen-ops-urls: http://10.0.0.1:4200
@@ -44,7 +44,7 @@ snapshot-retain: 24
 #peer-crl-file: /etc/holdfast/ca.crl
 
 # Maximum size of the store. It applies only when the cluster is created; to change it later,
-# run "holdfast quota set". Each member needs eight times this much memory.
+# run "holdfast quota set". Each member needs memory equal to eight times the quota.
 #quota-backend-bytes: 2GiB
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.
