@@ -52,7 +52,7 @@ func (l *Log) store(entries []*raft.Log) error {
 	l.mu.RUnlock()
 	first := entries[0].Index
 	if first < next || first > next && !empty {
-		return fmt.Errorf("store entry %d, next is %d: %w", first, next, ErrGap)
+		return fmt.Errorf("store entry %d: expected index %d: %w", first, next, ErrGap)
 	}
 	if first > next {
 		if err := l.reset(first); err != nil {

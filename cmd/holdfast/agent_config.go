@@ -144,7 +144,7 @@ func (r *settingsReader) environment() (ours, etcds []setting) {
 		case value == "" || kubernetesVariables.MatchString(entry):
 		case prefix == ourPrefix && slices.Contains(client, name):
 			if slices.Contains(sharedWithEtcd, name) && !r.cmd.IsSet(name) {
-				r.notes = append(r.notes, fmt.Sprintf("%s is only for client commands; the agent reads %s", variable, agentVariable(name)))
+				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s", variable, agentVariable(name)))
 			}
 		case prefix == ourPrefix && slices.Contains(etcdOnly, name):
 			ours = append(ours, setting{name, value, fromEnvironment, variable})

@@ -38,7 +38,7 @@ func bootstrapCommand() *cli.Command {
 		text("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
 	}
 	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "require a rack ID on every node", Local: true}
-	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "allow a different rack than the replaced node's", Local: true}
+	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "allow the replacement node to be in a different rack", Local: true}
 	action := func(verb, usage, about string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: verb, Usage: usage, Description: about, Flags: slices.Concat(flags, common), Action: func(ctx context.Context, cmd *cli.Command) error {
 			return bootstrapNode(ctx, cmd, verb)
@@ -55,7 +55,7 @@ func bootstrapCommand() *cli.Command {
 			action("join", "add a node to a cluster", "", name, node, uid, override),
 			action("recover", "create a cluster from a snapshot", "The other nodes then join with their previous --uid.", name, file, uid),
 			{
-				Name: "validate", Usage: "check an action without applying it", ArgsUsage: "create|join|recover",
+				Name: "validate", Usage: "validate an action without applying it", ArgsUsage: "create|join|recover",
 				Flags:  slices.Concat([]cli.Flag{name, node, file, uid, rackAware, override}, common),
 				Action: validateBootstrap,
 			},

@@ -42,7 +42,7 @@ var etcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-outp
 // etcdRejected are etcd's flags without which the node would be less safe, or in another cluster, than the operator
 // intends. With an empty value, false or neutral they have no effect in etcd either.
 var etcdRejected = map[string]struct{ reason, neutral string }{
-	"force-new-cluster":            {reason: "members cannot be dropped at startup; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR"},
+	"force-new-cluster":            {reason: "forcing a new cluster at startup is not supported; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR"},
 	"wal-dir":                      {reason: "the log is always stored in --data-dir; put the data directory on the dedicated disk"},
 	"proxy":                        {reason: "proxy mode is not supported; start a client agent with --client and --retry-join"},
 	"discovery-srv":                {reason: "DNS SRV discovery is not supported; use --initial-cluster, or --server with --retry-join HOST"},
@@ -52,8 +52,8 @@ var etcdRejected = map[string]struct{ reason, neutral string }{
 	"listen-client-http-urls":      {reason: "all client ports serve HTTP; add these URLs to --listen-client-urls"},
 	"client-cert-allowed-hostname": {reason: "host names in client certificates are not checked; use a dedicated CA, or --client-cert-auth with users"},
 	"peer-cert-allowed-hostname":   {reason: "member certificates cannot be restricted by host name; use --peer-cert-allowed-cn or a dedicated CA"},
-	"peer-client-cert-file":        {reason: "a member has one peer certificate; use --peer-cert-file with both the server and the client usage"},
-	"peer-client-key-file":         {reason: "a member has one peer certificate; use --peer-key-file"},
+	"peer-client-cert-file":        {reason: "separate peer client certificates are not supported; use --peer-cert-file with a certificate for both server and client authentication"},
+	"peer-client-key-file":         {reason: "separate peer client keys are not supported; use --peer-key-file"},
 	"tls-max-version":              {reason: "TLS 1.3 cannot be disabled; remove the setting", neutral: "TLS1.3"},
 }
 

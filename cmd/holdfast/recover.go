@@ -93,7 +93,7 @@ func describeRecovery(r *cluster.Recovery, dir string) []byte {
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
 	if r.Left {
-		text.WriteString("This node had left its cluster, so it is missing later writes. It will get a new member ID.\n")
+		text.WriteString("This node left its cluster and does not have the writes committed since then. It will get a new member ID.\n")
 	}
 	fmt.Fprintf(&text, "store: %d keys at index %d\n", r.Keys, r.Index)
 	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)

@@ -50,7 +50,7 @@ func (p *optionParser) scheduleOptions(o *agentOptions) schedule.Config {
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
 	if o.Mode == cluster.Client {
-		p.fail(flag, "a client agent has no data", "set this flag on the members")
+		p.fail(flag, "a client agent does not store data", "set this flag on the members")
 	}
 	return c
 }

@@ -35,7 +35,7 @@ func statusCommand() *cli.Command {
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
 			"it succeeds only when every member is a voter, has caught up, and has responded since the command started.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "wait", Usage: "wait until every member is a caught-up, responsive voter"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until every member is a voter, is reachable and has caught up"},
 		},
 	}
 }

@@ -206,7 +206,7 @@ func (r *round) namedCluster() (*status, error) {
 
 // ErrNotJoined is the error of [GossipConfig.Check] for nodes of a cluster that an idle server was not joined to. It also occurs
 // briefly while a cluster forms.
-var ErrNotJoined = errors.New("this server was not asked to join that cluster")
+var ErrNotJoined = errors.New("this server is not configured to join that cluster")
 
 // checkGossip implements [GossipConfig.Check].
 func (a *Agent) checkGossip(ours, theirs []Node) error {

@@ -191,7 +191,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
 	if votes > len(voters)/2 {
-		return fmt.Errorf("%s: %w: the running members (%s) and this member are %d of %d voters; start this member normally, or stop the others first to recover without them",
+		return fmt.Errorf("%s: %w: the running members (%s) and this member make up %d of %d voters; start this member normally, or stop the others first to recover without them",
 			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters))
 	}
 	return nil

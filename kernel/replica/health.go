@@ -178,7 +178,7 @@ func (r *Replica) findHealth(fresh bool) Health {
 	switch voters := h.Voters(); {
 	case h.State != "":
 	case voters == 1:
-		h.add(Healthy, "the only voter is up")
+		h.add(Healthy, "the only voter is healthy")
 	default:
 		h.add(Healthy, "all %d voters are reachable and up to date", voters)
 	}

@@ -49,7 +49,7 @@ func (r *Replica) noteMembers(k *kernel.State) error {
 		return nil
 	}
 	if err := r.cfg.SaveHadLog(ids); err != nil {
-		return fmt.Errorf("record which members have a log: %w", err)
+		return fmt.Errorf("save the list of initialized members: %w", err)
 	}
 	h.members.Store(&ids)
 	return nil

@@ -25,7 +25,7 @@ func (r *Replica) bootstrap() error {
 	}
 	exists, err := raft.HasExistingState(r.log, r.stable, r.snapshots)
 	if err != nil {
-		return fmt.Errorf("bootstrap: look for existing state: %w", err)
+		return fmt.Errorf("bootstrap: check for existing state: %w", err)
 	}
 	if !exists {
 		err = raft.BootstrapCluster(r.raftConfig(nil), r.log, r.stable, r.snapshots, r.transport.Raft(), first)

@@ -107,7 +107,7 @@ func (r *Replica) proposeStep(ctx context.Context, c *kernel.Command) error {
 			if !unknown || c.Op == kernel.OpStage {
 				return err
 			}
-			return fmt.Errorf("restore: %w: the caller lost its permission before the retry", ErrUnknown)
+			return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
 		}
 		unknown = unknown || errors.Is(err, ErrUnknown)
 		if errors.Is(err, ErrStopped) || errors.Is(err, ErrUnreadable) || ctx.Err() != nil || !r.pause(restoreRetryPause) {

@@ -228,7 +228,7 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	switch name := peer.Subject.CommonName; {
 	case o.AllowedName != "" && name != o.AllowedName:
-		return fmt.Errorf("the certificate is for %q, but only %q is allowed", name, o.AllowedName)
+		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed", name, o.AllowedName)
 	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication", name)
 	}

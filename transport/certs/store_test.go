@@ -111,7 +111,7 @@ func TestForeignCertificates(t *testing.T) {
 		{"no certificate", port, anonymous, "client didn't provide a certificate", "certificate required"},
 		{"wrong authority", port, with(foreign, same), "certificate signed by unknown authority", "unknown certificate authority"},
 		{"revoked", port, with(mallory, same), "revoked", "bad certificate"},
-		{"another name", named, with(client, same), `the certificate is for "client", but only "n2" is allowed`, "bad certificate"},
+		{"another name", named, with(client, same), `the certificate was issued to "client", but only "n2" is allowed`, "bad certificate"},
 		{"a user", port, with(user, same), "", ""},
 		{"a member among members", members, with(client, same), "", ""},
 		{"a user among members", members, with(user, same), `the certificate for "user" is valid only for client authentication`, "bad certificate"},

@@ -70,7 +70,7 @@ func (d *decoder) byte(field string) byte {
 func (d *decoder) bool(field string) bool {
 	v := d.byte(field)
 	if v > 1 {
-		d.fail("%s: flag is %d", field, v)
+		d.fail("%s: invalid boolean value %d", field, v)
 	}
 	return v == 1
 }
@@ -80,7 +80,7 @@ func (d *decoder) bool(field string) bool {
 func (d *decoder) bytes(field string, limit int) []byte {
 	n := d.uvarint(field)
 	if n > uint64(limit) || n > uint64(len(d.b)) {
-		d.fail("%s: length %d, at most %d allowed and %d left", field, n, limit, len(d.b))
+		d.fail("%s: invalid length %d (limit %d, %d bytes remaining)", field, n, limit, len(d.b))
 		return nil
 	}
 	if n == 0 {

@@ -104,7 +104,7 @@ func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
 			d.fail("entry %d follows entry %d", l.Index, index)
 			return nil
 		case l.Term < term || l.Term > r.Term:
-			d.fail("entry %d: term %d after term %d, from a leader of term %d", l.Index, l.Term, term, r.Term)
+			d.fail("entry %d: term %d is not between the previous entry's term %d and the leader's term %d", l.Index, l.Term, term, r.Term)
 			return nil
 		}
 		index, term = l.Index, l.Term
@@ -134,7 +134,7 @@ func (d *decoder) entry(l *raft.Log) {
 			d.err = checkConfiguration(l.Data)
 		}
 	default: // raft panics when it commits an entry of unknown type
-		d.fail("entry %d: type %d", l.Index, l.Type)
+		d.fail("entry %d: invalid type %d", l.Index, l.Type)
 	}
 }
 

@@ -144,9 +144,9 @@ func TestAppendRequestsRefused(t *testing.T) {
 		{"gap between entries", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 13 }), "entry 13 follows entry 11"},
 		{"same entry twice", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 11 }), "entry 11 follows entry 11"},
 		{"index wraps", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = math.MaxUint64; r.Entries[0].Index = 0 }), "entry 0 follows"},
-		{"term falls", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 4 }), "term 4 after term 5"},
-		{"term below the previous", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Term = 4 }), "term 4 after term 5"},
-		{"term above the leader's", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 6 }), "from a leader of term 5"},
+		{"term falls", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 4 }), "term 4 is not between the previous entry's term 5"},
+		{"term below the previous", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Term = 4 }), "term 4 is not between the previous entry's term 5"},
+		{"term above the leader's", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 6 }), "and the leader's term 5"},
 		{"type unknown", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Type = 6 }), "type 6"},
 		{"type deprecated", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Type = raft.LogAddPeerDeprecated }), "type 2"},
 		{"membership raft would panic on", change(func(r *raft.AppendEntriesRequest) {

@@ -109,7 +109,7 @@ func (it *instanceTransport) sendToRaft(rpc raft.RPC, timer *lazyTimer) error {
 // (for an old term, or if this server's log is not that long) and raft's own.
 func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
 	if req.LeaderCommitIndex > matchIndex(req) {
-		return fmt.Errorf("raftrpc: handle locally: commit index %d, verified up to %d: %w; send the entry's own index and term as the previous ones",
+		return fmt.Errorf("raftrpc: handle locally: commit index %d, verified up to %d: %w; use the committed entry's index and term as PrevLogEntry and PrevLogTerm",
 			req.LeaderCommitIndex, matchIndex(req), ErrUnverifiedCommit)
 	}
 	it := t.current.Load()

@@ -92,7 +92,7 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 		if sent == size {
 			var beyond [1]byte
 			if got, _ := io.ReadFull(data, beyond[:]); got > 0 {
-				return fmt.Errorf("more than the %d bytes declared: %w", size, ErrSnapshotBody)
+				return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
 			}
 		}
 		if err := finishFrame(buf, 0); err != nil {

@@ -64,7 +64,7 @@ func (t *Transport) serve(c net.Conn) {
 
 // errCloseConn closes a connection after its last answer. It wraps io.EOF, because this is no fault
 // of the peer.
-var errCloseConn = fmt.Errorf("connection closes after this response: %w", io.EOF)
+var errCloseConn = fmt.Errorf("the connection will be closed after this response: %w", io.EOF)
 
 // serveRequest reads, handles and answers one request. After an error the connection is closed. The
 // error io.EOF means that the connection ended properly.
@@ -74,7 +74,7 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 	f, err := t.readRequest(rc, func(n int) error {
 		if t.inboundBytes.Add(int64(n)) > maxInboundBytes {
 			t.inboundBytes.Add(-int64(n))
-			return fmt.Errorf("inbound requests hold %d bytes: %w", maxInboundBytes, ErrTooLarge)
+			return fmt.Errorf("pending inbound requests are using %d bytes: %w", maxInboundBytes, ErrTooLarge)
 		}
 		reserved += n
 		return nil
