@@ -22,7 +22,7 @@ func TestCalledWrongly(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, program.ExitUsage, "a command is missing"},
+		{nil, program.ExitUsage, "no command specified"},
 		{[]string{"stps"}, program.ExitUsage, `unknown command "stps" (did you mean stops?)`},
 		{[]string{"stops", "--stop", "1"}, program.ExitUsage, "did you mean --stops?"},
 		{[]string{"stops", "--stops", "ten"}, program.ExitUsage, "ten"},

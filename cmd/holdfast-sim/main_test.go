@@ -46,7 +46,7 @@ func TestBadUsage(t *testing.T) {
 	text := filepath.Join(dir, "text.wasm")
 	require.NoError(t, os.WriteFile(text, []byte("not a module"), 0o600))
 	for want, args := range map[string][]string{
-		"a command is missing":                    {},
+		"no command specified":                    {},
 		`unknown command "play"`:                  {"play"},
 		"no-such-flag":                            {"run", "--no-such-flag"},
 		`seed: "0xyz" is not`:                     {"run", "--seed", "0xyz", "--module", wasm},

@@ -103,8 +103,8 @@ func agentFlags() []cli.Flag {
 				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 			},
 			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
-			text("name", defaultName, "unique `NAME` of this node; if unset, --server and --client nodes use their peer host"),
-			text("data-dir", defaultDataDir, "`DIRECTORY` that stores this node's data"),
+			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
+			text("data-dir", defaultDataDir, "path to the data `DIRECTORY`"),
 		}),
 		topic("Networking", []cli.Flag{
 			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
@@ -117,7 +117,7 @@ func agentFlags() []cli.Flag {
 		}),
 		topic("Clustering", []cli.Flag{
 			flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
-			number("bootstrap-expect", 0, "create the cluster once this `NUMBER` of nodes with this flag have discovered each other"),
+			number("bootstrap-expect", 0, "`NUMBER` of servers to wait for before creating the cluster"),
 			list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
 			text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
@@ -133,7 +133,7 @@ func agentFlags() []cli.Flag {
 			number("history-events", kernel.DefaultHistoryEvents,
 				"number of `EVENTS` retained for watches; applies only to a new cluster"),
 			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
-			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets, from \"holdfast keygen\" (default: generated in --data-dir)"),
+			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
 		}),
 		topic("Backups", scheduleFlags(text, number), []cli.Flag{
 			list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
@@ -154,10 +154,10 @@ func agentFlags() []cli.Flag {
 		}),
 		topic("Consul-style cluster formation", []cli.Flag{
 			flag("bootstrap", "create a single-member cluster; use on the first node only"),
-			list("join", "comma-separated peer `ADDRESSES` to join at startup; exit if none responds"),
+			list("join", "comma-separated peer `ADDRESSES` to join at startup; the agent exits if none responds"),
 		}),
 		topic("Redis Enterprise bootstrap API", []cli.Flag{
-			text("socket-dir", "", "socket `DIRECTORY`, which must match the cluster's when joining through the bootstrap API"),
+			text("socket-dir", "", "socket `DIRECTORY`; must match the cluster's setting when joining through the bootstrap API"),
 			text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
 			text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
 		}),

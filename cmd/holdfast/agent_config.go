@@ -69,7 +69,7 @@ func applySettings(cmd *cli.Command) (notes []string, err error) {
 	r.apply(r.file(cmd.String("config")))
 	r.apply(etcds)
 	if len(r.etcdVariables) > 0 {
-		r.notes = append(r.notes, "using etcd's variables "+strings.Join(r.etcdVariables, ", "))
+		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
 	}
 	if len(r.ignored) > 0 {
 		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")

@@ -220,7 +220,7 @@ func (p *optionParser) state() string {
 		p.fail("initial-cluster-state", "unknown state", "use new or existing")
 	}
 	if state == stateExisting && p.cmd.String("initial-cluster") == "" {
-		p.fail("initial-cluster-state", "requires --initial-cluster", "list the cluster's members in that flag")
+		p.fail("initial-cluster-state", "requires --initial-cluster", "use it to list the cluster's members")
 	}
 	return state
 }
@@ -256,7 +256,7 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	case err != nil:
 		p.fail(flag, "invalid duration", "use a value such as 72h or 30m")
 	case d < minDeadServerAfter:
-		p.fail(flag, fmt.Sprintf("must be at least %v, or a member could be removed while it restarts", minDeadServerAfter), "use a larger value or omit the flag")
+		p.fail(flag, fmt.Sprintf("must be at least %v to avoid removing members that are restarting", minDeadServerAfter), "use a larger value or omit the flag")
 	}
 	return d
 }
@@ -439,7 +439,7 @@ func parseInitialCluster(text string) (members []cluster.InitialMember, advice s
 		members = append(members, m)
 	}
 	if len(members) > maxInitialMembers {
-		return nil, "shorten the list", fmt.Errorf("%d members exceed the limit of %d", len(members), maxInitialMembers)
+		return nil, "shorten the list", fmt.Errorf("too many members: %d (maximum %d)", len(members), maxInitialMembers)
 	}
 	return members, "", nil
 }
@@ -447,7 +447,7 @@ func parseInitialCluster(text string) (members []cluster.InitialMember, advice s
 func parseInitialMember(entry string) (cluster.InitialMember, error) {
 	name, address, found := strings.Cut(entry, "=")
 	if !found {
-		return cluster.InitialMember{}, fmt.Errorf("%q is not NAME=URL", entry)
+		return cluster.InitialMember{}, fmt.Errorf("invalid member %q", entry)
 	}
 	if cause := badName(name); cause != "" {
 		return cluster.InitialMember{}, fmt.Errorf("%q: %s", entry, cause)

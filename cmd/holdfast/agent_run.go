@@ -124,9 +124,9 @@ func runAgent(ctx context.Context, o agentOptions) error {
 	// The deferred call comes before that of stop, which would look like a signal.
 	defer context.AfterFunc(ctx, func() {
 		if service.member.Load() != nil {
-			log.Infof("stopping: received a signal; this node remains a member of the cluster")
+			log.Infof("received a signal, shutting down; this node remains a member of the cluster")
 		} else {
-			log.Infof("stopping: received a signal")
+			log.Infof("received a signal, shutting down")
 		}
 		stop() // a second signal ends the process at once
 	})()

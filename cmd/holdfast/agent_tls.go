@@ -28,7 +28,7 @@ func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usa
 		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
 		text("key-file", "", "PEM private key `FILE` for --cert-file"),
 		text("trusted-ca-file", "", "PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
-		flag("client-cert-auth", "authenticate clients as the user in their certificate's common name"),
+		flag("client-cert-auth", "use the common name of a client certificate as the user name"),
 		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
 		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
 		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
@@ -178,7 +178,7 @@ func warnPlain(o *agentOptions, log *logs.Logger) {
 		urls = slices.Concat(urls, o.ListenPeerURLs)
 	}
 	if o.PeerTLSUse != peerTLSRequire && o.Mode != cluster.Client && slices.ContainsFunc(o.ListenClientURLs, isHTTPS) {
-		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values can be replicated in clear text; " +
+		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
 			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
 	}
 	for _, u := range urls {

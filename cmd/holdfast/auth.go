@@ -91,5 +91,5 @@ func (g guestAccess) notice() string {
 		can = []string{"read and write " + g.Read + " keys"}
 	}
 	return fmt.Sprintf("Warning: guests (requests without credentials) can still %s.\n"+
-		"To revoke that, run this command with root credentials: holdfast role remove guest\n", strings.Join(can, " and "))
+		"To revoke this access, run the following with root credentials: holdfast role remove guest\n", strings.Join(can, " and "))
 }

@@ -44,7 +44,7 @@ func restoreCommand() *cli.Command {
 // antflyRestoreCommand is "holdfast restore", Antfly's spelling of "holdfast backup restore".
 func antflyRestoreCommand() *cli.Command {
 	cmd := restoreCommand()
-	cmd.Category, cmd.Usage = categoryCompatibility, `Antfly-style spelling of "backup restore"`
+	cmd.Category, cmd.Usage = categoryCompatibility, `Antfly-compatible alias for "backup restore"`
 	return cmd
 }
 

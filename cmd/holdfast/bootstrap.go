@@ -46,7 +46,7 @@ func bootstrapCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "bootstrap", Category: categoryCompatibility,
-		Usage: "Redis Enterprise-style cluster formation; prefer \"agent --retry-join\"",
+		Usage: "form a cluster with the Redis Enterprise API; prefer \"agent --retry-join\"",
 		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
 			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{
@@ -66,7 +66,7 @@ func bootstrapCommand() *cli.Command {
 // startBootstrap sends an action for the flags to the node. verb is the action without "_cluster".
 func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
 	if verb == "create" && cmd.String("username") == "" {
-		return nil, program.Usage(cmd, "an administrator is required; specify one with --username")
+		return nil, program.Usage(cmd, "an administrator account is required; specify one with --username")
 	}
 	if err := requireOneEndpoint(cmd); err != nil {
 		return nil, err

@@ -41,9 +41,9 @@ func certCommand() *cli.Command {
 			{
 				Name: "issue", Usage: "issue a certificate (NAME.crt and NAME.key)", ArgsUsage: "NAME [HOST...]",
 				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue a client agent certificate, which cannot act as a member", Local: true}},
-				Description: "Without hosts, this issues a client certificate for the user NAME. With the host names and\n" +
-					"addresses from a node's URLs, it issues a member certificate, which grants full control of\n" +
-					"the cluster. Add --agent for a client agent.",
+				Description: "If no hosts are given, a client certificate is issued for the user NAME. For a member\n" +
+					"certificate, list the host names and addresses in the node's URLs. A member certificate\n" +
+					"grants full control of the cluster. For a client agent, add --agent.",
 				Action: issueAction,
 			},
 			{

@@ -139,7 +139,7 @@ func (l *commandLine) wantsJSON() bool {
 func (l *commandLine) check() error {
 	cmd := l.command
 	for _, name := range l.repeated {
-		warn(cmd, "--%s is given more than once; only the last value is used", name)
+		warn(cmd, "--%s was specified more than once; only the last value is used", name)
 	}
 	category := ""
 	if len(l.path) > 0 {

@@ -70,7 +70,7 @@ func (p *optionParser) joinAuthorization(o *agentOptions) string {
 	line = strings.TrimSuffix(line, "\r")
 	switch {
 	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
-		p.fail(flag, "only applies to a node that joins a cluster as a member", "add --server, and --join or --retry-join")
+		p.fail(flag, "only applies to a node that joins a cluster as a member", "use --server with either --join or --retry-join")
 	case err != nil && cluster.HasMember(o.DataDir):
 		return ""
 	case err != nil:
@@ -109,7 +109,7 @@ func (p *optionParser) joinAddrs(flag string) (list []string) {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 		}
 		if strings.HasPrefix(addr, ":") {
-			p.fail(flag, "an address is empty", "use HOST or HOST:PORT")
+			p.fail(flag, "contains an empty address", "use HOST or HOST:PORT")
 		}
 		list = append(list, addr)
 	}

@@ -88,7 +88,7 @@ func findPassword(cmd *cli.Command, name string) (string, error) {
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		return askPassword(cmd, in, "Password for "+name+": ")
 	}
-	return "", program.Usage(cmd, "no password for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
+	return "", program.Usage(cmd, "no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
 }
 
 func askPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {

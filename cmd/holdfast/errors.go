@@ -38,7 +38,7 @@ func failRequest(what string, c *client.Client, err error) error {
 	case errors.As(err, &refusal):
 		return fail(what, refusal.Endpoint, err, advice(refusal))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
-		return fail(what, protocol.Endpoint, err, "specify a user with the root role with --username, and check the password")
+		return fail(what, protocol.Endpoint, err, "set --username to a user with the root role, and check the password")
 	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
 		return fail(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
 	case errors.As(err, &protocol):
@@ -62,7 +62,7 @@ func advice(refusal *client.StoreError) string {
 	case 102:
 		return "specify a key, or use a directory command (ls, setdir, updatedir, rmdir, rm --recursive)"
 	case 104:
-		return "use a path whose parents are all directories"
+		return "check that each parent in the path is a directory"
 	case 105:
 		return `use a different key, or overwrite the value with "holdfast set"`
 	case 107:
@@ -77,7 +77,7 @@ func advice(refusal *client.StoreError) string {
 		return "only recent events are retained, so read the key again and watch from the returned index"
 	}
 	if refusal.Status == http.StatusUnauthorized {
-		return `specify a user with the root role with --username; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
+		return `set --username to a user with the root role; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
 	}
 	if refusal.Status/100 == 5 {
 		return `try again, and check for a leader with "holdfast status"`

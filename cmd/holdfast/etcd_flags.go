@@ -43,14 +43,14 @@ var etcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-outp
 // intends. With an empty value, false or neutral they have no effect in etcd either.
 var etcdRejected = map[string]struct{ reason, neutral string }{
 	"force-new-cluster":            {reason: "forcing a new cluster at startup is not supported; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR"},
-	"wal-dir":                      {reason: "the log is always stored in --data-dir; put the data directory on the dedicated disk"},
+	"wal-dir":                      {reason: "the log is always stored in --data-dir; to use a dedicated disk, move the data directory to it"},
 	"proxy":                        {reason: "proxy mode is not supported; start a client agent with --client and --retry-join"},
 	"discovery-srv":                {reason: "DNS SRV discovery is not supported; use --initial-cluster, or --server with --retry-join HOST"},
 	"discovery-proxy":              {reason: "discovery through a proxy is not supported; allow direct access to the service, or use --initial-cluster"},
 	"discovery-token":              {reason: "v3 discovery is not supported; use --discovery or --initial-cluster"},
 	"discovery-endpoints":          {reason: "v3 discovery is not supported; use --discovery or --initial-cluster"},
 	"listen-client-http-urls":      {reason: "all client ports serve HTTP; add these URLs to --listen-client-urls"},
-	"client-cert-allowed-hostname": {reason: "host names in client certificates are not checked; use a dedicated CA, or --client-cert-auth with users"},
+	"client-cert-allowed-hostname": {reason: "host names in client certificates are not checked; use a dedicated CA, or enable authentication and set --client-cert-auth"},
 	"peer-cert-allowed-hostname":   {reason: "member certificates cannot be restricted by host name; use --peer-cert-allowed-cn or a dedicated CA"},
 	"peer-client-cert-file":        {reason: "separate peer client certificates are not supported; use --peer-cert-file with a certificate for both server and client authentication"},
 	"peer-client-key-file":         {reason: "separate peer client keys are not supported; use --peer-key-file"},

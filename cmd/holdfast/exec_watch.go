@@ -68,7 +68,7 @@ func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event 
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit), errors.Is(err, syscall.E2BIG), strings.Contains(event.Node.Key+event.Node.Value, "\x00"):
-		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; the watch continues\n",
+		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; continuing to watch\n",
 			event.Node.Key, command[0], err)
 		return nil
 	case err != nil:

@@ -116,7 +116,7 @@ func parseDuration(text string, unit time.Duration) (time.Duration, error) {
 	}
 	switch whole, part := math.Modf(count); {
 	case err != nil || math.IsNaN(count):
-		return 0, errors.New("not a duration such as 500ms, 10s, 1h30m or 7d")
+		return 0, errors.New("must be a duration such as 500ms, 10s, 1h30m or 7d")
 	case count*float64(unit)+float64(d) >= math.MaxInt64:
 		return 0, errors.New("too large")
 	default:

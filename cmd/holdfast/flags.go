@@ -105,7 +105,7 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 // requireOneEndpoint rejects several endpoints for a command that changes one specific node.
 func requireOneEndpoint(cmd *cli.Command) error {
 	if n := len(cmd.StringSlice("endpoints")); n > 1 {
-		return program.Usage(cmd, "this command acts on one node, but there are %d endpoints; specify that node with --endpoints", n)
+		return program.Usage(cmd, "this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
 	}
 	return nil
 }

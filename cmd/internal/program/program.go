@@ -132,7 +132,7 @@ func markErrors(action cli.ActionFunc) cli.ActionFunc {
 // group is the action of a command that only has subcommands.
 func group(_ context.Context, cmd *cli.Command) error {
 	if !cmd.Args().Present() {
-		return Usage(cmd, "a command is missing")
+		return Usage(cmd, "no command specified")
 	}
 	return UnknownCommand(cmd, cmd, cmd.Args().First())
 }

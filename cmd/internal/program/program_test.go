@@ -30,7 +30,7 @@ func TestRun(t *testing.T) {
 		{[]string{"get", "plain"}, 7, "As it is.\n"},
 		{[]string{"get", "silent"}, 8, ""},
 		{[]string{"got"}, program.ExitUsage, "tool command line: unknown command \"got\" (did you mean get?); see \"tool --help\"\n"},
-		{nil, program.ExitUsage, "tool command line: a command is missing; see \"tool --help\"\n"},
+		{nil, program.ExitUsage, "tool command line: no command specified; see \"tool --help\"\n"},
 		{[]string{"get", "--cuont", "1", "k"}, program.ExitUsage, "tool get: command line: flag provided but not defined: -cuont (did you mean --count?); see \"tool get --help\"\n"},
 		{[]string{"get", "--count", "11", "k"}, program.ExitUsage, "tool get: command line: invalid value \"11\" for flag -count: must be between 1 and 10; see \"tool get --help\"\n"},
 		{[]string{"get", "--only", "a,c", "k"}, program.ExitUsage, "tool get: command line: invalid value \"a,c\" for flag -only: \"c\" is not one of a, b; see \"tool get --help\"\n"},
