@@ -80,7 +80,7 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
 	case len(input) > maxStdinBytes:
 		tooLong := fmt.Errorf("value exceeds %d bytes", maxStdinBytes)
-		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and keep a reference in the key")
+		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and save a reference to it in the key")
 	}
 	return args[0], string(input), nil
 }

@@ -60,6 +60,6 @@ func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, d
 		}
 		c.Next()
 	}
-	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("no member at these endpoints uses the data directory "+dir),
+	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("none of the specified endpoints uses the data directory "+dir),
 		"set --endpoints to the client URL of the member that uses this directory")
 }

@@ -22,7 +22,7 @@ import (
 // etcdctl with ETCDCTL_API=2, and also --peer-urls, as ETCDCTL_API=3 does.
 func memberChangeCommands() []*cli.Command {
 	const aboutMember = "MEMBER is a name, uid or peer address from \"holdfast status\", or an ID from \"holdfast member list\"."
-	peerURLs := &listFlag{Name: "peer-urls", Config: parseList, Usage: "peer `URLS` of the member, instead of the URL argument", Local: true}
+	peerURLs := &listFlag{Name: "peer-urls", Config: parseList, Usage: "peer `URLS` of the member (alternative to the URL argument)", Local: true}
 	return []*cli.Command{{
 		Name: "add", Usage: "add a member and print its startup settings",
 		ArgsUsage: "NAME URL", Flags: []cli.Flag{peerURLs}, Action: memberAdd,
@@ -85,7 +85,7 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	members, _, err := c.Members(ctx)
 	if err != nil {
-		return failRequest("member add: "+added.ID+" was added, but listing the members failed", c, err)
+		return failRequest("member add: "+added.ID+" was added, but the member list could not be retrieved", c, err)
 	}
 	var initial []string
 	for _, m := range members {
@@ -191,7 +191,7 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return "", fail(what, text, fmt.Errorf("ambiguous: it matches the members %s", strings.Join(found, " and ")), "specify one of these IDs")
+		return "", fail(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(found, " and ")), "specify one of these IDs")
 	case notID == nil:
 		return text, nil
 	}
@@ -236,7 +236,7 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	if target != "" && leader.ID != target {
-		return fail(what, args[0], fmt.Errorf("%s won the election instead", leader.Name), "try again")
+		return fail(what, args[0], fmt.Errorf("%s was elected leader instead", leader.Name), "try again")
 	}
 	return printEither(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", leader.Name, leader.ID))
 }

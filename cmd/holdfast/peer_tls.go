@@ -114,7 +114,7 @@ func (c *certificates) peerNetwork(o *agentOptions, network transport.Network, l
 	optional := o.PeerTLSUse == peerTLSPrefer
 	if optional {
 		options.Tolerate = func(cause error) {
-			log.Warnf("TLS: --peer-tls require would reject a member: %v", cause)
+			log.Warnf("TLS: setting --peer-tls=require would reject a member: %v", cause)
 		}
 	}
 	store, err := c.open(options, "members", log)
@@ -125,7 +125,7 @@ func (c *certificates) peerNetwork(o *agentOptions, network transport.Network, l
 	case isAgent && o.Mode != cluster.Client:
 		return nil, fmt.Errorf("--peer-cert-file %s: %w", options.CertFile, transport.ErrAgentCertificate)
 	case !isAgent && o.Mode == cluster.Client && options.CertFile != "":
-		log.Warnf("this client agent has a member certificate, so anyone who can read %s controls the cluster; "+
+		log.Warnf("this client agent has a member certificate, so anyone who can read %s has full access to the cluster; "+
 			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
 	}
 	network = transport.TLS(network, transport.TLSConfig{

@@ -75,7 +75,7 @@ func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
 
 func describeQuota(q httpd.Quota) string {
 	if q.QuotaBytes == 0 {
-		return fmt.Sprintf("The store uses %s. It has no quota until all members are upgraded.\n", formatSize(q.SizeBytes))
+		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n", formatSize(q.SizeBytes))
 	}
 	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n", formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
 }
@@ -107,7 +107,7 @@ func du(ctx context.Context, cmd *cli.Command) error {
 	}
 	limit := cmd.Uint64("limit")
 	if limit < 1 || limit > httpd.MaxUsageEntries {
-		return program.Usage(cmd, "--limit must be from 1 to %d", httpd.MaxUsageEntries)
+		return program.Usage(cmd, "--limit must be between 1 and %d", httpd.MaxUsageEntries)
 	}
 	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Answer, error) {
 		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})

@@ -29,7 +29,7 @@ func recoverCommand() *cli.Command {
 		Name: "recover", Category: categoryBackup,
 		Usage: "rebuild a cluster from one member after losing quorum",
 		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
-			"everything in that member's log. The other members cannot rejoin with their old data.\n" +
+			"all entries in that member's log. The other members cannot rejoin with their old data.\n" +
 			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
 			"run the command on each member and decline the prompt. See docs/disaster.md.",
 		Flags: slices.Concat([]cli.Flag{
@@ -93,12 +93,12 @@ func describeRecovery(r *cluster.Recovery, dir string) []byte {
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
 	if r.Left {
-		text.WriteString("This node left its cluster and does not have the writes committed since then. It will get a new member ID.\n")
+		text.WriteString("This node left its cluster and is missing any writes committed since then. It will be assigned a new member ID.\n")
 	}
 	fmt.Fprintf(&text, "store: %d keys at index %d\n", r.Keys, r.Index)
 	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)
 	if r.Last > r.Committed {
-		text.WriteString("The later entries may not have been acknowledged to clients. They will be kept.\n")
+		text.WriteString("Entries after the commit index may not have been acknowledged to clients. They will be kept.\n")
 	}
 	for _, m := range r.Others {
 		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
@@ -135,7 +135,7 @@ func confirm(ctx context.Context, cmd *cli.Command, question, command string) er
 	case <-ctx.Done():
 	}
 	if answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing was changed: not confirmed; to skip the prompt, run: %s", command)
+		return fmt.Errorf("nothing was changed: the operation was not confirmed; to skip the prompt, run: %s", command)
 	}
 	return nil
 }

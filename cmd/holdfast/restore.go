@@ -122,7 +122,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new single-member cluster.\n"+
 		"Start the node with its usual configuration and this data directory.\n"+
-		"Add other members with empty directories. Restoring on another machine would create a separate cluster.\n", dir))
+		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
 }
 
 // confirmReplace asks before a store that is not empty is replaced.
@@ -173,7 +173,7 @@ func failRestore(c *client.Client, err error) error {
 	case errors.As(err, &unknown):
 		return fail("snapshot restore", unknown.Endpoint, err, "check the store's contents, and restore again if they do not match the snapshot")
 	case errors.As(err, &unreachable):
-		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; check --endpoints and that the cluster is running and has a leader")
+		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; check that --endpoints is correct and that the cluster has a leader")
 	}
 	return failRequest("snapshot restore", c, err)
 }

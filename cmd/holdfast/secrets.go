@@ -108,7 +108,7 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	if len(args) > 1 { // the message must not show it
-		return program.Usage(cmd, "the value cannot be an argument; pass it on standard input")
+		return program.Usage(cmd, "the value cannot be passed as an argument; pass it on standard input")
 	}
 	what := "secrets set " + args[0]
 	value, err := readSecret(ctx, cmd, args[0])

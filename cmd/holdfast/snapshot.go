@@ -32,9 +32,9 @@ func snapshotCommand() *cli.Command {
 				Description: "The snapshot contains all keys and values, and is readable only by its owner. An existing\n" +
 					"FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
 					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
-					"With -, messages go to standard error, and the output is valid only if the exit code is 0.",
+					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.",
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "stale", Usage: "allow a possibly stale snapshot from any member; without a leader, include its entire log", Local: true},
+					&cli.BoolFlag{Name: "stale", Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log", Local: true},
 				},
 				Action: snapshotSave,
 			},
@@ -83,9 +83,9 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == formatJSON {
 		return printJSON(about, meta)
 	}
-	text := fmt.Appendf(nil, "Saved and verified snapshot to index %d\n", meta.Index)
+	text := fmt.Appendf(nil, "Saved and verified snapshot at index %d\n", meta.Index)
 	if meta.Committed != 0 {
-		text = fmt.Appendf(text, "The snapshot includes entries after %d that may not have been committed\n", meta.Committed)
+		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n", meta.Committed)
 	}
 	return write(about, text)
 }
@@ -101,7 +101,7 @@ func failSave(c *client.Client, err error, stale bool) error {
 	case errors.As(err, &refusal):
 		return fail("snapshot save", refusal.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
 	case errors.As(err, &unreachable) && !stale:
-		return fail("snapshot save", unreachable.Endpoints(), err, "check --endpoints and that the cluster is running and has a leader, or use --stale to allow a possibly stale snapshot")
+		return fail("snapshot save", unreachable.Endpoints(), err, "check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
 	}
 	return failRequest("snapshot save", c, err)
 }

@@ -25,7 +25,7 @@ import (
 // scheduleFlags configure scheduled snapshots. text and number make a flag.
 func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("snapshot-location", "", "directory or s3://bucket/path `LOCATION` for scheduled snapshots, which the leader saves (default: disabled)"),
+		text("snapshot-location", "", "`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
 		text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
 		number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
 	}

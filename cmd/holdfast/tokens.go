@@ -21,7 +21,7 @@ func tokenCommand() *cli.Command {
 		Usage: "manage API tokens",
 		Commands: []*cli.Command{
 			{
-				Name: "create", Usage: "create a token and print it once", Action: tokenCreate,
+				Name: "create", Usage: "create a token (displayed only once)", Action: tokenCreate,
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Usage: "`ROLE` to grant to the token", Required: true, Local: true},
 					&numberFlag{Name: "ttl", Config: countOf(time.Second), Usage: "`DURATION` until the token expires (default: never)", Local: true},

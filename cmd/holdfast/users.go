@@ -25,7 +25,7 @@ func userCommand() *cli.Command {
 		Commands: []*cli.Command{
 			{
 				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: userAdd,
-				Description: "The command prompts for the password, or reads the first line of standard input if that is not\n" +
+				Description: "The command prompts for the password, or reads the first line of standard input if it is not\n" +
 					"a terminal. USER:PASSWORD is accepted as in etcdctl, but exposes the password to other users.",
 			},
 			{Name: "get", Usage: "show a user's roles", ArgsUsage: "USER", Action: userGet},
@@ -37,7 +37,7 @@ func userCommand() *cli.Command {
 				Name: "passwd", Usage: "change a user's password", ArgsUsage: "USER", Action: userPassword,
 				Flags: []cli.Flag{&cli.StringFlag{
 					Name: "data-dir", Local: true, TakesFile: true,
-					Usage: "reset a lost password using write access to the running member's data `DIRECTORY`",
+					Usage: "data `DIRECTORY` of a running member, used to reset a lost password (requires write access)",
 				}},
 			},
 		},

@@ -67,7 +67,7 @@ func describeReport(report wal.Report) []byte {
 	var text bytes.Buffer
 	switch {
 	case report.Reset != 0:
-		fmt.Fprintf(&text, "log: being reset to start with entry %d\n", report.Reset)
+		fmt.Fprintf(&text, "log: reset to index %d is in progress\n", report.Reset)
 	case report.LastIndex == 0:
 		fmt.Fprintf(&text, "log: no entries\n")
 	default:

@@ -89,7 +89,7 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	if profileErr != nil && !errors.Is(profileErr, fs.ErrNotExist) {
 		roleErr = fmt.Errorf("%w; default profile: %w", roleErr, profileErr)
 	}
-	return nil, fmt.Errorf("none found (instance role: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
+	return nil, fmt.Errorf("not found (instance role: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
 }
 
 func halfMissing(name, other string) error {

@@ -193,7 +193,7 @@ func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Answer, er
 	return c.getOne(ctx, endpoint, path, nil, c.timeout)
 }
 
-var errClearText = errors.New("skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow clear text")
+var errClearText = errors.New("skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow a plaintext connection")
 
 // Write sends a request that changes the store. It tries the next endpoint only if no
 // connection was made, or if the store answers 503. After the request was sent, a missing response or

@@ -48,7 +48,7 @@ var fieldLimits = map[string]uint64{
 	"Nodes": 2 * maxNodes, "UserStateLen": 0, "Payload": 0, "Join": 0, "Nack": 0,
 }
 
-var errRejected = errors.New("the other node sent a compressed, oversized or malformed message; upgrade all nodes to the same version")
+var errRejected = errors.New("the remote node sent a compressed, oversized or malformed message; upgrade all nodes to the same version")
 
 type filter struct {
 	keys []cipher.AEAD

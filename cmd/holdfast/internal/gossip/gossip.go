@@ -116,7 +116,7 @@ func explain(err error) error {
 	case isKeyError(text):
 		return errors.New("the --encrypt keys do not match, or only one node has a key; start both nodes with the same --encrypt key")
 	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the other node chose the rest
-		return errors.New("the state exchange was rejected; upgrade all nodes to the same version")
+		return errors.New("the gossip state exchange was rejected; upgrade all nodes to the same version")
 	}
 	if i := strings.LastIndex(text, "dial tcp"); i > 0 {
 		text = text[i:] // the rest repeats the address

@@ -219,7 +219,7 @@ func TestPortInUse(t *testing.T) {
 	defer mux.Close()
 	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, Options{Listen: []string{a.addr}})
 	require.ErrorContains(t, err, "address already in use")
-	require.ErrorContains(t, err, "for UDP, so free that port")
+	require.ErrorContains(t, err, "for UDP; free the port")
 }
 
 // A node starts although its advertised name does not resolve. Packets reach a node by its name.

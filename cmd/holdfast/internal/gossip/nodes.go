@@ -274,7 +274,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	if m.Lineage != "" {
 		var err error
 		if node.Lineage, err = kernel.ParseLineage(m.Lineage); err != nil {
-			return node, fmt.Errorf("node %.64q has an invalid lineage", from.Name)
+			return node, fmt.Errorf("node %.64q has an invalid cluster lineage", from.Name)
 		}
 	}
 	if err := node.Validate(); err != nil {

@@ -62,7 +62,7 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 			udp, err = net.ListenUDP("udp", addr)
 		}
 		if err != nil {
-			err = fmt.Errorf("gossip: %w; gossip also uses the peer port for UDP, so free that port or change --listen-peer-urls", err)
+			err = fmt.Errorf("gossip: %w; the peer port must also be available for UDP; free the port or change --listen-peer-urls", err)
 			return nil, errors.Join(err, t.Shutdown())
 		}
 		t.udp = append(t.udp, udp)

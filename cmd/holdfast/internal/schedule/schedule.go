@@ -80,15 +80,15 @@ func (s *Schedule) Warnings() (list []string) {
 	switch last := s.lastSuccess(); {
 	case !s.replica.Status().Ready: // the state may be old
 	case last.IsZero() && (failure != nil || time.Since(s.started) > s.grace()):
-		list = append(list, "scheduled snapshots are overdue: none has succeeded")
+		list = append(list, "scheduled snapshots are overdue: no snapshot has been saved")
 	case !last.IsZero() && time.Since(last)-s.grace() > s.cfg.Interval:
-		list = append(list, "scheduled snapshots are overdue: the last one is from "+last.Format(time.RFC3339))
+		list = append(list, "scheduled snapshots are overdue: the last snapshot was saved at "+last.Format(time.RFC3339))
 	}
 	if list != nil && failure != nil {
-		list = append(list, fmt.Sprintf("saving a snapshot to %s failed: %.500v", s.cfg.Location, *failure))
+		list = append(list, fmt.Sprintf("failed to save a snapshot to %s: %.500v", s.cfg.Location, *failure))
 	}
 	if err := s.pruneErr.Load(); err != nil {
-		list = append(list, fmt.Sprintf("deleting old snapshots in %s failed: %.500v", s.cfg.Location, *err))
+		list = append(list, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
 	}
 	return list
 }
