@@ -126,6 +126,9 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 
 // changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, op kernel.Op, member kernel.Member) error {
+	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never add an initial member that was removed
+		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
+	}
 	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
 		return errors.New("some members run an earlier version; upgrade all members before changing the membership")
 	}

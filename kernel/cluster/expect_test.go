@@ -113,6 +113,7 @@ func TestFounderWaitsForMajority(t *testing.T) {
 	a = c.start("a", expecting(2))
 	require.Len(t, a.Member().replica.Voters(), 2)
 	require.False(t, a.Member().replica.Ready())
+	require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
 	b := c.start("b", expecting(2))
 	b.votes(2)
 	require.Equal(t, id, b.Member().ID())

@@ -91,7 +91,7 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	at, reached := map[uint64]string{}, map[string]bool{}
+	at, registered, reached := map[uint64]string{}, map[uint64]replica.LogEnd{}, map[string]bool{}
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
 		wg.Go(func() {
 			s, err := a.statusOf(ctx, addr)
@@ -117,13 +117,13 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 			// A member at its configured address takes precedence over a copy.
 			old, known := configured[s.Member]
 			if !known || at[s.Member] != old && !replica.ReachedOnlyHere("http://"+s.PeerAddr, "http://"+old) {
-				at[s.Member] = s.PeerAddr
+				at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
 			}
 		})
 	}
 	wg.Wait()
 	for _, id := range slices.Sorted(maps.Keys(at)) {
-		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]]})
+		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
 	}
 	return seen, displaced, listed, anyLeader
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holdfast/kernel"
 	"holdfast/kernel/replica"
 )
 
@@ -127,4 +128,21 @@ func TestAgentAvoidsLeaderlessServer(t *testing.T) {
 	require.True(t, web.ServerRuns("http://a:2379"))
 	c.memory.Cut("b", "d")
 	uses("http://a:2379", "http://b:2379", "http://d:2379")
+}
+
+// An update succeeds only when the member's vote is no longer needed at its old address.
+func TestUpdateWaitsForConfiguration(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	b.votes(3)
+	d.votes(3)
+	old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
+	d.end()
+	eventually(t, "the update", func() bool {
+		return a.Member().changeMembers(t.Context(), kernel.OpMemberUpdate, kernel.Member{ID: old.ID, PeerURLs: []string{"http://x:2380"}}) == nil
+	})
+	require.NotContains(t, a.Member().replica.Voters(), old)
 }

@@ -77,7 +77,8 @@ type status struct {
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
 	Auth, Ready, Leader bool
 	Applied             uint64
-	NoLeader            bool // the member knows no leader
+	NoLeader            bool           // the member knows no leader
+	Registered          replica.LogEnd `json:",omitzero"` // only without a leader
 
 	dialed string // the address at which the node responded
 }
@@ -295,6 +296,9 @@ func (a *Agent) status() *status {
 		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
 		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
 		s.Auth, s.NoLeader = m.replica.Access().Enabled, m.replica.Status().LeaderID == 0
+		if s.NoLeader {
+			s.Registered = m.replica.Registration()
+		}
 		// A joining member has all earlier permissions once it has applied its own client URLs.
 		own := s.in(s.Members)
 		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0

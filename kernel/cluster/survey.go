@@ -111,7 +111,7 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 					if delete(leaderless, s.Member); s.NoLeader {
 						leaderless[s.Member] = true
 					}
-				} else if s.Cluster != 0 && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
+				} else if s.Lineage != (kernel.Lineage{}) && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
 					a.cfg.Log.Fault("ignoring server "+s.label(), errForeignServer)
 				}
 			}

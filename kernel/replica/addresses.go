@@ -3,6 +3,7 @@ package replica
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -14,8 +15,8 @@ import (
 // must first reach each other without it. Package cluster finds them, and the address book routes raft's requests by ID.
 //
 // A member at a new address cannot be told from a copy of its directory whose original is only cut off, and the two could
-// vote for different leaders. So a new address is used for elections only if there is no leader, and either the member has
-// verifiably left its old address, or the voters that have not moved are no quorum.
+// vote for different leaders. So a new address is used for elections only if there is no leader, and the member has
+// verifiably left its old address, or a leader has already recorded the new one, or the voters that have not moved are no quorum.
 
 // Sighting is an authenticated response of a member of this lineage.
 type Sighting struct {
@@ -23,6 +24,34 @@ type Sighting struct {
 	Server
 	// Vacated is set if the configured address refuses connections, or a process that advertises another address or ID responds there.
 	Vacated bool
+	// Registered is the result of that member's [Replica.Registration].
+	Registered LogEnd
+}
+
+// LogEnd is the term and index of the last entry of a log.
+type LogEnd struct{ Term, Index uint64 }
+
+// Registration returns the end of this member's log if its configuration lists it at its current address, and zero otherwise. A
+// member with an older log then learns that it has missed the address change.
+func (r *Replica) Registration() LogEnd {
+	end := r.logEnd() // first, so that the configuration is at least as new
+	if !slices.Contains(r.Servers(), Server{r.cfg.ID, r.cfg.Addr}) {
+		return LogEnd{}
+	}
+	return LogEnd{end.term, end.index}
+}
+
+// logEnd returns the position of the last entry, which may be in a snapshot.
+func (r *Replica) logEnd() (end logPosition) {
+	stats := r.currentRaft().Stats()
+	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
+		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // raft formats both from integers
+		index, _ := strconv.ParseUint(stats[prefix+"index"], 10, 64)
+		if last := (logPosition{index: index, term: term}); end.before(last) {
+			end = last
+		}
+	}
+	return end
 }
 
 // addressBook has the members that were seen at an address other than the configured one.
@@ -47,6 +76,7 @@ func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless 
 	for _, s := range servers {
 		configured[s.ID] = raftrpc.HostPort(s.Address)
 	}
+	end := r.logEnd()
 	b := &r.addresses
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,8 +99,8 @@ func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless 
 		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return serverID(id) == s.ID })
 	})
 	for _, s := range seen {
-		id := serverID(s.ID)
-		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || len(stayed) <= len(voters)/2) {
+		id, recorded := serverID(s.ID), end.before(logPosition{index: s.Registered.Index, term: s.Registered.Term})
+		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || recorded || len(stayed) <= len(voters)/2) {
 			moved[id] = newAddress{a.from, a.to, true}
 			r.logf("member %s has moved from %s to %s; using the new address to elect a leader", id, a.from, a.to)
 		}

@@ -154,10 +154,12 @@ func TestWhenANewAddressVotes(t *testing.T) {
 		seen              []Sighting
 		leaderless, votes bool
 	}{
-		"one, whose old address is silent": {[]Sighting{second}, true, false},
-		"one, whose old address is vacant": {[]Sighting{{second.Server, true}}, true, true},
-		"a majority":                       {[]Sighting{second, third}, true, true},
-		"there is a leader":                {[]Sighting{{second.Server, true}, third}, false, false},
+		"one, whose old address is silent":     {[]Sighting{second}, true, false},
+		"one, whose old address is vacant":     {[]Sighting{{Server: second.Server, Vacated: true}}, true, true},
+		"one, whose newer log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Term: 1 << 40}}}, true, true},
+		"one, whose older log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Index: 1 << 40}}}, true, false},
+		"a majority":                           {[]Sighting{second, third}, true, true},
+		"there is a leader":                    {[]Sighting{{Server: second.Server, Vacated: true}, third}, false, false},
 	} {
 		r.NoteSightings(test.seen, nil, test.leaderless)
 		require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
@@ -174,7 +176,7 @@ func TestVoteBelongsToAnID(t *testing.T) {
 	r := c.live[0]
 	granted := func(id uint64) bool {
 		const addr = "reused:2380"
-		r.NoteSightings([]Sighting{{Server{id, addr}, true}}, nil, true)
+		r.NoteSightings([]Sighting{{Server: Server{id, addr}, Vacated: true}}, nil, true)
 		ln, err := c.memory.Host("reused").Listen(addr)
 		require.NoError(t, err)
 		candidate, err := raftrpc.New(raftrpc.Config{

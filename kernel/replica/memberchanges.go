@@ -3,12 +3,14 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
 )
 
 // The members of the cluster are in two places: the kernel's table has their names and URLs, raft's
@@ -129,19 +131,40 @@ func (r *Replica) changeMembers(p proposal) {
 		p.done(*refusal, nil)
 		return
 	}
-	applied := make(chan struct{})
+	// A member is usually moved as soon as its update succeeds. Until the configuration has followed, its vote may be needed.
+	c, _ := kernel.DecodeCommand(p.command) // checkMemberChange has reported any error
+	moves, applied := c.Op == kernel.OpMemberUpdate, make(chan proposalOutcome, 1)
 	if err == nil {
 		err = r.batcher.submit(proposal{command: p.command, done: func(result ProposeResult, err error) {
-			p.done(result, err)
-			close(applied)
+			if !moves {
+				p.done(result, err)
+			}
+			applied <- proposalOutcome{result, err}
 		}})
 	}
 	if err != nil {
 		p.done(ProposeResult{}, err)
 		return
 	}
-	<-applied
+	o := <-applied
 	r.alignConfiguration()
+	if !moves {
+		return
+	}
+	for deadline := time.Now().Add(2 * r.cfg.ElectionTimeout); o.err == nil && o.result.Err == nil && r.votesAtOldAddress(&c.Member); r.alignConfiguration() {
+		if time.Now().After(deadline) || !r.pause(alignPause) {
+			o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
+		}
+	}
+	p.done(o.result, o.err)
+}
+
+// votesAtOldAddress reports whether the committed configuration has a member as a voter at none of its addresses.
+func (r *Replica) votesAtOldAddress(m *kernel.Member) bool {
+	current, err := r.committedConfiguration()
+	return err != nil || len(peerAddrs(m)) > 0 && slices.ContainsFunc(current.servers, func(s raft.Server) bool {
+		return s.ID == serverID(m.ID) && s.Suffrage == raft.Voter && !slices.Contains(peerAddrs(m), raftrpc.HostPort(s.Address))
+	})
 }
 
 // alignConfiguration makes raft's configuration follow the table of members. possible reports whether members can be changed
