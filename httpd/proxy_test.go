@@ -337,10 +337,10 @@ func TestProxiedOnce(t *testing.T) {
 	got, body := c.ask(3, "PUT", "/v2/keys/a", "value=1", "X-Holdfast-Forwarded: 1")
 	assert.Equal(t, 503, got.StatusCode)
 	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
-	assert.Equal(t, "member has not caught up since it started\n", body)
+	assert.Equal(t, "member has not caught up with the leader since startup\n", body)
 	c.stop(1)
 	c.stop(2)
 	got, body = c.ask(3, "GET", "/v2/keys/a", "")
 	assert.Equal(t, 500, got.StatusCode)
-	assert.Contains(t, body, "member has not caught up since it started")
+	assert.Contains(t, body, "member has not caught up with the leader since startup")
 }

@@ -94,7 +94,7 @@ func (m *Member) check() error {
 	}
 	for _, list := range [][]string{m.PeerURLs, m.ClientURLs} {
 		if len(list) > MaxURLs {
-			return fmt.Errorf("member: %d URLs: %w of %d", len(list), ErrLimit, MaxURLs)
+			return fmt.Errorf("member: URL count of %d is %w of %d", len(list), ErrLimit, MaxURLs)
 		}
 		for _, u := range list {
 			if len(u) > MaxURLBytes {

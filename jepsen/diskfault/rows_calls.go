@@ -79,7 +79,7 @@ func stableRows() (rows []Row) {
 		{"syncdir", "raft/stable", "sync of the directory", 2},
 	} {
 		at := faults.Rule{Op: o.op, Path: o.path, Nth: 1}
-		rows = append(rows, each(o.what+" of term and vote at the start", Refuses, cannotStart, at, "open term and vote: open stable store: write stable record:")...)
+		rows = append(rows, each(o.what+" of term and vote at the start", Refuses, cannotStart, at, "load raft term and vote: open stable store: write stable record:")...)
 		at.Nth = o.again
 		rows = append(rows, each(o.what+" of term and vote", Dies, couldNotBeWritten, at, "write stable record:")...)
 	}

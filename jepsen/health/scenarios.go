@@ -65,7 +65,7 @@ func oldDirectory(s *stage) error {
 	s.step(func() error { return errors.Join(os.RemoveAll(a.DataDir), os.Rename(kept(term), a.DataDir)) })
 	s.start(a, b)
 	s.sees("error", !serves, "one of two members got an old copy of its directory, and the other did not",
-		`the state of this member \(\w\) has differed from member \w \(\S+\) for \d+ s at log index \d+, and no state has a majority; see docs/troubleshooting.md`, a, b)
+		`state mismatch between this member \(\w\) and member \w \(\S+\) for \d+ s \(log index \d+\); a majority of members do not agree on the state; see docs/troubleshooting.md`, a, b)
 	return s.err
 }
 

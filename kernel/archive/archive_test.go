@@ -243,7 +243,7 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"no tar", pack(t, nil)[:20], "meta.json"},
 		{"one file", pack(t, whole[:1]), "state.bin"},
 		{"two files", pack(t, whole[:2]), "SHA256SUMS"},
-		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `found "state.bin" instead`},
+		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `unexpected archive entry "state.bin"`},
 		{"a file too many", pack(t, append(whole[:3:3], part{"x", nil})), "extra file after SHA256SUMS"},
 		{"bytes behind the tar", pack(t, whole, 0, 1), "after the last file"},
 		{"more zeros than tar adds", pack(t, whole, make([]byte, maxPaddingBytes+1)...), "after the last file"},

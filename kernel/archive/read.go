@@ -152,7 +152,7 @@ func nextFile(t *tar.Reader, name string) (size int64, err error) {
 		return 0, damaged(name, err)
 	}
 	if h.Name != name || h.Typeflag != tar.TypeReg {
-		return 0, fmt.Errorf("%s: %w: found %.64q instead", name, ErrDamaged, h.Name)
+		return 0, fmt.Errorf("%s: %w: unexpected archive entry %.64q", name, ErrDamaged, h.Name)
 	}
 	return h.Size, nil
 }
@@ -164,7 +164,7 @@ func readFile(t *tar.Reader, name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if size > limit {
-		return nil, fmt.Errorf("%s: %w: %d bytes exceeds the limit of %d", name, ErrDamaged, size, limit)
+		return nil, fmt.Errorf("%s: %w: size of %d bytes exceeds the limit of %d", name, ErrDamaged, size, limit)
 	}
 	content := make([]byte, size)
 	if _, err := io.ReadFull(t, content); err != nil {

@@ -175,7 +175,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return err
 	}
 	if id.Removed {
-		a.logf("this server has left its cluster and is waiting to join a cluster; its old data remains in %s until then", a.cfg.DataDir)
+		a.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins", a.cfg.DataDir)
 	}
 	if restart {
 		kept = append([]string{a.cfg.DataDir}, kept...)

@@ -179,7 +179,7 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 	b.end()
 	_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
 	require.ErrorIs(t, err, ErrMajority)
-	require.ErrorContains(t, err, "a:2380); start this server and join it to them")
+	require.ErrorContains(t, err, "a:2380); start this server and rejoin the cluster")
 	a.end()
 
 	b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })

@@ -159,7 +159,7 @@ func (a *Agent) query(ctx context.Context, entries []string, more ...string) *ro
 		case errors.Is(err, transport.ErrAgentCertificate):
 			a.contacts.addAgent()
 			if a.gossip == nil || a.gossip.Join(ctx, addr) != nil {
-				r.unknown = fmt.Errorf("the client agent at %s does not respond to gossip", addr)
+				r.unknown = fmt.Errorf("the client agent at %s is not responding to gossip messages", addr)
 			}
 		default:
 			r.unknown = err

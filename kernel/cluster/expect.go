@@ -185,7 +185,7 @@ func (a *Agent) startAsFounder() bool {
 		return false
 	}
 	if a.claim() {
-		a.logf("bootstrap: %d servers have agreed to create the cluster", len(own.Voters))
+		a.logf("bootstrap: creating the cluster with %d servers", len(own.Voters))
 		a.admitted <- memberIdentity{Member: own.ID, Cluster: own.cluster(), Voters: own.Voters}
 	}
 	return true

@@ -242,7 +242,7 @@ func (a *Agent) joinAtStart(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("--join: %w; or use --retry-join to keep retrying", err)
+		return fmt.Errorf("--join: %w; use --retry-join to retry automatically", err)
 	}
 	return nil
 }

@@ -149,5 +149,5 @@ func TestMixedFiles(t *testing.T) {
 	fatal := make(chan error, 1)
 	cfg.Fatal = func(err error) { fatal <- err }
 	start(t, cfg)
-	require.ErrorContains(t, <-fatal, "mixes files from different members")
+	require.ErrorContains(t, <-fatal, "contains files from different members")
 }

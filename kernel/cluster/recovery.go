@@ -187,11 +187,11 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 		votes++
 	}
 	if r.Left && len(running) > 0 { // there may be voters by now that this server has never known
-		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and join it to them, or stop them first to recover without them",
+		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and rejoin the cluster, or stop those members before recovering",
 			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
 	if votes > len(voters)/2 {
-		return fmt.Errorf("%s: %w: the running members (%s) and this member make up %d of %d voters; start this member normally, or stop the others first to recover without them",
+		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; start this member normally, or stop the other members before recovering",
 			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters))
 	}
 	return nil

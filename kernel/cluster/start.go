@@ -200,9 +200,9 @@ func (m *Member) fatal(err error) {
 // errRemoved is the error for a member that was removed from its cluster.
 func (m *Member) errRemoved(id uint64) error {
 	if m.cfg.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to add this server back, restart it and run 'holdfast join'", m.cfg.DataDir, id, replica.ErrRemoved)
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'", m.cfg.DataDir, id, replica.ErrRemoved)
 	}
-	return fmt.Errorf("%s: member %016x: %w; to add this server back, run 'holdfast member add' and start it with an empty --data-dir and --initial-cluster-state existing",
+	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
 		m.cfg.DataDir, id, replica.ErrRemoved)
 }
 
@@ -273,14 +273,14 @@ func (m *Member) identifyInitial(ctx context.Context) (id memberIdentity, err er
 
 // errOtherCluster is the error for a peer that belongs to another cluster.
 func (m *Member) errOtherCluster(addr string, theirs, ours uint64) error {
-	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but this list and --initial-cluster-token produce %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
+	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but the ID derived from this list and --initial-cluster-token is %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
 		addr, ErrOtherCluster, theirs, ours)
 }
 
 // errBootstrapped is the error for a member without a log that the peer at addr knows. Under
 // its old id it could vote a second time in a term.
 func (m *Member) errBootstrapped(id uint64, addr string) error {
-	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it has run before: %w; run 'holdfast member remove %016x', then add it again",
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
 		m.cfg.DataDir, id, addr, ErrBootstrapped, id)
 }
 
@@ -339,7 +339,7 @@ func (m *Member) checkNotBootstrapped(ctx context.Context, id, cluster uint64, p
 				return fmt.Errorf("start: %s: member %016x is %w at %s; add it to that cluster first, then start it with --initial-cluster-state existing",
 					m.cfg.DataDir, id, ErrNotMember, without)
 			}
-			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is new: %w; start the other members first",
+			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is a new member: %w; start the other members first",
 				m.cfg.DataDir, id, uncertain, ErrUnsure)
 		}
 		pause(ctx, retryPause)

@@ -102,7 +102,7 @@ func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless 
 		id, recorded := serverID(s.ID), end.before(logPosition{index: s.Registered.Index, term: s.Registered.Term})
 		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || recorded || len(stayed) <= len(voters)/2) {
 			moved[id] = newAddress{a.from, a.to, true}
-			r.logf("member %s has moved from %s to %s; using the new address to elect a leader", id, a.from, a.to)
+			r.logf("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}
 	}
 }

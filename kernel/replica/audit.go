@@ -79,7 +79,7 @@ func (r *Replica) compareHashes(mine HistoryHash) error {
 	if before := r.diverged.Load(); before != nil {
 		since = before.since
 	} else {
-		r.warnf("audit: log index %d: member states differ, and no state has a majority; see docs/troubleshooting.md", mine.Index)
+		r.warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md", mine.Index)
 	}
 	r.diverged.Store(&divergence{since, mine.Index, others})
 	return nil
@@ -105,5 +105,5 @@ func (r *Replica) answerHash(f frame) frame {
 			return frame{frameHashIs, f.id, binary.BigEndian.AppendUint64(nil, h.Hash)}
 		}
 	}
-	return frame{frameRefused, f.id, []byte("no hash is available for that index")}
+	return frame{frameRefused, f.id, []byte("no hash is available for the requested index")}
 }

@@ -14,7 +14,7 @@ var (
 	ErrStopped = errors.New("member is stopping: the request was not processed")
 	// ErrNotReady says that this member does not serve clients yet, see checkServing. Its state may
 	// be older than what it has served before.
-	ErrNotReady = errors.New("member has not caught up since it started")
+	ErrNotReady = errors.New("member has not caught up with the leader since startup")
 	// ErrTooManyWatchers says that MaxWatchers watchers are waiting already.
 	ErrTooManyWatchers = errors.New("too many watchers")
 	// ErrUnreadable says that the leader cannot read the command, perhaps because it runs an older version.

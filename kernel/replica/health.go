@@ -194,12 +194,12 @@ func (r *Replica) addOwnConditions(h *Health, status *Status) {
 				others = append(others, m.label())
 			}
 		}
-		h.add(HealthError, "the state of this member (%s) has differed from %s for %s at log index %d, and no state has a majority; see docs/troubleshooting.md",
+		h.add(HealthError, "state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
 			r.cfg.Name, strings.Join(others, " and "), span(time.Since(d.since)), d.index)
 	}
 	conflict := r.conflict.Load()
 	if conflict != nil {
-		h.add(HealthError, "the log of this member (%s) has conflicted with the leader's log for %s: %v", r.cfg.Name, span(time.Since(conflict.since)), conflict)
+		h.add(HealthError, "log conflict between this member (%s) and the leader, unresolved for %s: %v", r.cfg.Name, span(time.Since(conflict.since)), conflict)
 	}
 	if v := r.state.view(); v.Restoring.ID != "" {
 		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)

@@ -61,12 +61,12 @@ func TestWorstConditionDecides(t *testing.T) {
 	c.says(r, Degraded, ".*")
 	other := c.peers[(leader+2)%3]
 	r.diverged.Store(&divergence{time.Now(), 7, []uint64{other.ID}})
-	h := c.says(r, HealthError, `the state of this member \(.*\) has differed from member `+other.Addr+` \(n\d\) for 0 s at log index 7, and no state has a majority; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
+	h := c.says(r, HealthError, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for 0 s \(log index 7\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
 	require.Len(t, h.Causes, 2)
 	r.diverged.Store(nil)
 	c.says(r, Degraded, ".*")
 	r.logConflict(errors.New("planted"))
-	c.says(r, HealthError, `the log of this member \(.*\) has conflicted with the leader's log for 0 s: planted; .*`)
+	c.says(r, HealthError, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
 }
 
 // While a restore runs, the cluster is degraded.

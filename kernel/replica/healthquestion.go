@@ -88,7 +88,7 @@ func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 // addSettingsError explains why a member that is running cannot be reached, such as an expired certificate.
 func (h *Health) addSettingsError(m *MemberHealth, err error) {
 	if transport.IsSettingsError(err) {
-		h.add(Unhealthy, "%s is running, but connections to it fail: %.500v", m.label(), err)
+		h.add(Unhealthy, "%s is running but unreachable: %.500v", m.label(), err)
 	}
 }
 

@@ -31,7 +31,7 @@ func (r *Replica) AdoptLineage(l kernel.Lineage) error {
 	case l == self.Lineage || l == kernel.Lineage{}:
 		return nil
 	case self.Lineage != kernel.Lineage{}:
-		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory mixes files from different members; restore a matching set of files; see docs/troubleshooting.md",
+		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
 			l, self.Lineage)
 	}
 	if err := r.cfg.SaveLineage(l); err != nil {
@@ -70,7 +70,7 @@ func (r *Replica) isMember(c net.Conn) bool {
 
 // logRefusedPeer logs that a peer was refused.
 func (r *Replica) logRefusedPeer(peer net.Addr, cause error) {
-	logForeign(r.cfg.Log, fmt.Sprintf("rejected peer %s without accepting any data", hostOf(peer)), cause)
+	logForeign(r.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
 }
 
 // admit refuses raft's requests from members of other clusters. It also refuses to vote for a copy of a

@@ -63,7 +63,7 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	// is not yet applied a follower cannot go on. A leader still has it in memory, but its disk is broken,
 	// too. A poisoned or closed log was reported before.
 	if err != nil && index > s.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
-		s.unreadable(fmt.Errorf("read entry to apply: %w", err))
+		s.unreadable(fmt.Errorf("read committed log entry: %w", err))
 	}
 	return err
 }
@@ -72,7 +72,7 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 // option for this. But with it NewRaft applies those entries, and blocks for ever if there are many.
 func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.commitIndex()); err != nil {
-		return fmt.Errorf("stage the commit index: %w", err)
+		return fmt.Errorf("stage commit index: %w", err)
 	}
 	s.report(logs)
 	s.pending.begin()
@@ -136,7 +136,7 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	case lo <= snapshotEnd:
 		hi = snapshotEnd
 	default:
-		err := fmt.Errorf("the leader requested deletion of entries starting at %d: %w (commit index %d)", lo, ErrCommitted, committed)
+		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)", lo, ErrCommitted, committed)
 		s.conflict(err)
 		return err
 	}

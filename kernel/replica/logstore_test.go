@@ -41,7 +41,7 @@ func TestUnreadableEntryIsFatal(t *testing.T) {
 	require.NoError(t, told)
 	require.ErrorIs(t, s.GetLog(5, new(raft.Log)), fs.ErrNotExist)
 	require.ErrorIs(t, told, fs.ErrNotExist)
-	assert.ErrorContains(t, told, "read entry to apply: read entry 5: ")
+	assert.ErrorContains(t, told, "read committed log entry: read entry 5: ")
 
 	told = nil
 	require.NoError(t, os.Rename(segments[0]+".away", segments[0]))

@@ -78,6 +78,6 @@ func (r *Replica) checkPeerLog(addr string, peer transport.ClusterIdentity) erro
 }
 
 var (
-	errLostLog    = errors.New("the member has run before, but its log is now empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
+	errLostLog    = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
 	errRaftStarts = errors.New("raft is starting")
 )

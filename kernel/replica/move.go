@@ -90,7 +90,7 @@ func (r *Replica) reclaimAddress() {
 			r.cfg.Log.Fault(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
 			return
 		}
-		r.logf("peer URL: changed this member's registered URL from %v, which is unreachable, to %v", known, &own)
+		r.logf("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)
 		return
 	}
 }

@@ -149,7 +149,7 @@ func (s stableStore) Set(key, value []byte) error {
 	}
 	term, err := s.Stable.GetUint64(keyVoteTerm)
 	if err != nil {
-		return fmt.Errorf("read the last vote's term from disk: %w", err)
+		return fmt.Errorf("read last vote term from stable store: %w", err)
 	}
 	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
 	if s.torn {
@@ -169,7 +169,7 @@ func (s stableStore) readBack() error {
 	}
 	term, termErr := s.GetUint64(keyVoteTerm)
 	if err = errors.Join(err, termErr); err != nil {
-		return fmt.Errorf("read the last vote from disk: %w", err)
+		return fmt.Errorf("read last vote from stable store: %w", err)
 	}
 	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(candidate))), true)
 	return nil

@@ -151,7 +151,7 @@ func decodeIndex(b []byte) (index kernel.LogIndex, term uint64, err error) {
 	fields := [2]uint64{}
 	rest, err := uvarints(b, fields[:])
 	if err == nil && len(rest) != 0 {
-		err = fmt.Errorf("%w: trailing data after an index", errFrame)
+		err = fmt.Errorf("%w: unexpected trailing data after the log index", errFrame)
 	}
 	return kernel.LogIndex(fields[0]), fields[1], err
 }

@@ -127,7 +127,7 @@ func (r *Replica) openStores() (err error) {
 		r.notifyReached(ProbeNoWatermark)
 	}
 	if r.stable, err = wal.OpenStable(filepath.Join(dir, "stable")); err != nil {
-		return errors.Join(fmt.Errorf("open term and vote: %w", err), r.log.Close())
+		return errors.Join(fmt.Errorf("load raft term and vote: %w", err), r.log.Close())
 	}
 	if r.snapshots, err = wal.OpenSnapshots(filepath.Join(dir, "snapshots"), keptSnapshots); err != nil {
 		return errors.Join(err, r.log.Close())
@@ -137,7 +137,7 @@ func (r *Replica) openStores() (err error) {
 		err = r.initCatchUpTo()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("check log, snapshots and vote: %w", err), r.log.Close())
+		return errors.Join(fmt.Errorf("verify raft state on disk: %w", err), r.log.Close())
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (r *Replica) initCatchUpTo() error {
 	if last > 0 {
 		var l raft.Log
 		if err := r.log.GetLog(last, &l); err != nil {
-			return fmt.Errorf("read the last entry: %w", err)
+			return fmt.Errorf("read last log entry: %w", err)
 		}
 		end = logPosition{last, l.Term}
 	}
@@ -174,7 +174,7 @@ func (r *Replica) initCatchUpTo() error {
 
 func (r *Replica) checkStable(end uint64) error {
 	if _, err := r.stable.GetUint64([]byte("CurrentTerm")); err != nil {
-		return fmt.Errorf("%s: term and vote are missing, but the log has entries up to %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
+		return fmt.Errorf("%s: the raft term and vote are missing, but the log has entries up to index %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
 			filepath.Join(r.cfg.Dir, "stable"), end, err)
 	}
 	return nil

@@ -143,7 +143,7 @@ func (r *Replica) checkCampaign(index, term uint64) error {
 	if r.checkAddress(serverID(r.cfg.ID), raft.ServerAddress(r.cfg.Addr)) != nil {
 		return nil // the other members will refuse the vote, and both sides log the reason
 	}
-	r.cfg.Log.Fault("election: not campaigning", fmt.Errorf("%w: the last entry is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
+	r.cfg.Log.Fault("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
 		errLacksCommitted, index, at.index))
 	return errLacksCommitted
 }

@@ -52,7 +52,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 		case view.FeatureLevel >= kernel.RecoveryLevel:
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
 		default:
-			r.warnf("restore: the data may come from another cluster, so clients may see repeated indexes; to prevent this, upgrade all members and restore again")
+			r.warnf("restore: the data may be from another cluster, so clients may observe duplicate indexes; to prevent this, upgrade all members and restore again")
 		}
 		err = s.Swap(w)
 	}
@@ -127,7 +127,7 @@ func stepError(op kernel.Op, refusal *kernel.Error, unknown bool) error {
 	case refusal == nil:
 		return nil
 	case unknown && (op == kernel.OpSwap && refusal.Code == kernel.CodeRestoreEnded || op == kernel.OpRestoreStep && refusal.Code == kernel.CodeRestoreRunning):
-		return fmt.Errorf("restore: another restore may have run in the meantime: %w", ErrUnknown)
+		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
 	}
 	return refusal
 }

@@ -41,7 +41,7 @@ func (r *Replica) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 	if err == nil {
 		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
 			if err == nil && result.Err == nil {
-				r.warnf("restore: member %s is unreachable; taking over its restore", serverID(job.Member))
+				r.warnf("restore: member %s is unreachable; resuming the restore on this member", serverID(job.Member))
 			}
 		}})
 	}

@@ -13,7 +13,7 @@ const SlowThreshold = 100 * time.Millisecond
 func (r *Replica) observeSync(took time.Duration) {
 	r.counters.syncTime.observeDuration(took)
 	if took >= SlowThreshold {
-		r.cfg.Log.Trouble("slow fsync", fmt.Sprintf("writing the log took %v; check the load on the disk", took.Round(time.Millisecond)))
+		r.cfg.Log.Trouble("slow fsync", fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
 	}
 }
 

@@ -17,6 +17,6 @@ func TestSlowOperationsAreLoggedOnce(t *testing.T) {
 		r.observeSync(took)
 		r.observeAppend(serverID(2), "10.0.0.2:2380", took)
 	}
-	require.Equal(t, "[INFO]  slow fsync: writing the log took 190ms; check the load on the disk\n"+
+	require.Equal(t, "[INFO]  slow fsync: writing the log took 190ms; the disk may be overloaded\n"+
 		"[INFO]  slow replication to member 2 (10.0.0.2): a round trip took 190ms; check that member's disk, CPU and network\n", out.String())
 }

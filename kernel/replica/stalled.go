@@ -8,7 +8,7 @@ import (
 )
 
 // errStalled says why a leader sends nothing to its followers.
-var errStalled = errors.New("the leader's disk is not responding, so another member must take over")
+var errStalled = errors.New("the leader's disk is not responding; a new leader must be elected")
 
 // pendingStore knows since when raft waits for the disk to store entries.
 //
@@ -31,7 +31,7 @@ func (p *pendingStore) check(limit time.Duration) error {
 		return nil
 	}
 	if lasts := time.Since(p.base) - time.Duration(since); lasts > limit {
-		return fmt.Errorf("%w: entries have been waiting for %v", errStalled, lasts.Round(time.Millisecond))
+		return fmt.Errorf("%w: a log write has been pending for %v", errStalled, lasts.Round(time.Millisecond))
 	}
 	return nil
 }

@@ -81,5 +81,5 @@ func (r *Replica) answerVoucher(f frame) frame {
 	if user, ok := v.users[string(f.body)]; ok {
 		return frame{frameVouched, f.id, []byte(user)}
 	}
-	return frame{frameRefused, f.id, []byte("this member did not send that request")}
+	return frame{frameRefused, f.id, []byte("the request did not originate from this member")}
 }

@@ -147,7 +147,7 @@ func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
 		return nil, err
 	}
 	if len(content) > MaxManifestBytes {
-		return nil, fmt.Errorf("%w: longer than %d bytes", errDamaged, MaxManifestBytes)
+		return nil, fmt.Errorf("%w: the manifest is longer than %d bytes", errDamaged, MaxManifestBytes)
 	}
 	return content, nil
 }

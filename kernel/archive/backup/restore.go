@@ -120,7 +120,7 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 	switch need := len(next.Text) + later*minStepBytes; {
 	case need <= j.free:
 	case s.Begun != nil:
-		return fmt.Errorf("the progress record requires %d bytes, which is %w of %d", need, kernel.ErrLimit, j.free)
+		return fmt.Errorf("progress record of %d bytes is %w of %d", need, kernel.ErrLimit, j.free)
 	case next.Ended:
 		next.Text = "" // a job that an older build started may have no space left, and must still end
 	}

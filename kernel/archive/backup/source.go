@@ -71,7 +71,7 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 	}
 	of, last := t.part(), ""
 	if of.name != t.Name {
-		return fmt.Errorf("table %s: %w: its directory belongs to table %s", t.Name, errDamaged, of.name)
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, of.name)
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {

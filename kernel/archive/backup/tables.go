@@ -112,5 +112,5 @@ func (t table) check(n *kernel.Node) error {
 	if t.dir == "" && !below && !n.Dir || t.dir == top && (below || n.Dir) {
 		return nil
 	}
-	return fmt.Errorf("%w: found a node from another table", errDamaged)
+	return fmt.Errorf("%w: found a key that belongs to another table", errDamaged)
 }

@@ -72,7 +72,7 @@ func (h header) append(b []byte) []byte {
 }
 
 // errForm says that an encrypted value does not have the form of this version.
-var errForm = errors.New("corrupt, or written by a different version of holdfast")
+var errForm = errors.New("the data is corrupt or was written by a different version of holdfast")
 
 func headerOf(s kernel.Secret) (h header, err error) {
 	if len(s.Sealed) < headerBytes || s.Sealed[0] != sealedVersion {
