@@ -159,7 +159,7 @@ func isSameHost(ctx *fasthttp.RequestCtx) bool {
 
 var (
 	errNotCaughtUp   = errors.New("this node has not caught up with its cluster; try again later, or use another member")
-	errSeeksCluster  = errors.New("this server has not joined its cluster yet; until it does, management requests must come from its own host")
+	errSeeksCluster  = errors.New("this server has not joined its cluster yet; until then, management requests are accepted only from the local host")
 	errAwaitsConsent = errors.New("this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'")
 )
 

@@ -120,7 +120,7 @@ func (s *Server) readFromServers(ctx context.Context, a *cluster.Agent) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != fasthttp.StatusOK {
-		return fmt.Errorf("health check request to a member returned status %d", resp.StatusCode)
+		return fmt.Errorf("member health check failed with status %d", resp.StatusCode)
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (s *Server) forceLeave(ctx *fasthttp.RequestCtx, x *requestState, a *cluste
 	}
 	name := strings.TrimPrefix(string(ctx.Path()), consul.ForceLeavePath+"/")
 	if err := a.ForceLeave(context.Background(), name, true); err != nil && !errors.Is(err, cluster.ErrNoNode) {
-		plainText(ctx, fasthttp.StatusInternalServerError, "the node was removed from the cluster, but this client agent could not update its own member list: "+err.Error())
+		plainText(ctx, fasthttp.StatusInternalServerError, "the node was removed from the cluster, but this client agent failed to update its local member list: "+err.Error())
 	}
 }
 

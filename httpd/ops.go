@@ -90,7 +90,7 @@ func (s *Server) serveKernel(ctx *fasthttp.RequestCtx, _ *requestState) {
 	hashes, ok := s.replica.HistoryHashAt(kernel.LogIndex(index))
 	if !ok {
 		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf(
-			"no hash for index %d: this member has applied the log up to index %d and keeps hashes only for the last 4096 entries that contain commands", index, applied))
+			"no hash for index %d: the applied index is %d, and hashes are retained only for the last 4096 command entries", index, applied))
 		return
 	}
 	ctx.Response.Header.SetContentType(typeJSON)

@@ -30,7 +30,7 @@ func (s *Server) serveRestore(ctx *fasthttp.RequestCtx, x *requestState) {
 		plainError(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
 		return
 	case s.uploads.path == "":
-		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member has no directory in which to store the uploaded archive; try another member")
+		plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member has no upload directory configured; try another member")
 		return
 	case !s.uploads.busy.TryLock():
 		ctx.Response.Header.Set("Retry-After", "10")
@@ -117,7 +117,7 @@ func refuseRestore(err error) (status int, text string) {
 	case errors.Is(err, errSlowUpload):
 		return fasthttp.StatusRequestTimeout, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrTimeout):
-		return fasthttp.StatusServiceUnavailable, "the cluster has no leader with a quorum; " + unchanged + "; try again when 'holdfast status' shows a leader"
+		return fasthttp.StatusServiceUnavailable, "the cluster has no leader or has lost quorum; " + unchanged + "; try again when 'holdfast status' shows a leader"
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, errTooLarge) || errors.Is(err, errNoRoom):

@@ -14,6 +14,6 @@ func TestRestoreRefusedWithoutQuorum(t *testing.T) {
 	for _, err := range []error{replica.ErrNoLeader, fmt.Errorf("restore: %w (%w)", replica.ErrTimeout, replica.ErrNoLeader)} {
 		status, text := refuseRestore(err)
 		assert.Equal(t, 503, status)
-		assert.Equal(t, "the cluster has no leader with a quorum; nothing was changed; try again when 'holdfast status' shows a leader", text)
+		assert.Equal(t, "the cluster has no leader or has lost quorum; nothing was changed; try again when 'holdfast status' shows a leader", text)
 	}
 }

@@ -380,7 +380,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case errors.Is(err, fasthttp.ErrTimeout) || errors.As(err, &slow) && slow.Timeout():
 		if s.stage.Load() >= stageRejectPartial {
-			plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the incomplete request was not processed; try another member")
+			plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the request was not processed; try another member")
 			return
 		}
 		plainError(ctx, fasthttp.StatusRequestTimeout,

@@ -62,7 +62,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 		// needs none.
 		view, err := s.replica.Linearizable(context.Background())
 		if err != nil {
-			noSnapshot(ctx, err, "try again, or add ?stale to download this member's possibly outdated state")
+			noSnapshot(ctx, err, "try again, or add ?stale to download a snapshot that may be out of date")
 			return
 		}
 		since = view.AppliedIndex
@@ -74,7 +74,7 @@ func (s *Server) serveSnapshot(ctx *fasthttp.RequestCtx, x *requestState) {
 func (s *Server) sendSnapshot(ctx *fasthttp.RequestCtx, x *requestState, since kernel.LogIndex) {
 	release, ok := s.snapshots.acquire()
 	if !ok {
-		plainError(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %d snapshots are being sent by this member; try again later, or use another member", MaxSnapshots))
+		plainError(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %d snapshot downloads are already in progress; try again later, or use another member", MaxSnapshots))
 		return
 	}
 	body := &snapshotBody{release: release, renew: s.deadlineRenewer(ctx.Conn(), streamedResponseTimeout), stop: s.replica.Done()}

@@ -81,7 +81,7 @@ func TestSnapshotRefusals(t *testing.T) {
 		want           string
 	}{
 		{"PUT", "/v1/snapshot?stale", 400, "stale not allowed for restore\n"},
-		{"PUT", "/v1/snapshot", 503, "503 this member has no directory in which to store the uploaded archive; try another member\n"},
+		{"PUT", "/v1/snapshot", 503, "503 this member has no upload directory configured; try another member\n"},
 		{"POST", "/v1/snapshot", 405, "Method Not Allowed\n"},
 		{"HEAD", "/v1/snapshot", 405, ""},
 		{"GET", "/v1/snapshot?stale&consistent", 400, "Cannot specify ?stale with ?consistent, conflicting semantics.\n"},
@@ -129,7 +129,7 @@ func TestMaxSnapshots(t *testing.T) {
 	}
 	resp, body := f.dial().ask("GET", "/v1/snapshot", "")
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
-	require.Equal(t, "503 2 snapshots are being sent by this member; try again later, or use another member\n", body)
+	require.Equal(t, "503 2 snapshot downloads are already in progress; try again later, or use another member\n", body)
 	stats := f.server.Stats().Snapshots
 	require.Equal(t, [3]uint64{MaxSnapshots, MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Refused})
 	index := f.put("/beside", "v")

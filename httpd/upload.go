@@ -134,7 +134,7 @@ var errNoRoom = errors.New("not enough disk space on this member")
 func (u *uploads) receive(from io.Reader) (file *os.File, err error) {
 	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("store the archive for verification: %w", err)
+		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
 	}
 	const each = 16 << 20
 	for n := int64(each); err == nil && n == each; {

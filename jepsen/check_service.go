@@ -79,7 +79,7 @@ type answering struct{ member, service string }
 // These are in the errors of requests for which there was no place: in a queue, among the watches, or among the snapshots that
 // are being sent.
 const (
-	tooManySaves    = "snapshots are being sent by this member"
+	tooManySaves    = "snapshot downloads are already in progress"
 	overloaded      = "too many requests in progress"
 	tooManyWatchers = "too many watchers"
 )

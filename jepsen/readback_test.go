@@ -55,7 +55,7 @@ func TestReadBackIsPatient(t *testing.T) {
 			time.Sleep(700 * time.Millisecond)
 			if r.URL.Path == "/v1/snapshot" {
 				if r.Host == "busy:1" {
-					http.Error(w, "503 2 snapshots are being sent by this member", http.StatusServiceUnavailable)
+					http.Error(w, "503 2 snapshot downloads are already in progress", http.StatusServiceUnavailable)
 					return
 				}
 				state := kernel.New()

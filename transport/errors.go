@@ -35,7 +35,7 @@ var (
 	ErrAgentCertificate = errors.New("a client agent certificate cannot be used by a member; issue server certificates without --agent")
 	// ErrNoLineage is wrapped together with ErrForeign if the cluster ids are equal and one of the
 	// two members has no lineage yet. Usually that member is about to get the other's.
-	ErrNoLineage = errors.New("one of the members has no lineage ID yet")
+	ErrNoLineage = errors.New("one of the members has not been assigned a lineage ID yet")
 )
 
 // IsRefused reports whether a Dial was refused, on any network. The peer's host has answered then:

@@ -188,7 +188,7 @@ func splitAddr(addr string) (host string, port int, err error) {
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("port %q: %w; use a number up to 65535", p, err)
+		return "", 0, fmt.Errorf("port %q: %w; must be a number between 0 and 65535", p, err)
 	}
 	return host, int(n), nil
 }

@@ -57,7 +57,7 @@ func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 // error.
 func (m *Mux) Listener(proto Proto) net.Listener {
 	if proto == 0 || proto >= protoEnd {
-		panic(fmt.Sprintf("transport: mux listener for unknown %v", proto))
+		panic(fmt.Sprintf("transport: cannot create a listener for unknown %v", proto))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -110,11 +110,11 @@ func readPreamble(r io.Reader) (preamble, error) {
 	p := preamble{proto: Proto(b[4])}
 	switch {
 	case string(head[:4]) != preambleMagic:
-		return p, fmt.Errorf("preamble: magic % x: %w; check that the address is a peer port", head[:4], ErrPreamble)
+		return p, fmt.Errorf("preamble: invalid magic number % x: %w; check that the address is a peer port", head[:4], ErrPreamble)
 	case b[5] == preambleV1 && b[6] == 0 && b[7] == 0:
 		return p, nil
 	case b[5] != preambleV2:
-		return p, fmt.Errorf("preamble: version %d, % x: %w; this build supports versions %d and %d",
+		return p, fmt.Errorf("preamble: unsupported version %d or reserved bytes % x: %w; this build supports versions %d and %d",
 			b[5], head[6:], ErrPreamble, preambleV1, preambleV2)
 	}
 	if _, err := io.ReadFull(r, rest); err != nil {

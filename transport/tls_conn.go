@@ -19,7 +19,7 @@ var (
 	errPlainHTTP      = errors.New("the client sent a plain HTTP request to a TLS port")
 	errPlainMember    = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
 	errNoCertificate  = errors.New("no TLS certificate is configured")
-	errBeforeShake    = errors.New("the server cannot write before the TLS handshake")
+	errBeforeShake    = errors.New("cannot write before the TLS handshake is complete")
 	errUnreadResponse = errors.New("the peer is sending TLS messages without reading the responses")
 )
 

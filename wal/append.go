@@ -40,10 +40,10 @@ func (l *Log) store(entries []*raft.Log) error {
 	}
 	for i, e := range entries {
 		if n := len(e.Data) + len(e.Extensions); n > MaxEntryDataBytes {
-			return fmt.Errorf("store entry %d: %d bytes: %w; the limit is %d", e.Index, n, ErrTooLarge, MaxEntryDataBytes)
+			return fmt.Errorf("store entry %d (%d bytes): %w; the limit is %d bytes", e.Index, n, ErrTooLarge, MaxEntryDataBytes)
 		}
 		if want := entries[0].Index + uint64(i); e.Index != want || e.Index == 0 {
-			return fmt.Errorf("store entry %d after %d: %w", e.Index, want-1, ErrGap)
+			return fmt.Errorf("store entry %d: previous index is %d: %w", e.Index, want-1, ErrGap)
 		}
 	}
 	l.mu.RLock()

@@ -14,7 +14,7 @@ var (
 	ErrFailed = errors.New("log cannot be used after a failed write")
 	// ErrHangs is wrapped by the error of a write that took too long. The write may still complete
 	// later.
-	ErrHangs = errors.New("the disk did not respond")
+	ErrHangs = errors.New("disk operation did not complete")
 	// ErrClosed is returned by every call after Close.
 	ErrClosed = errors.New("log is closed")
 	// ErrGap is returned by StoreLogs for entries that do not follow the last one. Nothing was

@@ -24,7 +24,7 @@ var diskOp = func(op, path string, do func() error) error { return do() }
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
-		return fmt.Errorf("open directory to sync it: %w", err)
+		return fmt.Errorf("open directory for sync: %w", err)
 	}
 	err = diskOp("syncdir", dir, d.Sync)
 	if cerr := d.Close(); err == nil {

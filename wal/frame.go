@@ -114,7 +114,7 @@ func appendFrame(dst []byte, k frameKey, segment uint64, pos int64, e *raft.Log,
 // nothing is.
 func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHeader, string) {
 	if len(b) < frameHeaderBytes {
-		return frameHeader{}, "record is shorter than a header"
+		return frameHeader{}, "record header is truncated"
 	}
 	if string(b[:len(frameMagic)]) != frameMagic {
 		return frameHeader{}, "no valid record starts at this offset"
@@ -146,7 +146,7 @@ func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHe
 	case h.index < segment:
 		return frameHeader{}, fmt.Sprintf("record has index %d, but the file starts at %d", h.index, segment)
 	case h.durable.covers(segment, pos) || h.durable.index >= h.index:
-		return frameHeader{}, "record's sync position is beyond the record itself"
+		return frameHeader{}, "record has an invalid sync position"
 	}
 	return h, ""
 }

@@ -46,7 +46,7 @@ func (h logHeader) encode() []byte {
 func decodeLogHeader(b []byte) (h logHeader, cause string) {
 	switch {
 	case len(b) != logHeaderBytes:
-		return h, fmt.Sprintf("%d bytes long, expected %d", len(b), logHeaderBytes)
+		return h, fmt.Sprintf("file size is %d bytes, expected %d", len(b), logHeaderBytes)
 	case string(b[:4]) != logHeaderMagic:
 		return h, "invalid log header or unsupported version"
 	case binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):

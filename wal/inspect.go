@@ -153,7 +153,7 @@ func (p *printer) log(root string) error {
 		}
 		p.printf("  %s: %d entries, %d bytes", segmentName(s.first), len(s.offs), s.size)
 		if len(s.offs) > 0 {
-			p.printf(", %d to %d, last entry has term %d in batch %d", s.first, s.next()-1, last.term, last.storeCall)
+			p.printf(", indexes %d to %d, last term %d, last batch %d", s.first, s.next()-1, last.term, last.storeCall)
 		}
 		p.printf("\n")
 	}

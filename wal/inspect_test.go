@@ -30,7 +30,7 @@ func TestVerifyReportsWhatThereIs(t *testing.T) {
 			Snapshots: []string{"7-30-2", "6-10-1"}}, r)
 		var out bytes.Buffer
 		require.NoError(t, Inspect(&out, dir))
-		for _, want := range []string{segmentName(11), "11 to ", " to 60, last entry has term 7", "synced up to entry 60", "CurrentTerm: 7", "LastVoteCand: \"me\"", "7-30-2: index 30, term 7"} {
+		for _, want := range []string{segmentName(11), "11 to ", " to 60, last term 7", "synced up to entry 60", "CurrentTerm: 7", "LastVoteCand: \"me\"", "7-30-2: index 30, term 7"} {
 			require.Contains(t, out.String(), want)
 		}
 	}

@@ -240,7 +240,7 @@ func (l *Log) openFiles() error {
 		return fmt.Errorf("open segments: %w", err)
 	}
 	if last, err := t.LastIndex(); err != nil || last != tail.next()-1 {
-		return errors.Join(fmt.Errorf("open segments: tidwall/wal ends at entry %d, but entries were verified up to %d: %v", last, tail.next()-1, err), t.Close())
+		return errors.Join(fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v", last, tail.next()-1, err), t.Close())
 	}
 	r, err := openTailFile(l.dir, tail.first, tail.size)
 	if err != nil {
@@ -327,7 +327,7 @@ func (l *Log) failOnError(what string, err error) error {
 
 func (l *Log) fail(cause error) error {
 	l.failOnce.Do(func() {
-		err := fmt.Errorf("%w: %w; the outcome is unknown, restart the process", ErrFailed, cause)
+		err := fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, cause)
 		l.failure.Store(&err)
 		l.opts.Logf("%v", err)
 		if l.opts.Fatal != nil {

@@ -149,7 +149,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 	for len(buf) > 0 {
 		n, width, cause := decodePrefix(buf)
 		if cause == "" && width+n > len(buf) {
-			cause = "record extends beyond the written data"
+			cause = "record extends beyond the end of the log"
 		}
 		var h frameHeader
 		if cause == "" {

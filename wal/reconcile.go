@@ -27,7 +27,7 @@ func Reconcile(l *Log, s *Snapshots) error {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	for _, d := range p.damaged {
-		s.logf("moved damaged snapshot %s aside; the log still contains all of its entries: %v", d.id, d.fault)
+		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", d.id, d.fault)
 		if err := s.setAside(d.id); err != nil {
 			return fmt.Errorf("reconcile log and snapshots: %w", err)
 		}

@@ -61,7 +61,7 @@ func scanLog(dir string) (*logScan, error) {
 		return scan, err
 	}
 	if len(firsts) == 0 {
-		return scan, &Fault{File: dir, Cause: "the log has a header but no segment"}
+		return scan, &Fault{File: dir, Cause: "the log has a header but no segment files"}
 	}
 	for i, first := range firsts {
 		if err := scan.addSegment(dir, first, i == len(firsts)-1); err != nil {
@@ -88,7 +88,7 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	}
 	path := segmentPath(dir, first)
 	if s.stopCause != "" && !last {
-		return &Fault{File: path, Offset: s.size, Cause: s.stopCause + ", and it is not the last file"}
+		return &Fault{File: path, Offset: s.size, Cause: s.stopCause + " in a non-final segment"}
 	}
 	if last {
 		if err := s.checkTail(dir, scan.key); err != nil {
@@ -152,10 +152,10 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		case s.zeroTail:
 			what = "the rest of the file is zeros"
 		}
-		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but entry %d, ending at offset %d, had been synced", what, scan.watermark.index, scan.watermark.offset)}
+		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)", what, scan.watermark.index, scan.watermark.offset)}
 	}
 	if s.proof > 0 {
-		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d shows that this data had been synced", s.stopCause, s.proof)}
+		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced", s.stopCause, s.proof)}
 	}
 	scan.durable = watermark{segment: s.first}
 	for _, w := range []watermark{scan.watermark, s.last.durable} {
@@ -184,7 +184,7 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	if scan.fileSize > tail.size {
 		// Preallocated zeros as well: tidwall/wal would take them for empty records.
 		if err := truncate(f, tail.size); err != nil {
-			return fmt.Errorf("truncate after the last record: %w", err)
+			return fmt.Errorf("truncate log tail: %w", err)
 		}
 	}
 	if err := rewrite(f, scan.durable.offset, tail.size); err != nil {

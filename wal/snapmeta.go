@@ -176,7 +176,7 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	case err != nil:
 		return m, err
 	case fi.Size() != m.Size:
-		return m, &Fault{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("%d bytes long, expected %d", fi.Size(), m.Size)}
+		return m, &Fault{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size)}
 	}
 	return m, nil
 }

@@ -215,7 +215,7 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	case r.left == 0 && r.sum != r.want:
 		return 0, &Fault{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
 	case err == io.EOF && r.left > 0:
-		return n, &Fault{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated by %d bytes", r.left)}
+		return n, &Fault{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left)}
 	case err == io.EOF:
 		err = nil // returned by the next call
 	}
@@ -232,7 +232,7 @@ func (s *Snapshots) setAside(id snapID) error {
 	defer s.changes.Add(1)
 	path := filepath.Join(s.dir, id.String())
 	if err := rename(path, path+damagedSuffix); err != nil {
-		return fmt.Errorf("move damaged snapshot aside: %w", err)
+		return fmt.Errorf("quarantine damaged snapshot: %w", err)
 	}
 	return syncDir(s.dir)
 }

@@ -110,7 +110,7 @@ func (s *Stable) Set(key, val []byte) error {
 		return nil // it is durable already: raft sets its term again at each start
 	}
 	if err := s.put(values); err != nil {
-		s.failure = fmt.Errorf("%w: %w; the outcome is unknown, restart the process", ErrFailed, err)
+		s.failure = fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, err)
 	}
 	return s.failure
 }

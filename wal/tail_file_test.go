@@ -70,7 +70,7 @@ func TestZerosThatWereRecordsAreDamage(t *testing.T) {
 	})
 	_, err := tryOpen(t, killed)
 	requireFault(t, err, last, int64(l.segs[0].offs[5]))
-	require.ErrorContains(t, err, "the rest of the file is zeros, but entry 9")
+	require.ErrorContains(t, err, "the rest of the file is zeros, but the log was already synced through entry 9")
 }
 
 // The preallocated space is as long as the records, within its limits, and ends where the segment

@@ -30,7 +30,7 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case lo <= first:
 		return l.dropPrefix(hi)
 	}
-	return fmt.Errorf("delete entries %d to %d of %d to %d: %w", lo, hi, first, next-1, ErrMiddle)
+	return fmt.Errorf("delete entries [%d, %d] from log range [%d, %d]: %w", lo, hi, first, next-1, ErrMiddle)
 }
 
 // deleteToEnd deletes a range that reached the end of the log when DeleteRange looked. An append may
@@ -62,7 +62,7 @@ func (l *Log) Reset(next uint64) error {
 		return err
 	}
 	if next == 0 {
-		return fmt.Errorf("reset log: indexes start at 1")
+		return fmt.Errorf("reset log: index must be at least 1")
 	}
 	return l.reset(next)
 }

@@ -49,7 +49,7 @@ func encodeWatermark(k frameKey, w watermark, storeCall uint64) []byte {
 func decodeWatermark(b []byte, k frameKey) (w watermark, storeCall uint64, cause string) {
 	switch {
 	case len(b) != watermarkFileBytes:
-		return w, 0, fmt.Sprintf("%d bytes long, expected %d", len(b), watermarkFileBytes)
+		return w, 0, fmt.Sprintf("file size is %d bytes, expected %d", len(b), watermarkFileBytes)
 	case string(b[:4]) != watermarkMagic:
 		return w, 0, "invalid hint file or unsupported version"
 	case binary.LittleEndian.Uint32(b[4:]) != crc32.Update(uint32(k), castagnoli, b[8:]):

@@ -51,7 +51,7 @@ func bounded(name, unit, help string, read func(s *scrape) replica.Gauge) []fami
 func boundedRefusing(name, unit, help string, read func(s *scrape) replica.Gauge) []family {
 	pair := bounded(name, unit, help, read)
 	return append(pair,
-		counter(name+"_refused_total", "Number of rejections caused by "+pair[1].name+".",
+		counter(name+"_refused_total", "Number of rejections due to reaching "+pair[1].name+".",
 			func(s *scrape) uint64 { return read(s).Refused }))
 }
 

@@ -72,7 +72,7 @@ var peerFamilies = slices.Concat([]family{
 	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) replica.Gauge {
 		return replica.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
 	}),
-	bounded("holdfast_peer_pending_connections", "", "Number of peer connections that have not sent their preamble yet.",
+	bounded("holdfast_peer_pending_connections", "", "Number of peer connections waiting for the protocol handshake.",
 		func(s *scrape) replica.Gauge {
 			return replica.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}
 		}),

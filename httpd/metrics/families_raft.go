@@ -26,7 +26,7 @@ var raftFamilies = []family{
 		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Ready)) },
 	},
 	{
-		name: "holdfast_diverged", help: "1 if members' states have diverged and no majority agrees, otherwise 0.", kind: prometheus.GaugeValue,
+		name: "holdfast_diverged", help: "1 if members' state hashes differ and no hash is shared by a majority, otherwise 0.", kind: prometheus.GaugeValue,
 		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Diverged)) },
 	},
 	gauge("holdfast_raft_term", "Current Raft term.", func(s *scrape) uint64 { return s.member.Term }),

@@ -149,7 +149,7 @@ func (b *Bootstrap) status() Status {
 	case lacking == "":
 		return Status{State: Completed} // it joined in another way, or before its last start
 	case s.State == Idle:
-		p := failed(InternalError, nil, "this node stopped before it finished setting up the new cluster; send the %s request again", lacking)
+		p := failed(InternalError, nil, "this node stopped before it finished setting up the new cluster; retry the %s request", lacking)
 		s.State, s.Code, s.Details = Failed, p.Code, p.Details
 	}
 	return s

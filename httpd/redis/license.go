@@ -42,7 +42,7 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	}
 	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
 	if err := decoder.Decode(&l); err != nil {
-		return l, violated(badSignature, "cannot parse the contents: %v; request a new license", err)
+		return l, violated(badSignature, "invalid license format: %v; request a new license", err)
 	}
 	return l, nil
 }

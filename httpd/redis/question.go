@@ -100,7 +100,7 @@ func (b *Bootstrap) askCluster(ctx context.Context, r *request) (info *clusterIn
 		reasons = append(reasons, a.Address+": "+a.Reason)
 	}
 	return nil, "", 0, failed(ConnectError, map[string]any{"tried": tried},
-		"cannot reach any node of the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
+		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
 }
 
 // cause returns the innermost error, without what was done: the address stands beside it.

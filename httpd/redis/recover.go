@@ -130,7 +130,7 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *request) (*saved, error) {
 		return nil, err
 	}
 	if user := &r.Credentials; user.Username != "" && s.access.Enabled && !b.isAdministrator(s.access, user.Username, user.Password) {
-		return nil, errors.Join(failed(AccessDenied, nil, "%s: the credentials do not match an administrator in the saved data; provide credentials that were valid when it was saved, or omit them", s.path), s.close())
+		return nil, errors.Join(failed(AccessDenied, nil, "%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them", s.path), s.close())
 	}
 	return s, nil
 }

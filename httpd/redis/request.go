@@ -70,12 +70,12 @@ func (t *texts) UnmarshalJSON(b []byte) error {
 
 // ignored are the documented fields that have no effect, and why. All others that a request has not are unknown.
 var ignored = map[string]string{
-	"cluster.wait_command": "Holdfast does not need to wait for a command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
+	"cluster.wait_command": "Holdfast does not wait for a separate start command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
 	"credentials.client_cert": "member certificates are configured with --peer-cert-file", "credentials.client_key": "member keys are configured with --peer-key-file",
 	"credentials.trusted_ca":          "the CA for member certificates is configured with --peer-trusted-ca-file",
 	"node.identity.second_rack_id":    "Holdfast supports only one rack ID per node",
 	"node.identity.name":              "the member name is configured with --name",
-	"node.identity.accept_servers":    "every voter stores all data",
+	"node.identity.accept_servers":    "all voting members store a full copy of the data",
 	"node.identity.use_internal_ipv6": "a member always uses its advertised peer address",
 	"node.paths.bigstore_path":        "backup locations are configured with --backup-dirs",
 	"node.paths.ccs_persistent_path":  "snapshots are stored in persistent_path",

@@ -123,13 +123,13 @@ func firstStartRows() []Row {
 // system it ends when that returns.
 var hangRows = []Row{
 	{Fault: "the sync of the log hangs", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: segments, Nth: 30, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk did not respond within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: disk operation did not complete within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the write of log records hangs", From: stopped, Rules: []faults.Rule{{Op: "append", Nth: 30, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: the disk did not respond within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"fatal: log cannot be used after a failed write: store entries: disk operation did not complete within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the sync of term and vote hangs", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: "raft/stable/stable.tmp", Nth: 2, Do: faults.Hang}},
-		Expect: Dies, Words: []string{"write stable record:", "the disk did not respond within 10s"}, Section: couldNotBeWritten},
+		Expect: Dies, Words: []string{"write stable record:", "disk operation did not complete within 10s"}, Section: couldNotBeWritten},
 	{Fault: "the sync of term and vote hangs at the start", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: "raft/stable/stable.tmp", Nth: 1, Do: faults.Hang}},
-		Expect: Refuses, Words: []string{"write stable record:", "the disk did not respond within 10s"}, Section: cannotStart},
+		Expect: Refuses, Words: []string{"write stable record:", "disk operation did not complete within 10s"}, Section: cannotStart},
 	{Fault: "the sync of the log hangs at the start", From: stopped, Rules: []faults.Rule{{Op: "sync", Path: segments, Nth: 1, Do: faults.Hang}},
-		Expect: Refuses, Words: []string{"open log: sync existing files: the disk did not respond within 10s"}, Section: cannotStart},
+		Expect: Refuses, Words: []string{"open log: sync existing files: disk operation did not complete within 10s"}, Section: cannotStart},
 }

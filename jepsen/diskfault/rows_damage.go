@@ -134,11 +134,11 @@ var (
 
 	damageRows = []Row{
 		{Fault: "bit flip below the watermark, in the last segment", From: stopped, Damage: editSegment(-1, flip(120)),
-			Expect: Refuses, Words: []string{"data on disk is corrupt", "had been synced"}, Verify: "had been synced", Section: logDamaged},
+			Expect: Refuses, Words: []string{"data on disk is corrupt", "was already synced"}, Verify: "was already synced", Section: logDamaged},
 		{Fault: "bit flip in an older segment", From: stopped, Damage: editSegment(0, flip(1000)),
-			Expect: Refuses, Words: []string{"data on disk is corrupt", "and it is not the last file"}, Verify: "and it is not the last file", Section: logDamaged},
+			Expect: Refuses, Words: []string{"data on disk is corrupt", "in a non-final segment"}, Verify: "in a non-final segment", Section: logDamaged},
 		{Fault: "synced end of the log cut off", From: stopped, Damage: editSegment(-1, shorten(10)),
-			Expect: Refuses, Words: []string{"data on disk is corrupt", "had been synced"}, Verify: "had been synced", Section: logDamaged},
+			Expect: Refuses, Words: []string{"data on disk is corrupt", "was already synced"}, Verify: "was already synced", Section: logDamaged},
 		{Fault: "a segment in the middle is missing", From: stopped, Damage: segment(1, os.Remove),
 			Expect: Refuses, Words: []string{"data on disk is corrupt", "the next file"}, Verify: "the next file", Section: logDamaged},
 		{Fault: "lost directory entry: the newest segment", From: stopped, Damage: segment(-1, os.Remove),
@@ -179,9 +179,9 @@ var (
 
 	snapshotDamageRows = []Row{
 		{Fault: "newest snapshot damaged, the log reaches back", From: stopped, Damage: editSnapshots(-1, "state", flip(100)),
-			Expect: Starts, Words: []string{"aside; the log still contains all of its entries", "snapshot state checksum mismatch"}, Verify: "snapshot state checksum mismatch", Section: notNeeded},
+			Expect: Starts, Words: []string{"; its entries are still in the log", "snapshot state checksum mismatch"}, Verify: "snapshot state checksum mismatch", Section: notNeeded},
 		{Fault: "newest snapshot's description damaged, the log reaches back", From: stopped, Damage: editSnapshots(-1, "meta", flip(20)),
-			Expect: Starts, Words: []string{"aside; the log still contains all of its entries", "/meta"}, Verify: "/meta", Section: notNeeded},
+			Expect: Starts, Words: []string{"; its entries are still in the log", "/meta"}, Verify: "/meta", Section: notNeeded},
 		{Fault: "all snapshots damaged", From: stopped, Damage: editSnapshots(0, "state", flip(100)),
 			Expect: Refuses, Words: []string{"acknowledged entries are missing from the log and snapshots", "but no intact snapshot covers entry"}, Verify: "but no intact snapshot covers entry", Section: needed},
 		{Fault: "lost directory entry: snapshots", From: stopped, Damage: remove("raft/snapshots"),

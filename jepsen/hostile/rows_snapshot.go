@@ -22,7 +22,7 @@ const (
 	snapshotValueBytes = 1 << 20
 
 	snapshotBegun   = "200, begun"
-	snapshotRefused = "503 503 2 snapshots are being sent by this member; try again later, or use another member"
+	snapshotRefused = "503 503 2 snapshot downloads are already in progress; try again later, or use another member"
 )
 
 func snapshotRows() []Row {

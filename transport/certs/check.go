@@ -67,7 +67,7 @@ func (s *Store) Check() error {
 		err = l.checkPeer(o, tls.ConnectionState{PeerCertificates: l.chain})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: members that trust %s would reject this certificate: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
+		return fmt.Errorf("%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
 	}
 	return nil
 }
@@ -81,13 +81,13 @@ func (l *loaded) checkPurpose(o *Options) error {
 	const advice = `issue a new certificate with "holdfast cert issue NAME HOST..."`
 	switch {
 	case len(o.Hosts) > 0 && !allows(leaf, x509.ExtKeyUsageServerAuth):
-		return fmt.Errorf("%s: the certificate is not valid for servers (its extended key usage lacks serverAuth); %s", o.CertFile, advice)
+		return fmt.Errorf("%s: the certificate is not valid for server authentication (missing serverAuth extended key usage); %s", o.CertFile, advice)
 	case o.Dials && !allows(leaf, x509.ExtKeyUsageClientAuth):
-		return fmt.Errorf("%s: the certificate is not valid for clients (its extended key usage lacks clientAuth), but this node uses it to connect to members; %s", o.CertFile, advice)
+		return fmt.Errorf("%s: the certificate is not valid for client authentication (missing clientAuth extended key usage), which peer connections require; %s", o.CertFile, advice)
 	}
 	for _, host := range o.Hosts {
 		if host, _, _ = strings.Cut(host, "%"); leaf.VerifyHostname(host) != nil {
-			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s, only for %v; %s, or advertise one of its hosts", o.CertFile, host, hostsOf(leaf), advice)
+			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s (valid for %v); %s, or advertise a host listed in the certificate", o.CertFile, host, hostsOf(leaf), advice)
 		}
 	}
 	return nil

@@ -144,7 +144,7 @@ func (d *decoder) envelope() envelope {
 // panic.
 func checkConfiguration(b []byte) (err error) {
 	if len(b) > maxConfigurationBytes {
-		return fmt.Errorf("configuration: %d bytes, at most %d allowed: %w", len(b), maxConfigurationBytes, ErrFrame)
+		return fmt.Errorf("configuration is too large (%d bytes, limit %d): %w", len(b), maxConfigurationBytes, ErrFrame)
 	}
 	defer func() {
 		if p := recover(); p != nil {

@@ -86,7 +86,7 @@ func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, 
 func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
 	n := d.uvarint("entries")
 	if n > maxEntries || n > uint64(len(d.b)/minEntryBytes) {
-		d.fail("%d entries in %d bytes", n, len(d.b))
+		d.fail("invalid entry count %d for a payload of %d bytes", n, len(d.b))
 	}
 	if d.err != nil || n == 0 {
 		return nil
@@ -101,7 +101,7 @@ func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
 		case d.err != nil:
 			return nil
 		case l.Index != index+1 || l.Index == 0:
-			d.fail("entry %d follows entry %d", l.Index, index)
+			d.fail("entry %d is out of sequence (previous index %d)", l.Index, index)
 			return nil
 		case l.Term < term || l.Term > r.Term:
 			d.fail("entry %d: term %d is not between the previous entry's term %d and the leader's term %d", l.Index, l.Term, term, r.Term)

@@ -35,7 +35,7 @@ func decodeInstallRequest(payload []byte) (envelope, *raft.InstallSnapshotReques
 	}
 	size := d.uvarint("size")
 	if size > MaxSnapshotBytes {
-		d.fail("size: %d bytes, at most %d allowed", size, int64(MaxSnapshotBytes))
+		d.fail("snapshot size %d exceeds the limit of %d bytes", size, int64(MaxSnapshotBytes))
 	}
 	r.Size = int64(size)
 	if d.err == nil && r.SnapshotVersion > 0 {

@@ -140,10 +140,10 @@ func TestAppendRequestsRefused(t *testing.T) {
 		payload []byte
 		want    string
 	}{
-		{"gap after the previous index", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = 9 }), "entry 11 follows entry 9"},
-		{"gap between entries", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 13 }), "entry 13 follows entry 11"},
-		{"same entry twice", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 11 }), "entry 11 follows entry 11"},
-		{"index wraps", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = math.MaxUint64; r.Entries[0].Index = 0 }), "entry 0 follows"},
+		{"gap after the previous index", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = 9 }), "entry 11 is out of sequence (previous index 9)"},
+		{"gap between entries", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 13 }), "entry 13 is out of sequence (previous index 11)"},
+		{"same entry twice", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 11 }), "entry 11 is out of sequence (previous index 11)"},
+		{"index wraps", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = math.MaxUint64; r.Entries[0].Index = 0 }), "entry 0 is out of sequence"},
 		{"term falls", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 4 }), "term 4 is not between the previous entry's term 5"},
 		{"term below the previous", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Term = 4 }), "term 4 is not between the previous entry's term 5"},
 		{"term above the leader's", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 6 }), "and the leader's term 5"},
@@ -154,9 +154,9 @@ func TestAppendRequestsRefused(t *testing.T) {
 		}), "configuration"},
 		{"leader's address too long", change(func(r *raft.AppendEntriesRequest) { r.Leader = make([]byte, maxNameBytes+1) }), "leader"},
 		{"trailing byte", append(change(func(*raft.AppendEntriesRequest) {}), 0), "1 trailing bytes"},
-		{"count beyond the bytes", claimEntries(1000), "1000 entries in 0 bytes"},
-		{"count beyond the limit", append(claimEntries(1025), make([]byte, 100000)...), "1025 entries"},
-		{"count beyond everything", claimEntries(math.MaxUint64), "entries in"},
+		{"count beyond the bytes", claimEntries(1000), "invalid entry count 1000 for a payload of 0 bytes"},
+		{"count beyond the limit", append(claimEntries(1025), make([]byte, 100000)...), "invalid entry count 1025"},
+		{"count beyond everything", claimEntries(math.MaxUint64), "invalid entry count"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -112,11 +112,11 @@ func (c Config) complete() (Config, error) {
 	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
 		return c, errors.New("raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
 	case c.Listener == nil:
-		return c, errors.New("raftrpc: config: Listener is missing; pass the mux's listener for raft")
+		return c, errors.New("raftrpc: config: Listener is missing; set it to the Raft listener returned by Mux.Listener")
 	case c.Dial == nil:
-		return c, errors.New("raftrpc: config: Dial is missing; pass a dialer that sends raft's preamble")
+		return c, errors.New("raftrpc: config: Dial is missing; set it to a function that opens a Raft connection")
 	case c.AppliedIndex == nil:
-		return c, errors.New("raftrpc: config: AppliedIndex is missing; pass the state machine's own applied index")
+		return c, errors.New("raftrpc: config: AppliedIndex is missing; set it to a function that returns the applied index")
 	}
 	if c.LastSnapshot == nil {
 		c.LastSnapshot = func() (index, term uint64) { return 0, 0 }

@@ -109,23 +109,23 @@ func (it *instanceTransport) sendToRaft(rpc raft.RPC, timer *lazyTimer) error {
 // (for an old term, or if this server's log is not that long) and raft's own.
 func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
 	if req.LeaderCommitIndex > matchIndex(req) {
-		return fmt.Errorf("raftrpc: handle locally: commit index %d, verified up to %d: %w; use the committed entry's index and term as PrevLogEntry and PrevLogTerm",
+		return fmt.Errorf("raftrpc: local append (commit index %d, verified index %d): %w; use the committed entry's index and term as PrevLogEntry and PrevLogTerm",
 			req.LeaderCommitIndex, matchIndex(req), ErrUnverifiedCommit)
 	}
 	it := t.current.Load()
 	if it == nil {
-		return fmt.Errorf("raftrpc: handle locally: %w", ErrNoRaft)
+		return fmt.Errorf("raftrpc: local append: %w", ErrNoRaft)
 	}
 	resp, err := it.dispatch(raft.RPC{Command: copyRequest(req)}, maxRaftWait)
 	if err != nil {
-		return fmt.Errorf("raftrpc: handle locally: %w", err)
+		return fmt.Errorf("raftrpc: local append: %w", err)
 	}
 	r, ok := resp.(*raft.AppendEntriesResponse)
 	if !ok {
-		return fmt.Errorf("raftrpc: handle locally: unexpected response type %T from raft", resp)
+		return fmt.Errorf("raftrpc: local append: unexpected response type %T from raft", resp)
 	}
 	if !r.Success {
-		return fmt.Errorf("raftrpc: handle locally: term %d, last index %d: %w", r.Term, r.LastLog, ErrRejected)
+		return fmt.Errorf("raftrpc: local append failed (term %d, last index %d): %w", r.Term, r.LastLog, ErrRejected)
 	}
 	return nil
 }

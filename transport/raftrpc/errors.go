@@ -15,7 +15,7 @@ var (
 	ErrRemote = errors.New("the peer returned an error")
 	// ErrWrongServer means that a request reached a server other than its target. This happens when
 	// an address is given to another server.
-	ErrWrongServer = errors.New("request is for another server")
+	ErrWrongServer = errors.New("request is addressed to a different server")
 	// ErrTooLarge means that something exceeds a limit of the protocol.
 	ErrTooLarge = errors.New("exceeds the raft transport limit")
 	// ErrFrame means that the received bytes are not a frame of this protocol.
@@ -24,7 +24,7 @@ var (
 	ErrSnapshotBody = errors.New("snapshot body does not match its declared size")
 	// ErrUnverifiedCommit means that a request's commit index lies beyond the last entry that the
 	// request checks or appends.
-	ErrUnverifiedCommit = errors.New("commit index is beyond the verified log")
+	ErrUnverifiedCommit = errors.New("commit index exceeds the last verified log index")
 	// ErrTermOnly means that raft tried to send an entry of which only index and term are left.
 	// Nothing was sent. raft will send a snapshot instead.
 	ErrTermOnly = errors.New("the entry was compacted after a snapshot; only its term is available")

@@ -73,7 +73,7 @@ func finishFrame(b []byte, start int) error {
 	k := kind(f[1])
 	length := len(f) - headerBytes
 	if limit, _ := k.maxPayload(); length > limit {
-		return fmt.Errorf("raftrpc: frame of kind %d: %d bytes: %w of %d", k, length, ErrTooLarge, limit)
+		return fmt.Errorf("raftrpc: frame (kind %d, %d bytes) %w of %d bytes", k, length, ErrTooLarge, limit)
 	}
 	binary.LittleEndian.PutUint32(f[8:], uint32(length))
 	sum := crc32.Update(crc32.Checksum(f[:12], castagnoli), castagnoli, f[headerBytes:])
@@ -88,13 +88,13 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 	limit, known := h.kind.maxPayload()
 	switch {
 	case b[0] != frameVersion:
-		return h, fmt.Errorf("header: version %d: %w; this build supports version %d", b[0], ErrFrame, frameVersion)
+		return h, fmt.Errorf("header: unsupported version %d: %w; this build supports version %d", b[0], ErrFrame, frameVersion)
 	case !known:
 		return h, fmt.Errorf("header: kind %d: %w", b[1], ErrFrame)
 	case b[2] != 0 || b[3] != 0:
 		return h, fmt.Errorf("header: reserved bytes are not zero: %w", ErrFrame)
 	case uint64(length) > uint64(limit):
-		return h, fmt.Errorf("header: kind %d with %d bytes, at most %d allowed: %w", b[1], length, limit, ErrFrame)
+		return h, fmt.Errorf("header: payload is too large (kind %d, %d bytes, limit %d): %w", b[1], length, limit, ErrFrame)
 	}
 	h.length = int(length)
 	return h, nil
@@ -103,7 +103,7 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 // checkSum verifies the frame's checksum.
 func checkSum(b *[headerBytes]byte, h header, payload []byte) error {
 	if crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, payload) != h.sum {
-		return fmt.Errorf("kind %d with %d bytes: checksum mismatch: %w", h.kind, h.length, ErrFrame)
+		return fmt.Errorf("checksum mismatch (frame kind %d, %d bytes): %w", h.kind, h.length, ErrFrame)
 	}
 	return nil
 }

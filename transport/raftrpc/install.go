@@ -26,7 +26,7 @@ func (it *instanceTransport) install(id raft.ServerID, target raft.ServerAddress
 
 func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if args.Size < 0 || args.Size > MaxSnapshotBytes {
-		return fmt.Errorf("size %d: %w of %d", args.Size, ErrTooLarge, int64(MaxSnapshotBytes))
+		return fmt.Errorf("snapshot size %d %w of %d bytes", args.Size, ErrTooLarge, int64(MaxSnapshotBytes))
 	}
 	progress := it.t.cfg.InstallProgressTimeout
 	now := time.Now()
@@ -84,9 +84,9 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 		n := int(min(size-sent, chunkBytes))
 		buf = startFrame(buf[:0], kindChunk, rc.lastRequest)[:headerBytes+n]
 		if got, err := io.ReadFull(data, buf[headerBytes:]); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("%d bytes declared, %d found: %w", size, sent+int64(got), ErrSnapshotBody)
+			return fmt.Errorf("expected %d bytes, got %d: %w", size, sent+int64(got), ErrSnapshotBody)
 		} else if err != nil {
-			return fmt.Errorf("read the snapshot at byte %d: %w", sent, err)
+			return fmt.Errorf("read snapshot at offset %d: %w", sent, err)
 		}
 		sent += int64(n)
 		if sent == size {
@@ -99,7 +99,7 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 			return err
 		}
 		if err := t.sendInstallFrame(rc, buf); err != nil {
-			return fmt.Errorf("send the snapshot up to byte %d of %d: %w", sent, size, err)
+			return fmt.Errorf("send snapshot chunk (%d of %d bytes): %w", sent, size, err)
 		}
 	}
 	return nil
@@ -221,7 +221,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if err := r.nextChunk(); err != nil {
-			r.err = fmt.Errorf("snapshot body, %d bytes missing: %w: %w", r.left, ErrSnapshotBody, unexpected(err))
+			r.err = fmt.Errorf("read snapshot body (%d bytes remaining): %w: %w", r.left, ErrSnapshotBody, unexpected(err))
 		}
 	}
 	n := copy(p, r.chunk)
@@ -242,7 +242,7 @@ func (r *bodyReader) nextChunk() error {
 	}
 	want := int(min(r.left, chunkBytes))
 	if h.kind != kindChunk || h.request != r.request || h.length != want {
-		return fmt.Errorf("got kind %d with %d bytes for request %d, expected a chunk of %d bytes for request %d: %w",
+		return fmt.Errorf("unexpected frame (kind %d, %d bytes, request %d), expected a snapshot chunk (%d bytes, request %d): %w",
 			h.kind, h.length, h.request, want, r.request, ErrFrame)
 	}
 	if r.buf == nil {

@@ -119,7 +119,7 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 		err = it.delayAppend(id, target, args, resp, err)
 	}
 	if s := it.t.moving.Load(); err == nil && s != nil && s.ID == id && s.Address != target {
-		return fmt.Errorf("raftrpc: append to %s at %s: its address is changing to %s", id, target, s.Address)
+		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, s.Address)
 	}
 	return err
 }

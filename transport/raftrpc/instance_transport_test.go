@@ -320,7 +320,7 @@ func TestRequestForAnotherServer(t *testing.T) {
 		require.ErrorContains(t, err, ErrWrongServer.Error())
 		var v raft.RequestVoteResponse
 		err = p.h.RequestVote("s3", "s2:2380", &raft.RequestVoteRequest{Term: 1}, &v)
-		require.ErrorContains(t, err, "addressed to s3, but this is s2")
+		require.ErrorContains(t, err, "target ID is s3, local ID is s2")
 		var i raft.InstallSnapshotResponse
 		err = p.h.InstallSnapshot("s3", "s2:2380", install(1, 9, 3), &i, strings.NewReader("abc"))
 		require.Error(t, err, "which one depends on how much of the body was out")

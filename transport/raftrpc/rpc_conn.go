@@ -56,7 +56,7 @@ func (rc *rpcConn) readHeader(raw *[headerBytes]byte) (header, error) {
 func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) error) (frame, error) {
 	payload, err := readPayload(rc.br, h.length, reserve)
 	if err != nil {
-		return frame{}, fmt.Errorf("payload of kind %d with %d bytes: %w", h.kind, h.length, err)
+		return frame{}, fmt.Errorf("read frame payload (kind %d, %d bytes): %w", h.kind, h.length, err)
 	}
 	return frame{h, payload}, checkSum(raw, h, payload)
 }
@@ -70,7 +70,7 @@ func (rc *rpcConn) readAnswer(k kind) ([]byte, error) {
 		return nil, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
 	if h.request != rc.lastRequest || h.kind != k|answerBit && h.kind != kindError {
-		return nil, fmt.Errorf("got a response of kind %d for request %d, expected request %d of kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
+		return nil, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}
 	// Answers are small, so no memory needs to be reserved.
 	f, err := rc.readRest(&raw, h, func(int) error { return nil })

@@ -197,7 +197,7 @@ func decodeRequest(f frame) (inboundRequest, error) {
 		to, r, err := decodeTimeoutNowRequest(f.payload)
 		return inboundRequest{to, ClassVote, r}, wrapDecode("leadership transfer", err)
 	}
-	return inboundRequest{}, fmt.Errorf("kind %d is not a request: %w", f.kind, ErrFrame)
+	return inboundRequest{}, fmt.Errorf("frame kind %d is not a valid request type: %w", f.kind, ErrFrame)
 }
 
 func wrapDecode(what string, err error) error {
@@ -259,7 +259,7 @@ func (t *Transport) reject(rc *rpcConn, f frame, cause error) error {
 
 func (t *Transport) wrongServer(to envelope) error {
 	t.counters.add(&t.counters.RejectedWrongServer)
-	return fmt.Errorf("%w: addressed to %s, but this is %s", ErrWrongServer, to.target, t.cfg.LocalID)
+	return fmt.Errorf("%w: target ID is %s, local ID is %s", ErrWrongServer, to.target, t.cfg.LocalID)
 }
 
 // answer sends raft's answer, or its error.
