@@ -180,7 +180,11 @@ func (f *formation) request(who int, to []*machine, c operator.Change, patience 
 	c.Op = operator.Request
 	task := operator.Task{Changes: []operator.Change{c}, Patience: patience}
 	for _, m := range to {
-		task.Endpoints = append(task.Endpoints, clientURL(m))
+		url := clientURL(m)
+		if c.Path == "/readyz" {
+			url = fmt.Sprint("http://", m.name, ":", note.OpsPort)
+		}
+		task.Endpoints = append(task.Endpoints, url)
 	}
 	o := f.s.operators[who]
 	f.await(func() bool { return o.proc == nil }, func() {

@@ -35,6 +35,10 @@ func node(args []string) error {
 	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
 		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
 	}
+	run.OpsPorts = func() ([]net.Listener, error) {
+		l, err := cfg.Network.Listen(fmt.Sprint(flags.IP, ":", note.OpsPort))
+		return []net.Listener{l}, err
+	}
 	run.Started = func(m *cluster.Member) { noteIdentity(m.Replica().Status().ClusterID, m.ID()) }
 	if flags.Client {
 		cfg.Mode = cluster.Client

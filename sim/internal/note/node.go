@@ -9,6 +9,9 @@ import (
 // LeavePort is the port at which a node waits for a connection that replaces SIGINT.
 const LeavePort = 2
 
+// OpsPort is the port at which a node serves /readyz.
+const OpsPort = 4200
+
 // NodeFlags are the flags of a server or client agent that finds its cluster by gossip.
 type NodeFlags struct {
 	Name string `json:"name"`
