@@ -95,7 +95,7 @@ func describeRecovery(r *cluster.Recovery, dir string) []byte {
 	if r.Left {
 		text.WriteString("This node left its cluster and is missing any writes committed since then. It will be assigned a new member ID.\n")
 	}
-	fmt.Fprintf(&text, "store: %d keys at index %d\n", r.Keys, r.Index)
+	fmt.Fprintf(&text, "the directory holds: %d keys at store index %d\n", r.Keys, r.Index)
 	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)
 	if r.Last > r.Committed {
 		text.WriteString("Entries after the commit index may not have been acknowledged to clients. They will be kept.\n")

@@ -205,7 +205,7 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
 			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md", kept)
 		}
-		a.logf("this server is now member %016x of cluster %x", id.Member, id.Cluster)
+		a.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
 	}
 	a.mu.Lock()
 	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
