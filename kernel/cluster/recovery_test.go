@@ -55,6 +55,12 @@ func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
 		keys = append(keys, fmt.Sprintf("/k%d", i))
 		put(t, members[0].Member, keys[i], "acknowledged")
 	}
+	for _, m := range members { // a write needs only two disks, and the tests may recover any of the three
+		eventually(t, "the last key", func() bool {
+			_, failure := m.Replica().Applied().Get(keys[len(keys)-1])
+			return failure == nil
+		})
+	}
 	for _, m := range members {
 		m.end(t)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -35,7 +36,9 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 		if err == nil {
 			return a
 		}
-		require.ErrorIs(t, err, replica.ErrNotReady)
+		if !errors.Is(err, replica.ErrUnknown) && !errors.Is(err, replica.ErrNoLeader) { // an election; the write is idempotent
+			require.ErrorIs(t, err, replica.ErrNotReady)
+		}
 		require.True(t, time.Now().Before(deadline), "not ready in time")
 		time.Sleep(5 * time.Millisecond)
 	}
