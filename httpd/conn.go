@@ -31,6 +31,10 @@ type serverConn struct {
 	// idleSince is Server.lastNumber when the connection began to wait for its client, or notIdle. It orders
 	// connections without reading the clock.
 	idleSince atomic.Uint64
+	// evicted is set before the connection is closed to admit another one. It may still have a request in its buffer.
+	evicted atomic.Bool
+	// writesKey is set if the latest request changes a key. Such a request ends within the request timeout.
+	writesKey atomic.Bool
 	closed    sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
 	untracked bool
@@ -183,6 +187,9 @@ const (
 // out: not if the connection was closed meanwhile.
 func (c *fasthttpConn) beginRequest() bool {
 	c.idleSince.Store(notIdle)
+	if c.evicted.Load() {
+		return false
+	}
 	if c.allocated < minTrackedBytes {
 		return true
 	}

@@ -30,6 +30,7 @@ func (s *Server) addConn(c *serverConn) bool {
 			s.mu.Unlock()
 			return false
 		}
+		evicted.evicted.Store(true)
 		p.conns.Remove(evicted.share)
 		if owner := evicted.client; evicted.idleSince.Load() == notIdle {
 			c.displaced = &owner
@@ -48,12 +49,12 @@ func (s *Server) addConn(c *serverConn) bool {
 
 // victim returns the connection to close for a new one from a client, or nil. It belongs to the client with
 // the most connections, and is the one that has been idle longest. A watch or a running request is only
-// sacrificed for a client that has fewer connections.
+// sacrificed for a client that has fewer connections. A running write never is, because it would still be applied.
 func (p *port) victim(client fair.Client) (victim *serverConn) {
 	conns, lead := p.conns.Largest(client)
 	longest := uint64(notIdle)
 	for c := range conns {
-		if since := c.idleSince.Load(); since < longest || lead > 1 && since == longest && longest == notIdle {
+		if since := c.idleSince.Load(); since < longest || lead > 1 && since == longest && longest == notIdle && !c.writesKey.Load() {
 			victim, longest = c, since
 		}
 		if longest <= c.number { // the remaining connections were accepted later

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -315,6 +316,9 @@ func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
 func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *requestCounts) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		c, ok := ctx.Conn().(*fasthttpConn)
+		if ok {
+			c.writesKey.Store(!ctx.IsGet() && bytes.HasPrefix(ctx.Request.Header.RequestURI(), []byte("/v2/keys")))
+		}
 		if ok && !c.beginRequest() {
 			return
 		}
