@@ -10,12 +10,12 @@ TAGS     ?=
 # that is also why eight tests of a package may run at a time.
 PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 # Those that wait longest begin first: the others are compiled meanwhile.
-WAITING   = ./kernel/replica ./kernel/cluster ./wal
+WAITING   = ./node/replica ./node/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
-RACE_PKGS  = ./kernel/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/load ./cmd/holdfast ./cmd/holdfast/internal/...
+RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/load ./cmd/holdfast ./cmd/holdfast/internal/...
 # What the simulator's guest is made of: it must build for WebAssembly too.
-GUEST_PKGS = ./kernel/... ./wal/... ./transport/... ./httpd/...
+GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/...
 
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults etcd35 etcd36 release clean

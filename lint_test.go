@@ -68,19 +68,17 @@ type layer struct {
 }
 
 // layers are those of docs/architecture.md, lowest first. Builds with the tag "faults" are not
-// checked: there wal and kernel/cluster import wal/faults.
+// checked: there wal and node/cluster import wal/faults.
 var layers = []layer{
 	{"kernel", nil},
 	{"wal", nil},
 	{"wal/faults", nil},
 	{"transport", []string{"transport"}},
-	{"kernel/replica", []string{"kernel", "kernel/replica", "wal", "transport"}},
-	{"kernel/cluster", []string{"kernel", "kernel/replica", "kernel/cluster", "wal", "transport"}},
-	{"kernel/archive", []string{"kernel", "kernel/replica", "kernel/archive", "wal", "transport"}},
-	{"httpd", []string{"kernel", "kernel/replica", "kernel/cluster", "kernel/archive", "wal", "transport", "httpd"}},
-	{"jepsen", []string{"kernel", "kernel/archive", "jepsen", "wal/faults"}},
-	{"sim", []string{"kernel", "kernel/replica", "kernel/cluster", "kernel/archive", "wal", "transport", "httpd", "jepsen", "sim"}},
-	{"cmd", []string{"kernel", "kernel/replica", "kernel/cluster", "kernel/archive", "wal", "transport", "httpd", "jepsen", "sim", "cmd"}},
+	{"node", []string{"kernel", "wal", "transport", "node"}},
+	{"httpd", []string{"kernel", "wal", "transport", "node", "httpd"}},
+	{"jepsen", []string{"kernel", "node", "jepsen", "wal/faults"}},
+	{"sim", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
+	{"cmd", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
 }
 
 // layerOf finds the most specific layer of one of our packages.
@@ -163,8 +161,8 @@ func checkReach(p goPackage) (faults []string) {
 func TestImportsFindsPlanted(t *testing.T) {
 	for _, p := range []goPackage{
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/wal"}},
-		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/kernel/replica"}},
-		{ImportPath: "holdfast/kernel/replica", Imports: []string{"holdfast/httpd"}},
+		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/replica"}},
+		{ImportPath: "holdfast/node/replica", Imports: []string{"holdfast/httpd"}},
 		{ImportPath: "holdfast/transport/raftrpc", Imports: []string{"holdfast/wal"}},
 		{ImportPath: "holdfast/httpd", Imports: []string{"holdfast/sim/guest"}},
 		{ImportPath: "holdfast/jepsen/conform", Imports: []string{"holdfast/httpd"}},
@@ -296,7 +294,7 @@ func purityOf(t *testing.T, body string) []string {
 
 // topLevel is all that may lie in the root.
 var topLevel = []string{
-	"kernel", "wal", "transport", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
+	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go", "lint_links_test.go", "lint_messages_test.go",
 }
@@ -511,7 +509,7 @@ func receiverName(d *ast.FuncDecl) string {
 
 // guestFolders are compiled into the simulator's guest: what they do with the
 // system must work there too.
-var guestFolders = []string{"kernel/", "wal/", "transport/", "httpd/"}
+var guestFolders = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
 
 // findSystemAccess reports ways past package os and transport.Network in code
 // that the guest runs, unless the file is built for some systems only.

@@ -12,7 +12,7 @@ import (
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/credentials"
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // Key requests are authorized here after they were parsed, against the state that serves them. All other requests are

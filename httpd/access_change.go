@@ -9,7 +9,7 @@ import (
 
 	"holdfast/httpd/credentials"
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 const (

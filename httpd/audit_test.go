@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -16,8 +16,8 @@ import (
 	"holdfast/httpd/proxy"
 	"holdfast/httpd/redis"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

@@ -12,8 +12,8 @@ import (
 	"holdfast/httpd/credentials"
 	"holdfast/httpd/redis"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

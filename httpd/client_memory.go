@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

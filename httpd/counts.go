@@ -7,7 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // Methods are the methods by which requests are counted. The last one stands for all other methods,

@@ -10,8 +10,8 @@ import (
 
 	"holdfast/httpd/antfly"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // readTimeout limits the quorum read of /health, as in etcd, and that of /readyz.

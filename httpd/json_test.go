@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // oldJSON returns s as encoding/json of Go 1.19 writes it, with which etcd 3.4.23 is built. Later

@@ -10,7 +10,7 @@ import (
 
 	"holdfast/httpd/proxy"
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

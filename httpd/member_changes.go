@@ -14,8 +14,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // changeMembers answers a POST, PUT or DELETE of the members API. The leader decides. This member

@@ -11,8 +11,8 @@ import (
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/consul"
 	"holdfast/httpd/proxy"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // SetAgent sets this node's part in its cluster, for Consul's API. It must be called before Serve.

@@ -9,8 +9,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // passTime limits how long a client agent looks for a server that accepts a request. It is a little more

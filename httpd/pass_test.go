@@ -21,7 +21,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 

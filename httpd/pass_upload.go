@@ -11,7 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // passUpload sends an upload to the first server that accepts requests, as it comes, and its answer to the

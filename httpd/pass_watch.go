@@ -18,8 +18,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // aliveInterval is how often the watch of a client agent checks that its server is still there. A server

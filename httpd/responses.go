@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.

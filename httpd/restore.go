@@ -14,8 +14,8 @@ import (
 
 	"holdfast/httpd/consul"
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
-	"holdfast/kernel/replica"
+	"holdfast/node/archive"
+	"holdfast/node/replica"
 )
 
 // serveRestore serves the PUT of /v1/snapshot: it replaces the whole store by that of an archive. Nothing

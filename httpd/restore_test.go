@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // The answer without a quorum says once what is wrong, and that nothing has changed.

@@ -22,8 +22,8 @@ import (
 
 	"holdfast/httpd/redis"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/security.md")

@@ -11,8 +11,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
-	"holdfast/kernel/replica"
+	"holdfast/node/archive"
+	"holdfast/node/replica"
 )
 
 // Consul's headers, spelled as Consul's server spells them.

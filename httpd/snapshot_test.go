@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 // fillLarge writes so much data that no buffer between server and client can contain a whole

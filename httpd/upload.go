@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 
 	"github.com/valyala/fasthttp"
 )

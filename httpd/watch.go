@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // watch answers GET with wait=true. The head is sent at once, so that a client knows from which index

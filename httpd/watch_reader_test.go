@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // requireNothingLeft waits until the server has no connections and no watches.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 // answerSave returns the answer to a Save of the present state.

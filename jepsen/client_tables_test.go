@@ -11,9 +11,9 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/agent"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/backup"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 // pipes is a listener for connections that the test makes inside the process, so that the test can

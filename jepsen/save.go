@@ -11,7 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 // savePath is where a member sends its whole state.

@@ -19,8 +19,8 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/jepsen"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

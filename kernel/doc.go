@@ -23,7 +23,7 @@
 // [State.View], an immutable copy that costs O(1). Other goroutines may read it
 // while the state changes.
 //
-// Package kernel/replica runs raft and owns the state: it elects leaders, keeps
+// Package node/replica runs raft and owns the state: it elects leaders, keeps
 // the log on disk and serializes access.
 //
 // # Encoding

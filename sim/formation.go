@@ -9,7 +9,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"holdfast/jepsen"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // A run of mixed versions has a guest of an earlier version beside the present one. Some members

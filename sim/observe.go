@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 )

@@ -8,7 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/sim/client"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
@@ -313,7 +313,7 @@ func Derive(o Options) Plan {
 		}
 		if p.RoundNanos > 0 {
 			// A leader disconnects a member whose answers do not fit. With room for less than one, each burst would end so.
-			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "kernel/replica.maxUnsentBytes" })
+			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "node/replica.maxUnsentBytes" })
 		}
 		asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
 		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0

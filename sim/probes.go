@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // Probes of the host. Members have more probes of their own. A probe is a rare state that runs

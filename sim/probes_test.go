@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
 
 	"github.com/stretchr/testify/assert"

@@ -18,12 +18,12 @@ type Proto byte
 // The protocols of the peer port. The numbers are part of the wire format: never reuse one.
 const (
 	ProtoRaft   Proto = 1 // raft's RPCs, package raftrpc
-	ProtoMember Proto = 2 // requests between members beside raft's: see kernel/replica/peerwire.go
+	ProtoMember Proto = 2 // requests between members beside raft's: see node/replica/peerwire.go
 
 	protoReserved Proto = 3 // not used
 
 	ProtoGossip Proto = 4 // the streams of gossip, whose packets come over UDP
-	ProtoNode   Proto = 5 // status queries and admission: see kernel/cluster/rpc.go
+	ProtoNode   Proto = 5 // status queries and admission: see node/cluster/rpc.go
 
 	protoEnd Proto = 6
 )

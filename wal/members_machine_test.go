@@ -19,8 +19,8 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/jepsen"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
 )

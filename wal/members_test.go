@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/wal"
 )

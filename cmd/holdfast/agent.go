@@ -12,7 +12,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/redis"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // Defaults of the agent. It listens only on loopback addresses, because serving a network must

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/replica/logs"
 	"holdfast/transport/certs"
 )
 

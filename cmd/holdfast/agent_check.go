@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 

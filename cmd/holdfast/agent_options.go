@@ -22,7 +22,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport/certs"
 )
 

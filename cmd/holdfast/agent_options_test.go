@@ -20,7 +20,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/httpd"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport/certs"
 )
 

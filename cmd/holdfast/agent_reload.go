@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // settingsOf returns the values of the agent's flags, from wherever they come.

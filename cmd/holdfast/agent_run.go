@@ -28,11 +28,11 @@ import (
 	"holdfast/httpd/agent"
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/redis"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/archive/keystore"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/backup"
+	"holdfast/node/cluster"
+	"holdfast/node/keystore"
+	"holdfast/node/replica"
+	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

@@ -15,9 +15,9 @@ import (
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+	"holdfast/node/replica/logs"
 )
 
 const (

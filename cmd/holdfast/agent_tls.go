@@ -13,8 +13,8 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"holdfast/kernel/archive/files"
+	"holdfast/node/archive/files"
 )
 
 // atomicFile is a new file that replaces an existing one only when it is complete. Until then

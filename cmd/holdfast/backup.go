@@ -22,8 +22,8 @@ import (
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/backup"
+	"holdfast/node/replica/logs"
 )
 
 // progressInterval is how often the progress on a terminal changes.

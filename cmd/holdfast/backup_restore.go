@@ -13,7 +13,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 func restoreCommand() *cli.Command {

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel/archive/files"
+	"holdfast/node/archive/files"
 	"holdfast/transport/certs"
 )
 

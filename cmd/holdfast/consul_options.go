@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // defaultPeerPort is the port of an address to join that has none.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/wal/faults"
 )
 

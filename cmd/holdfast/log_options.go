@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/replica/logs"
 )
 
 // Values of --log-format.

@@ -11,7 +11,7 @@ import (
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/credentials"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // replaceLostPassword sets the password of a user without knowing that of root. The member with the data directory

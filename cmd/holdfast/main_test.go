@@ -26,7 +26,7 @@ func (w withoutLeaks) Run() int {
 	code := w.tests.Run()
 	err := goleak.Find(
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/kernel/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// fasthttp's clock never stops, and its worker pool stops up to ten seconds later.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))

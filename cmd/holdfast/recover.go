@@ -17,7 +17,7 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 

@@ -16,8 +16,8 @@ import (
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
-	"holdfast/kernel/cluster"
+	"holdfast/node/archive"
+	"holdfast/node/cluster"
 )
 
 func snapshotRestoreCommand() *cli.Command {

@@ -21,7 +21,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel/archive/keystore"
+	"holdfast/node/keystore"
 )
 
 func secretsCommand() *cli.Command {

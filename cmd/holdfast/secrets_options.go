@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel/archive/keystore"
+	"holdfast/node/keystore"
 )
 
 // secretFlags may refer to secrets. The values of all other flags appear in logs, or are sent to other members.

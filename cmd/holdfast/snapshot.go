@@ -18,7 +18,7 @@ import (
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 func snapshotCommand() *cli.Command {

@@ -18,8 +18,8 @@ import (
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/cluster"
+	"holdfast/node/backup"
+	"holdfast/node/cluster"
 )
 
 // scheduleFlags configure scheduled snapshots. text and number make a flag.

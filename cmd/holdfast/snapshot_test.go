@@ -9,7 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 )
 
 // archiveCommand is "archive FILE". It always writes the same archive.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // drainTime is how long a stopping member waits for running requests.

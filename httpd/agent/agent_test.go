@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/httpd"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport"
 )
 
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// raft forgets futures of entries that are committed and not yet applied when it stops. Each
 		// leaves the goroutine that waits for it.
-		goleak.IgnoreAnyFunction("holdfast/kernel/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// These two of fasthttp end later, or never.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))

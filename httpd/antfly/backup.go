@@ -13,8 +13,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/replica"
+	"holdfast/node/backup"
+	"holdfast/node/replica"
 )
 
 // retrySeconds is the Retry-After of a request that must wait for another one.

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/replica"
+	"holdfast/node/backup"
+	"holdfast/node/replica"
 )
 
 // What is wrong with a body is said in the words of JSON.

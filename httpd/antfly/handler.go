@@ -8,10 +8,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/archive/keystore"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/backup"
+	"holdfast/node/cluster"
+	"holdfast/node/keystore"
+	"holdfast/node/replica"
 )
 
 // Prefixes are the two names of the API's base path.

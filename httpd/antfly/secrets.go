@@ -9,8 +9,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/archive/keystore"
-	"holdfast/kernel/replica"
+	"holdfast/node/keystore"
+	"holdfast/node/replica"
 )
 
 // secret describes a secret. No answer contains a value.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/archive/keystore"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
+	"holdfast/node/keystore"
 	"holdfast/transport"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/credentials"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/replica"
+	"holdfast/node/backup"
+	"holdfast/node/replica"
 )
 
 // status is the answer to GET /status. Antfly has the first four fields.

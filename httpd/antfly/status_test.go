@@ -9,7 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // Everybody may ask for the status. With users it does not tell the names of tables.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // member is a node as Consul describes it.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // Prefixes of the paths that this package answers.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // An unknown outcome is 500 whatever caused it, because 503 means that nothing was done.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 func leaderAddr(r *replica.Replica) string {

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // family describes one metric: its name, its meaning, and how its values are read from a scrape.

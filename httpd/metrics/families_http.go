@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holdfast/httpd"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // infoFamilies say what runs, and how it is.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 // perNanosecond converts nanoseconds into seconds.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 )
 
 var storeFamilies = slices.Concat([]family{

@@ -22,8 +22,8 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 )
@@ -31,7 +31,7 @@ import (
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/kernel/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// fasthttp's clock for the Date header runs for ever, once started, and
 		// its worker pool sleeps up to ten seconds before it sees its end.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),

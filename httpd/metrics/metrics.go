@@ -11,7 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/transport/certs"
 )
 

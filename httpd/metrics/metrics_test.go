@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
-	"holdfast/kernel/replica"
+	"holdfast/node/replica"
 	"holdfast/transport"
 )
 

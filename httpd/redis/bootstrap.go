@@ -15,8 +15,8 @@ import (
 
 	"holdfast/httpd/credentials"
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // Code is one of the documented error codes.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // clusterInfo is what a node has to know for the checks before it joins.

@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
-	"holdfast/kernel/cluster"
+	"holdfast/node/archive"
+	"holdfast/node/cluster"
 	"holdfast/transport/fair"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"holdfast/jepsen/process"
 	"holdfast/kernel"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 const (

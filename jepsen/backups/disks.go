@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // fullDisks begins and ends with the changed state.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // errMissed says that a backup or restore had ended before a member could be killed. With few keys its moments are short.

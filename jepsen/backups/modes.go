@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen/process"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // skipped is how many tables are missing when the others are to be skipped.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // place is where backups are.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // MinKeys is the lowest number of keys: some of each table are changed.

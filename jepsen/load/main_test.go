@@ -16,14 +16,14 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/httpd"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/kernel/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// fasthttp's clock for the Date header never stops.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		// Its worker pool stops up to ten seconds later.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // exchangeTimeout bounds one exchange, as in production.

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unsafe"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )

@@ -27,7 +27,7 @@ type Limit struct {
 	Unreached string
 }
 
-// Name identifies a limit: "kernel/replica.maxInflight".
+// Name identifies a limit: "node/replica.maxInflight".
 func (l *Limit) Name() string { return l.Package + "." + l.Const }
 
 // Probe is the name of the probe that says that a member has reached it.
@@ -45,7 +45,7 @@ type Value struct {
 // Variable is the environment variable with the values of a process, see Encode.
 const Variable = "HOLDFAST_LIMITS"
 
-// Encode writes values for Variable: "kernel/replica.maxInflight=1,...".
+// Encode writes values for Variable: "node/replica.maxInflight=1,...".
 func Encode(values []Value) string {
 	parts := make([]string, len(values))
 	for i, v := range values {

@@ -12,11 +12,11 @@ import (
 func TestValuesOfAProcess(t *testing.T) {
 	before := values
 	defer func() { values = before }()
-	one, other := ByName("kernel/replica.maxInflight"), ByName("httpd.chunkBytes")
+	one, other := ByName("node/replica.maxInflight"), ByName("httpd.chunkBytes")
 	require.NotEqual(t, -1, one)
 	require.NotEqual(t, -1, other)
-	text := Encode([]Value{{"kernel/replica.maxInflight", 1}, {"httpd.chunkBytes", 99}})
-	assert.Equal(t, "kernel/replica.maxInflight=1,httpd.chunkBytes=99", text)
+	text := Encode([]Value{{"node/replica.maxInflight", 1}, {"httpd.chunkBytes", 99}})
+	assert.Equal(t, "node/replica.maxInflight=1,httpd.chunkBytes=99", text)
 	values = decode(text + ",httpd.none=3,httpd.maxPooled=x")
 	assert.Equal(t, 1, Of(one, 2))
 	assert.Equal(t, int64(99), Of(other, int64(5)))

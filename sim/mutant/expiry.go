@@ -9,22 +9,22 @@ var expiry = []Mutant{
 		Known: "etcd#2508",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/replica/leadership.go",
+				File: "node/replica/leadership.go",
 				Old:  "	tick.Stop() // only a leader expires keys\n",
 				New:  "",
 			},
 			{
-				File: "kernel/replica/leadership.go",
+				File: "node/replica/leadership.go",
 				Old:  "			} else {\n				tick.Stop()\n",
 				New:  "			} else {\n",
 			},
 			{
-				File: "kernel/replica/leadership.go",
+				File: "node/replica/leadership.go",
 				Old:  "		case <-tick.C:\n",
 				New:  "		case <-tick.C:\n			if rf.State() != raft.Leader {\n				r.state.expireHere()\n				continue\n			}\n",
 			},
 			{
-				File: "kernel/replica/state.go",
+				File: "node/replica/state.go",
 				Old:  "// hashRing stores ",
 				New: `func (s *state) expireHere() {
 	s.mu.Lock()
@@ -60,7 +60,7 @@ func (s *State) ExpireHere(later Time) {
 		Fault: "a leader measures the time since its election with the wall clock, so keys expire early when the clock jumps forward",
 		Known: "etcd#6700, etcd#2927",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/batcher_run.go",
+			File: "node/replica/batcher_run.go",
 			Old:  "	elapsed := kernel.Time(time.Since(l.sealedAt))\n",
 			New:  "	elapsed := kernel.Time(time.Now().UnixNano() - l.sealedAt.UnixNano())\n",
 		}},

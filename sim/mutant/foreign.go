@@ -19,7 +19,7 @@ var foreign = []Mutant{
 		Fault: "a copy of a member's data directory that runs at another address receives votes as that member",
 		Known: "synthetic: an operator assumes that a member is lost and starts its backup on another machine",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/lineage.go",
+			File: "node/replica/lineage.go",
 			Old:  "s.ID == id && r.locate(id, s.Address) != addr {\n",
 			New:  "s.ID == id && s.Address == \"\" {\n",
 		}},
@@ -29,7 +29,7 @@ var foreign = []Mutant{
 		Fault: "a member that has lost its log votes for a member that still has one, and accepts its entries",
 		Known: "Holdfast, before members tracked which peers had a log: entries were committed on a disk that was attached by mistake",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/lostlog.go",
+			File: "node/replica/lostlog.go",
 			Old:  "	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {\n",
 			New:  "	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none || addr != \"\" {\n",
 		}},

@@ -9,7 +9,7 @@ var formation = []Mutant{
 		Fault: "servers with --bootstrap-expect create a cluster although addresses in their join list do not respond",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "kernel/cluster/expect.go",
+			File: "node/cluster/expect.go",
 			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case silent >= expect:",
 			New:  "	case silent < 0:",
 		}},
@@ -29,7 +29,7 @@ var formation = []Mutant{
 		Fault: "members that restart at new addresses do not use these addresses to elect a leader",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/addresses.go",
+			File: "node/replica/addresses.go",
 			Old:  "moved[id] = newAddress{a.from, a.to, true}",
 			New:  "moved[id] = newAddress{a.from, a.to, false}",
 		}},
@@ -39,7 +39,7 @@ var formation = []Mutant{
 		Fault: "a server that rejoins deletes its old data before it has a new copy",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "kernel/cluster/kept.go",
+			File: "node/cluster/kept.go",
 			Old:  "	if !hasLog {\n		entries",
 			New:  "	if !hasLog || old.Removed {\n		entries",
 		}},

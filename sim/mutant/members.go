@@ -20,12 +20,12 @@ var members = []Mutant{
 				New: "	return r.configurationChangeCh\n",
 			},
 			{
-				File: "kernel/replica/memberchanges.go",
+				File: "node/replica/memberchanges.go",
 				Old:  "		current, err := r.committedConfiguration()\n",
 				New:  "		current, err := &committedConfiguration{servers: rf.GetConfiguration().Configuration().Servers}, error(nil)\n",
 			},
 			{
-				File: "kernel/replica/memberchanges.go",
+				File: "node/replica/memberchanges.go",
 				Old:  "		if err := r.changeConfiguration(rf, step, current); err != nil {\n",
 				New: `		made := make(chan error, 1)
 		go func() { made <- r.changeConfiguration(rf, step, current) }()
@@ -69,7 +69,7 @@ var members = []Mutant{
 		Fault: "a leader removes a member even if the remaining reachable members do not form a majority",
 		Known: "synthetic: the quorum check before a membership change",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/memberchecks.go",
+			File: "node/replica/memberchecks.go",
 			Old:  "	return missingQuorum(\"without this member,\", others, len(others), responded)\n",
 			New:  "	return \"\"\n",
 		}},

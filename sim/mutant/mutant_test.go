@@ -69,7 +69,7 @@ func TestMutantsCompile(t *testing.T) {
 			flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{}, edits)
 			require.NoError(t, err)
 			// No programs, because linking them takes longer than all the rest.
-			cmd := flags.Build(t.Context(), "-trimpath", "holdfast/kernel/cluster", "holdfast/httpd")
+			cmd := flags.Build(t.Context(), "-trimpath", "holdfast/node/cluster", "holdfast/httpd")
 			cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
 			said, err := cmd.CombinedOutput()
 			require.NoError(t, err, string(said))

@@ -8,7 +8,7 @@ var reads = []Mutant{
 		Fault: "a leader serves quorum reads without confirming its leadership with the other members",
 		Known: "etcd 0.4.1 and Consul 2014 (aphyr.com/posts/316, hashicorp/consul#54)",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/readindexer.go",
+			File: "node/replica/readindexer.go",
 			Old:  "	round.setQuorum(rf.GetConfiguration().Configuration(), ri.self)\n",
 			New:  "	round.setQuorum(rf.GetConfiguration().Configuration(), ri.self)\n	round.quorum = 0\n",
 		}},
@@ -22,7 +22,7 @@ var reads = []Mutant{
 			"pending read delays all others. Variants 6 and 7 of the stale-leader fault create these conditions, but a " +
 			"client must also read the written key through the deposed leader at that moment. More seeds would help.",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/readindexer.go",
+			File: "node/replica/readindexer.go",
 			Old: `		ri.raft().VerifyLeader()
 		if err := ri.awaitQuorum(round); err != nil {
 			if errors.Is(err, ErrNoLeader) {
@@ -43,7 +43,7 @@ var reads = []Mutant{
 		Fault: "a follower responds to a forwarded write before applying it locally",
 		Known: "synthetic: read-your-writes consistency on one member",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/forwarder.go",
+			File: "node/replica/forwarder.go",
 			Old: `	if err := f.state.waitApplied(ctx, result.LogIndex); err != nil && !errors.Is(err, ErrRemoved) {
 		// The command is committed, but this member has not applied it in time.
 		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, err)
@@ -57,7 +57,7 @@ var reads = []Mutant{
 		Fault: "a new leader serves quorum reads before committing an entry of its own term, so it may miss the latest commits",
 		Known: "synthetic; Raft dissertation, section 6.4, step 1",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/readindexer.go",
+			File: "node/replica/readindexer.go",
 			Old:  "	if rf.State() != raft.Leader || ri.lastCommandTerm() != round.term {\n",
 			New:  "	if rf.State() != raft.Leader {\n",
 		}},
@@ -67,7 +67,7 @@ var reads = []Mutant{
 		Fault: "a leader rejects conditional writes based only on its local state, which is stale if it has been deposed",
 		Known: "synthetic: rejections that bypass the log",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/conditions.go",
+			File: "node/replica/conditions.go",
 			Old: `	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
 		b.refuse(list, index)
 		return
@@ -87,11 +87,11 @@ var reads = []Mutant{
 		Hard: "A client that has already seen newer data must read from a member right after that member restarts. Runs with " +
 			"more restarts would help.",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/read.go",
+			File: "node/replica/read.go",
 			Old:  "id == \"\" || !r.caughtUp() {\n",
 			New:  "id == \"\" {\n",
 		}, { // the linearizable read at the start would hide the fault
-			File: "kernel/replica/replica.go",
+			File: "node/replica/replica.go",
 			Old:  "r.proxied.count.Store(1)",
 			New:  "r.proxied.count.Store(0)",
 		}},
@@ -104,7 +104,7 @@ var reads = []Mutant{
 			"serving the read has not applied it by the end of the round. Each step takes about as long as a round, and a " +
 			"leader has always applied the write.",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/readindexer.go",
+			File: "node/replica/readindexer.go",
 			Old:  "	round := ri.next\n	if round == nil {\n		round = &readRound",
 			New:  "	round := ri.next\n	if round == nil {\n		round = ri.running\n	}\n	if round == nil {\n		round = &readRound",
 		}},

@@ -17,7 +17,7 @@ var replication = []Mutant{
 			},
 			// One message has up to sixteen entries, nearly always with the first one of the leader's own term. Now each is sent alone.
 			{
-				File: "kernel/replica/raft.go",
+				File: "node/replica/raft.go",
 				Old:  "	c.MaxAppendEntries = 16\n",
 				New:  "	c.MaxAppendEntries = 1\n",
 			},
@@ -71,7 +71,7 @@ var replication = []Mutant{
 		Fault: "a forwarded write that gets no response is retried, so it may be applied twice",
 		Known: "RedisLabs/redisraft#52, Raft dissertation section 6.3",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/forwarder.go",
+			File: "node/replica/forwarder.go",
 			Old:  "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrUnknown)\n",
 			// After ErrNoLeader the caller tries again, because it means that nothing was done.
 			New: "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrNoLeader)\n",
@@ -145,12 +145,12 @@ func (s *Server) sendEvent(`,
 		Known: "hashicorp/raft v1.8.0, replication.go, replicateTo; Holdfast, until it held such requests",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/replica/replica.go",
+				File: "node/replica/replica.go",
 				Old:  "		Replicates:       r.replicates,\n",
 				New:  "",
 			},
 			{
-				File: "kernel/replica/raft.go",
+				File: "node/replica/raft.go",
 				Old:  "		r.transport.AnnounceStart(r.knownPeers(rf))\n",
 				New:  "",
 			},

@@ -19,7 +19,7 @@ var rights = []Mutant{
 		Fault: "a watch continues after its permission is revoked",
 		Known: "synthetic: permission changes",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/hub.go",
+			File: "node/replica/hub.go",
 			Old:  "if !w.isAllowed(a) {",
 			New:  "if w.allowed == nil && !w.isAllowed(a) {",
 		}},
@@ -29,7 +29,7 @@ var rights = []Mutant{
 		Fault: "a joining member that has not yet received the permissions behaves as if authentication were disabled",
 		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/permission.go",
+			File: "node/replica/permission.go",
 			Old:  "func (r *Replica) CurrentAccess() *kernel.Access {\n",
 			New:  "func (r *Replica) CurrentAccess() *kernel.Access {\n	if _, version := r.Members(); version == \"\" {\n		return r.Access()\n	}\n",
 		}},
@@ -40,7 +40,7 @@ var rights = []Mutant{
 		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/replica/permission.go",
+				File: "node/replica/permission.go",
 				Old:  "r.previewed(&r.fullPreview, math.MaxUint64); complete {",
 				New:  "r.previewed(&r.fullPreview, 0*math.MaxUint64); complete || p != nil {",
 			},

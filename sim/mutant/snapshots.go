@@ -64,13 +64,13 @@ var snapshots = []Mutant{
 			"log that is longer than the snapshot it receives. More seeds of this kind would help.",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/replica/logstore.go",
+				File: "node/replica/logstore.go",
 				Old:  "emptied: r.logEmptied,",
 				New:  "emptied: func() {},",
 			},
 			// With two entries inflight a deposed leader has so few uncommitted ones that an installed snapshot hardly ever ends among them.
 			{
-				File: "kernel/replica/config.go",
+				File: "node/replica/config.go",
 				Old:  "	maxInflight       = 2 // entries\n",
 				New:  "	maxInflight       = 64 // entries\n",
 			},
@@ -82,7 +82,7 @@ var snapshots = []Mutant{
 		Known: "synthetic: saved snapshots that miss acknowledged writes",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/replica/backup.go",
+				File: "node/replica/backup.go",
 				Old:  "	b.Snapshot, b.Term = s.kernel.Snapshot(), s.lastCommandTerm.Load()\n",
 				New: `	if copied.Backup == nil || time.Since(copied.at) > time.Second {
 		b.Snapshot, b.Term = s.kernel.Snapshot(), s.lastCommandTerm.Load()
@@ -92,7 +92,7 @@ var snapshots = []Mutant{
 `,
 			},
 			{
-				File: "kernel/replica/backup.go",
+				File: "node/replica/backup.go",
 				Old:  "// Backup is a member's whole state",
 				New:  "var copied struct {\n	*Backup\n	at time.Time\n}\n\n// Backup is a member's whole state",
 			},

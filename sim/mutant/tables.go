@@ -21,12 +21,12 @@ var tables = []Mutant{
 		Hard:  "A table must change in the milliseconds between two files of a backup, and then be restored. A higher write rate would help.",
 		Edits: []patch.Edit{
 			{
-				File: "kernel/archive/backup/create.go",
+				File: "node/backup/create.go",
 				Old:  "	if err := w.write(tables, func() { b.update(func(p *Progress) { p.TablesDone++ }) }); err != nil {\n",
 				New:  "	if err := w.write(tables, func() {\n		if later, err := view(ctx); err == nil {\n			w.view = later\n		}\n	}); err != nil {\n",
 			},
 			{ // a restore refuses nodes that are newer than their backup
-				File: "kernel/archive/backup/shard.go",
+				File: "node/backup/shard.go",
 				Old:  " || n.Modified > r.want.Index {",
 				New:  " {",
 			},
@@ -37,7 +37,7 @@ var tables = []Mutant{
 		Fault: "only the manifest of a backup is synced, so a crash can keep the manifest and lose the tables",
 		Known: "programs that rename a file before its data is durable",
 		Edits: []patch.Edit{{
-			File: "kernel/archive/backup/directory.go",
+			File: "node/backup/directory.go",
 			Old:  "	if err = write(contextWriter{ctx, f}); err == nil {\n",
 			New:  "	if err = write(contextWriter{ctx, f}); err == nil && strings.HasSuffix(name, manifestSuffix) {\n",
 		}},
@@ -57,7 +57,7 @@ var tables = []Mutant{
 		Fault: "a new backup directory is not synced, so a power failure loses the directory and its backups",
 		Known: "Holdfast, found by the simulator",
 		Edits: []patch.Edit{{
-			File: "kernel/archive/backup/directory.go",
+			File: "node/backup/directory.go",
 			Old:  "	for name := d.path; name != \".\"; {\n",
 			New:  "	for name := \".\"; name != \".\"; {\n",
 		}},

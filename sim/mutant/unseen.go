@@ -10,7 +10,7 @@ var unseen = []Mutant{
 		Fault: "a watch is registered after releasing the lock under which it read its index",
 		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/watcher.go",
+			File: "node/replica/watcher.go",
 			Old:  "	if err := r.hub.add(w, s.kernel.Access()); err != nil {\n",
 			New: `	access := s.kernel.Access()
 	s.mu.Unlock()
@@ -60,7 +60,7 @@ var unseen = []Mutant{
 		Fault: "a write whose connection to the leader broke is reported as not applied",
 		Known: "synthetic: guarantees stated in error messages",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/forwarder.go",
+			File: "node/replica/forwarder.go",
 			Old:  "(lost the connection to the leader)\", ErrUnknown)",
 			New:  "(lost the connection to the leader)\", ErrNoLeader)",
 		}},
@@ -80,7 +80,7 @@ var unseen = []Mutant{
 		Fault: "a leader does not retry after its command to expire keys fails",
 		Known: "synthetic: a checker that tolerated late expiration in an idle cluster",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/batcher.go",
+			File: "node/replica/batcher.go",
 			Old:  "	b.expiring = false\n	b.mu.Unlock()\n	if applied",
 			New:  "	b.expiring = !applied\n	b.mu.Unlock()\n	if applied",
 		}},
@@ -100,7 +100,7 @@ var unseen = []Mutant{
 		Fault: "a leader with a hung disk keeps its followers from starting an election, so the cluster accepts no writes",
 		Known: "hashicorp/raft#503; Holdfast, until a simulated fsync no longer blocked the whole process",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/replica.go",
+			File: "node/replica/replica.go",
 			Old:  "return r.pendingStore.check(r.cfg.ElectionTimeout) }",
 			New:  "return nil }",
 		}},
@@ -120,7 +120,7 @@ var unseen = []Mutant{
 		Fault: "a view is cached for later readers after its lock is released, when it may already be stale",
 		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
-			File: "kernel/replica/state.go",
+			File: "node/replica/state.go",
 			Old:  "	s.mu.Lock()\n	defer s.mu.Unlock()\n	v := s.cachedView.Load()\n	if v == nil {\n		v = s.kernel.View()\n		s.cachedView.Store(v)\n	}\n",
 			New: `	v := func() *kernel.View {
 		s.mu.Lock()

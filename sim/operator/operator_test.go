@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

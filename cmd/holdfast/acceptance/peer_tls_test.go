@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/process"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 )

@@ -16,7 +16,7 @@ import (
 	etcdclient "go.etcd.io/etcd/client/v2"
 
 	"holdfast/jepsen/process"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // TestRestoreAcrossLeaders kills the leader while a follower restores a table. The restore goes on with the

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive"
+	"holdfast/node/archive"
 	"holdfast/sim/client"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"

@@ -139,7 +139,7 @@ func constantsIn(constants map[string]bool, of ...ast.Expr) (list []string) {
 // Drawn values take the place of constants, and comparisons report. Everything else stays, also the
 // numbers of the lines.
 func TestFile(t *testing.T) {
-	i := limits.ByName("kernel/replica.maxInflight")
+	i := limits.ByName("node/replica.maxInflight")
 	at := strconv.Itoa(i)
 	for _, row := range []struct{ name, before, after string }{
 		{"greater", "func f(n int) bool { return n > maxInflight }", "func f(n int) bool { return drawn.Over(#, n > drawn.Of[int](#, maxInflight)) }"},
@@ -153,7 +153,7 @@ func TestFile(t *testing.T) {
 		{"nothing", "func f(n int) bool { return n > maxOther }", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			got, err := File("kernel/replica", "package replica\n\n"+row.before+"\n")
+			got, err := File("node/replica", "package replica\n\n"+row.before+"\n")
 			require.NoError(t, err)
 			want := "package replica\n\n" + row.before + "\n"
 			if row.after != "" {
@@ -162,6 +162,6 @@ func TestFile(t *testing.T) {
 			assert.Equal(t, want, got)
 		})
 	}
-	_, err := File("kernel/replica", "packag")
+	_, err := File("node/replica", "packag")
 	assert.ErrorIs(t, err, ErrSource)
 }

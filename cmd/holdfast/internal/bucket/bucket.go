@@ -15,7 +15,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/kernel"
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

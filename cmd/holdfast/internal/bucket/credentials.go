@@ -12,7 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"holdfast/kernel/archive/keystore"
+	"holdfast/node/keystore"
 )
 
 // Secret returns the value of a secret, as [keystore.Keystore.Resolve] does.

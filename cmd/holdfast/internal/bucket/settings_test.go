@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holdfast/kernel/archive/backup"
+	"holdfast/node/backup"
 )
 
 // Settings come from the environment first, and then from the profile.

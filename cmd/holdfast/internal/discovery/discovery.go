@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/client"
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"holdfast/kernel/cluster"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/cluster"
+	"holdfast/node/replica/logs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

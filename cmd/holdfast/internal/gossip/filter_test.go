@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/tinylib/msgp/msgp"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // KeyBytes is the length of a key.

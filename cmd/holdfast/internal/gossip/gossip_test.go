@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holdfast/kernel"
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 )
 
 // maxNodes limits the nodes that are known. Beyond it those that are gone are forgotten.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holdfast/kernel/cluster"
+	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/transport/fair"
 )

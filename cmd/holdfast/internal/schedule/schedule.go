@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/kernel/archive"
-	"holdfast/kernel/archive/backup"
-	"holdfast/kernel/replica"
-	"holdfast/kernel/replica/logs"
+	"holdfast/node/archive"
+	"holdfast/node/backup"
+	"holdfast/node/replica"
+	"holdfast/node/replica/logs"
 )
 
 const (

@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// logLeader logs a change of the leader.
+func (t *tending) logLeader(a *Agent, m *Member) {
+	leader := m.replica.Status().LeaderID
+	if leader == t.leader {
+		return
+	}
+	t.leader = leader
+	switch leader {
+	case 0:
+		a.logf("the cluster has no leader")
+	case m.id:
+		a.logf("cluster leadership acquired")
+	default:
+		a.logf("new leader elected: %s", m.nameOf(leader))
+	}
+}
+
+// nameOf returns the name of a member, or its id if it has none.
+func (m *Member) nameOf(id uint64) string {
+	known, _, _ := m.replica.Cluster()
+	for _, k := range known {
+		if k.ID == id && k.Name != "" {
+			return k.Name
+		}
+	}
+	return formatID(id)
+}
+
+// lists reports whether this member has applied the addition of a member.
+func (m *Member) lists(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
+}
+
+// catchUp waits until this member has the cluster's current members and permissions.
+func (m *Member) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if _, err := m.replica.Linearizable(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errNotReady, err)
+	}
+	return nil
+}
+
+var errNotReady = errors.New("the cluster is not ready")
+
+// expects reports whether a server with an ID and a peer address has been added, or is in the initial configuration.
+func (m *Member) expects(id uint64, addr string) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
+		len(table) == 0 && slices.Contains(m.replica.Servers(), replica.Server{ID: id, Addr: addr})
+}
+
+// admit adds the idle server with an ID and a peer address, on behalf of the caller in ctx, and returns the member ID
+// that the server must use. A member that "member add" created at that address is consent enough, and supplies the ID.
+// Otherwise the error is replica.ErrForbidden if authentication is on and the caller is not root.
+func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (uint64, error) {
+	table, _, _ := m.replica.Cluster()
+	url := "http://" + addr
+	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
+	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID) })
+	switch {
+	case m.expects(id, addr):
+		return id, nil
+	case added < 0 && !replica.Permitted(ctx, m.replica.Access()):
+		return 0, replica.ErrForbidden
+	}
+	n, err := a.statusOf(ctx, addr)
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls", a.cfg.Name, err)
+	case n.Member == id && n.Starting:
+		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
+	case n.Member != id || n.PeerAddr != addr || !n.idle():
+		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server", n.label())
+	case n.Waits:
+		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node", n.label())
+	case added >= 0 && n.Replaces == 0:
+		return table[added].ID, nil
+	}
+	if m.lists(id) || m.replica.MemberRemoved(id) { // an initial member that has moved or was removed before its first start
+		id = NewMemberID()
+	}
+	if err = m.removeReplaced(ctx, table, n); err == nil {
+		err = m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}})
+	}
+	if err == nil {
+		a.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
+	} else if !m.lists(id) { // else a concurrent request has added it
+		return 0, err
+	}
+	return id, nil
+}
+
+// removeReplaced removes the member that an idle server replaces, the member at its address, which has lost its data, and
+// the entry that it had at an earlier address and never used.
+func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *status) error {
+	for _, k := range table {
+		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
+		if !unused && !hasPeerURL(&k, "http://"+n.PeerAddr) {
+			if n.Replaces == 0 || k.UID != n.Replaces {
+				continue
+			}
+			if slices.ContainsFunc(m.replica.Health().Members, func(h replica.MemberHealth) bool { return h.ID == k.ID && h.State != replica.MemberFailed }) {
+				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced", k.ID, k.UID)
+			}
+		}
+		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
+func (m *Member) changeMembers(ctx context.Context, op kernel.Op, member kernel.Member) error {
+	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never add an initial member that was removed
+		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
+	}
+	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
+		return errors.New("some members run an earlier version; upgrade all members before changing the membership")
+	}
+	result, err := m.replica.ProposeAs(ctx, &kernel.Command{Op: op, Member: member})
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	return err
+}

@@ -1,0 +1,376 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+// Agent is a process of a cluster, with what it knows of the others. It has a member, or is idle, or is
+// a client agent, which never has one. Its methods may be called from any goroutine.
+type Agent struct {
+	cfg  Config
+	lock io.Closer // of the data directory of an idle server
+	// disk is the lock of the directory in which raft/ is, if that is elsewhere.
+	disk   io.Closer
+	mux    *transport.Mux
+	gossip Gossip // nil without
+	health replica.HealthCache
+	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
+	retained        *kernel.Access
+	retainedLineage kernel.Lineage
+	// hasData is set if an idle server holds data from a cluster. formerPeers has the addresses of the members with retainedLineage.
+	hasData     bool
+	formerPeers []string
+	network     namedNetwork // wraps the network of the caller's Config
+	// former is the ID under which an idle server was added at another address before it ever voted, or 0.
+	former    uint64
+	contacts  contacts
+	contacted atomic.Bool // a node has responded at an address that the operator specified
+
+	changed  chan struct{} // has a token after a change of the nodes
+	admitted chan memberIdentity
+	ended    chan struct{} // closed when this process should end
+	leaving  sync.Once
+	leaveErr error // set before ended is closed
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+	// background ends with Close.
+	background context.Context //nolint:containedctx // for Go
+
+	joins atomic.Pointer[JoinHandler]
+	view  atomic.Pointer[clusterView] // of a client agent or an idle server; never nil
+	// surveying is a lock for updates of view and acceptor, and for waitsFor, the last logged reason not to create a cluster.
+	surveying chan struct{}
+	waitsFor  string
+
+	found    atomic.Bool // an idle server has got its identity
+	mu       sync.Mutex
+	member   *Member
+	self     Node     // as the others know it
+	acceptor acceptor // of an idle server, whose member ID it contains
+	entry    Entry
+}
+
+const (
+	// idleInterval is how often an idle server looks for its cluster, and memberInterval how often a member
+	// looks for something to do. Both also do that after each change of the nodes.
+	idleInterval   = 100 * time.Millisecond
+	memberInterval = 500 * time.Millisecond
+	// aloneTicks is after how many idleIntervals a server says that it is alone.
+	aloneTicks = 5
+	// idleSurveyTicks and clientSurveyTicks are the idleIntervals between two queries of the servers while nothing changes.
+	idleSurveyTicks   = 5
+	clientSurveyTicks = 10
+	// quietRefusals is the number of identical refusals after which an idle server logs the reason. The first ones are
+	// often transient.
+	quietRefusals = 3
+	// defaultPeerPort is the port of an address to join that has none.
+	defaultPeerPort = "2380"
+)
+
+// StartAgent starts a process of a cluster. A static member, a member that restarts, and a new one with
+// Bootstrap have started when it returns. Other servers are idle: see Wait.
+func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
+	a := &Agent{
+		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
+		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}},
+	}
+	a.network.Network, a.cfg.Network = cfg.Network, &a.network
+	a.view.Store(&clusterView{})
+	a.background, a.stop = context.WithCancel(context.Background())
+	if err := a.start(ctx); err != nil {
+		return nil, errors.Join(err, a.Close())
+	}
+	return a, nil
+}
+
+func (a *Agent) start(ctx context.Context) error {
+	if err := a.open(ctx); err != nil {
+		return err
+	}
+	requests := a.mux.Listener(transport.ProtoNode)
+	a.wg.Go(func() { a.serveNodes(a.background, requests) })
+	if err := a.startGossip(); err != nil {
+		return err
+	}
+	a.wg.Go(func() { a.tend(a.background) })
+	a.wg.Go(func() { a.locateMembers(a.background) })
+	if a.gossip == nil {
+		return nil
+	}
+	if err := a.joinAtStart(ctx); err != nil {
+		return err
+	}
+	a.wg.Go(func() { a.keepJoined(a.background) })
+	return nil
+}
+
+// open starts the member if there is one, and otherwise only opens the peer port.
+func (a *Agent) open(ctx context.Context) (err error) {
+	switch a.cfg.Mode {
+	case Static:
+		a.member, err = Start(ctx, a.cfg)
+	case Server:
+		err = a.openServer(ctx)
+	case Client:
+		a.mux, err = listenPeer(a.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	}
+	if a.member != nil {
+		a.mux = a.member.mux
+	}
+	return err
+}
+
+// openServer restarts the member whose data is here. Without one it makes a cluster of one, or is idle.
+func (a *Agent) openServer(ctx context.Context) error {
+	locked, err := prepare(a.cfg)
+	if err != nil {
+		return err
+	}
+	id, restart, err := loadIdentity(a.cfg.DataDir)
+	if err != nil {
+		return errors.Join(err, locked.Close())
+	}
+	if restart && a.cfg.Bootstrap {
+		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
+	}
+	if restart && id.JoinAddr != "" && id.JoinAddr != a.peerAddr() {
+		// The cluster cannot reach it, and its log may not list any member to report the move to.
+		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
+		a.former = id.Member
+	} else if restart && !id.Removed {
+		a.member, err = startMember(ctx, a.cfg, locked, nil, nil)
+		return err
+	}
+	a.acceptor.ID = NewMemberID()
+	kept, err := keptDirs(a.cfg.DataDir, "")
+	if err == nil && !restart {
+		a.acceptor, err = loadAcceptor(a.cfg.DataDir)
+	}
+	if err != nil {
+		return errors.Join(err, locked.Close())
+	}
+	a.hasData = restart || len(kept) > 0
+	if a.cfg.Bootstrap && !a.hasData {
+		if a.cfg.Bootstrap, err = a.mayBootstrap(ctx); err != nil {
+			return errors.Join(err, locked.Close())
+		}
+	}
+	if a.cfg.Bootstrap && !a.hasData {
+		a.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
+		first, err := a.firstIdentity()
+		if err != nil {
+			return errors.Join(err, locked.Close())
+		}
+		a.member, err = startMember(ctx, a.cfg, locked, nil, &first)
+		return err
+	}
+	if id.Removed {
+		a.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins", a.cfg.DataDir)
+	}
+	if restart {
+		kept = append([]string{a.cfg.DataDir}, kept...)
+	}
+	if err := a.loadRetained(kept); err != nil {
+		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere", err)
+	}
+	if a.hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
+		a.ignoreBootstrap(kept[0])
+	}
+	if a.lock = locked[0]; len(locked) > 1 {
+		a.disk = locked[1]
+	}
+	if a.mux, err = listenPeer(a.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}); err == nil {
+		a.mux.Listener(transport.ProtoRaft) // connections of a new leader wait until the replica has started
+	}
+	return err
+}
+
+// ignoreBootstrap keeps a server that has data of a cluster in dir from making another one. Servers that have all left would begin
+// again without their data.
+func (a *Agent) ignoreBootstrap(dir string) {
+	a.cfg.Bootstrap, a.cfg.BootstrapExpect = false, 0
+	a.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
+		dir, dir)
+}
+
+func (a *Agent) startGossip() error {
+	if a.cfg.StartGossip == nil {
+		return nil
+	}
+	a.self = a.describe()
+	gossip, err := a.cfg.StartGossip(GossipConfig{
+		Self: a.self, Streams: a.mux.Listener(transport.ProtoGossip), Check: a.checkGossip, Changed: a.wake, Logf: a.cfg.Log.Module("gossip").Warnf,
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoGossip, a.mux.Identity())
+			return c, err
+		},
+	})
+	if err != nil {
+		return err
+	}
+	a.gossip = gossip
+	return nil
+}
+
+// wake makes tend look at the nodes again.
+func (a *Agent) wake() {
+	select {
+	case a.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Member returns the member of this process, or nil if it has none yet.
+func (a *Agent) Member() *Member {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.member
+}
+
+// Wait waits until an idle server has a cluster, and returns its member. If ctx ends before, it returns
+// nil, and so it does for a client agent.
+func (a *Agent) Wait(ctx context.Context) (*Member, error) {
+	if m := a.Member(); m != nil {
+		return m, nil
+	}
+	select {
+	case id := <-a.admitted:
+		return a.become(ctx, id)
+	case <-ctx.Done():
+	case <-a.ended:
+	}
+	return nil, nil
+}
+
+// Ended is closed when this node has left its cluster: the process should end.
+func (a *Agent) Ended() <-chan struct{} { return a.ended }
+
+// tend does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
+// a client agent updates its list of servers.
+func (a *Agent) tend(ctx context.Context) {
+	tick := time.NewTicker(idleInterval)
+	defer tick.Stop()
+	t := &tending{}
+	for due := 0; ctx.Err() == nil; { // due is the tick of the next survey
+		select {
+		case <-a.changed:
+			due = min(due, t.surveyed+1) // a flood of gossip causes at most one survey per tick
+		case <-tick.C:
+			t.ticks++
+		case <-ctx.Done():
+			return
+		}
+		m := a.Member()
+		switch {
+		case m != nil:
+			if !t.slow {
+				t.slow = true
+				tick.Reset(memberInterval)
+			}
+			t.logLeader(a, m)
+			t.dead.remove(ctx, a, m)
+		case t.ticks < due || a.gossip == nil:
+		case a.cfg.Mode == Server:
+			if t.surveyed, due = t.ticks, t.ticks+idleSurveyTicks; t.findCluster(ctx, a) {
+				due = t.ticks + 1
+			}
+		default:
+			if t.surveyed, due = t.ticks, t.ticks+clientSurveyTicks; a.refreshServers(ctx, nil) && len(a.ServerURLs()) == 0 {
+				due = t.ticks + 1 // the cluster is being created
+			}
+		}
+		a.publish()
+	}
+}
+
+// tending is what tend remembers.
+type tending struct {
+	ticks     int
+	surveyed  int  // the tick of the last survey
+	slow      bool // there is a member
+	leader    uint64
+	dead      deadServers
+	refusal   string // why this idle server was last not admitted
+	refusals  int    // how often in a row
+	toldAlone bool   // it has logged that it knows no others
+}
+
+// publish tells the others what has changed about this node.
+func (a *Agent) publish() {
+	now := a.describe()
+	a.mu.Lock()
+	same := sameNode(&now, &a.self)
+	a.self = now
+	a.mu.Unlock()
+	if !same && a.gossip != nil {
+		a.gossip.Update(now)
+	}
+}
+
+func sameNode(a, b *Node) bool {
+	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
+}
+
+// describe returns what the others should know about this node.
+func (a *Agent) describe() Node {
+	n := Node{
+		Name: a.cfg.Name, Role: RoleServer, PeerAddr: a.peerAddr(), Status: Alive, ClientURLs: a.cfg.ClientURLs,
+		Bootstrap: a.cfg.Bootstrap, Expect: a.cfg.BootstrapExpect, Datacenter: a.cfg.Datacenter, Build: a.cfg.Build,
+	}
+	if a.cfg.Mode == Client {
+		n.Role = RoleClient
+	}
+	a.mu.Lock()
+	m := a.member
+	n.Member = a.acceptor.ID
+	a.mu.Unlock()
+	if m != nil {
+		id := m.mux.Identity()
+		n.Member, n.Cluster, n.Lineage = m.id, id.Cluster, id.Lineage
+		if m.leaving.Load() {
+			n.Status = Leaving
+		}
+	}
+	return n
+}
+
+// Go runs f in the background. Its context ends with Close, which waits for it.
+func (a *Agent) Go(f func(context.Context)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.background.Err() == nil {
+		a.wg.Go(func() { f(a.background) })
+	}
+}
+
+// Close stops this process's part in the cluster. A member stays a member.
+func (a *Agent) Close() error {
+	a.mu.Lock() // against Go
+	a.stop()
+	a.mu.Unlock()
+	a.wg.Wait()
+	var errs error
+	if a.gossip != nil {
+		errs = a.gossip.Close()
+	}
+	if m := a.Member(); m != nil {
+		return errors.Join(errs, m.Close())
+	}
+	if a.mux != nil {
+		errs = errors.Join(errs, a.mux.Close())
+	}
+	return errors.Join(errs, closeLocks(a.lock, a.disk))
+}
+
+func (a *Agent) logf(format string, args ...any)  { a.cfg.Log.Infof(format, args...) }
+func (a *Agent) warnf(format string, args ...any) { a.cfg.Log.Warnf(format, args...) }

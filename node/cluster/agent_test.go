@@ -1,0 +1,425 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/node/replica/logs"
+	"holdfast/transport"
+)
+
+// servers has servers that find each other by gossip.
+type servers struct {
+	t            *testing.T
+	memory       *transport.Memory
+	memoryGossip *memoryGossip
+	dir          string
+}
+
+func newServers(t *testing.T) *servers {
+	return &servers{t, transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}, t.TempDir()}
+}
+
+// runningServer is a running server.
+type runningServer struct {
+	*Agent
+	servers *servers
+	log     *lines
+	stop    context.CancelFunc
+	done    chan struct{}
+	once    sync.Once
+}
+
+func (c *servers) config(name string) Config {
+	cfg := config(c.t, c.memory.Host(name), filepath.Join(c.dir, name), name+":2380")
+	cfg.Name, cfg.Mode, cfg.StartGossip, cfg.ClientURLs = name, Server, c.memoryGossip.start, []string{"http://" + name + ":2379"}
+	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
+	return cfg
+}
+
+// start starts a server, and lets it become a member when a cluster adds it.
+func (c *servers) start(name string, change func(*Config)) *runningServer {
+	c.t.Helper()
+	cfg, log := c.config(name), &lines{}
+	cfg.Log = logs.New(logs.Options{Output: log})
+	if change != nil {
+		change(&cfg)
+	}
+	a, err := StartAgent(context.Background(), cfg)
+	require.NoError(c.t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &runningServer{Agent: a, servers: c, log: log, stop: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(r.done)
+		_, err := a.Wait(ctx)
+		assert.NoError(c.t, err)
+	}()
+	c.t.Cleanup(r.end)
+	return r
+}
+
+func (r *runningServer) end() {
+	r.once.Do(func() {
+		r.stop()
+		<-r.done
+		assert.NoError(r.servers.t, r.Close())
+	})
+}
+
+// first starts a server with --bootstrap.
+func (c *servers) first(name string) *runningServer {
+	return c.start(name, func(cfg *Config) { cfg.Bootstrap = true })
+}
+
+func (r *runningServer) joins(other string) {
+	r.servers.t.Helper()
+	require.NoError(r.servers.t, r.Join(context.Background(), other, Credential{}))
+}
+
+// votes waits until there are so many voters.
+func (r *runningServer) votes(count int) {
+	r.servers.t.Helper()
+	eventually(r.servers.t, fmt.Sprintf("%d voters", count), func() bool {
+		m := r.Member()
+		return m != nil && len(m.replica.Voters()) == count && m.replica.Ready()
+	})
+}
+
+func (r *runningServer) read(path string) string {
+	r.servers.t.Helper()
+	v, err := r.Member().replica.Linearizable(context.Background())
+	require.NoError(r.servers.t, err)
+	n, failure := v.Get(path)
+	require.Nil(r.servers.t, failure, path)
+	return n.Value
+}
+
+// It does not matter who joins whom. When Join returns, the new server votes.
+func TestServersJoinFromEitherSide(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	require.Nil(t, b.Member())
+	eventually(t, "b says that it is alone", func() bool { return b.log.contain("no known peers") })
+	put(t, a.Member(), "/x", "1")
+	b.joins("a")
+	require.Len(t, a.Member().replica.Voters(), 2)
+	a.joins("d")
+	require.Len(t, a.Member().replica.Voters(), 3)
+	d.votes(3)
+	require.Equal(t, "1", d.read("/x"))
+	require.True(t, a.log.contain("added peer b:2380 (b"))
+	require.True(t, a.log.contain("3 or 5 servers are recommended"))
+	for _, n := range d.Nodes() {
+		require.Equal(t, Alive, n.Status)
+		require.Equal(t, a.Self().Lineage, n.Lineage)
+	}
+}
+
+// Idle servers that know each other wait for a cluster. It adds them all.
+func TestIdleServersWaitTogether(t *testing.T) {
+	c := newServers(t)
+	b, d := c.start("b", nil), c.start("d", nil)
+	b.joins("d")
+	a := c.first("a")
+	d.joins("a")
+	for _, r := range []*runningServer{a, b, d} {
+		r.votes(3)
+	}
+}
+
+// A leader leaves: the others go on. Its next start waits, with its old data, until it is joined again,
+// and then it is a new member.
+func TestLeaveAndRejoin(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	put(t, a.Member(), "/x", "1")
+	old := a.Member().ID()
+	require.NoError(t, a.Leave(context.Background()))
+	<-a.Ended()
+	a.end()
+	b.votes(2)
+	put(t, b.Member(), "/y", "2")
+	require.Equal(t, Left, b.Nodes()[0].Status)
+
+	a = c.first("a") // the flag was forgotten in its command line: it does nothing
+	eventually(t, "a waits", func() bool { return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored") })
+	require.Nil(t, a.Member())
+	require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
+	a.joins("d")
+	a.votes(3)
+	require.NotEqual(t, old, a.Member().ID())
+	require.Equal(t, "2", a.read("/y"))
+	for _, r := range []*runningServer{b, d} {
+		require.True(t, r.Member().replica.MemberRemoved(old))
+	}
+}
+
+// Servers that have left do not begin a new cluster in place of the data that they have. Another cluster may take them,
+// and what they had is kept and can be recovered.
+func TestDataOfLeftServersIsKept(t *testing.T) {
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	put(t, a.Member(), "/old", "1")
+	require.NoError(t, b.Leave(context.Background()))
+	b.end()
+	_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
+	require.ErrorIs(t, err, ErrMajority)
+	require.ErrorContains(t, err, "a:2380); start this server and rejoin the cluster")
+	a.end()
+
+	b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })
+	require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+	x := c.first("x")
+	put(t, x.Member(), "/new", "2")
+	x.joins("b")
+	x.votes(2)
+	require.Equal(t, "2", x.read("/new"))
+	b.end()
+
+	// It loses the new data before anything is on its disk, as by a crash.
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
+	b = c.first("b")
+	require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+	b.end()
+
+	kept, err := filepath.Glob(filepath.Join(c.dir, "b", leftPrefix+"*"))
+	require.NoError(t, err)
+	require.Len(t, kept, 1)
+	r, err := OpenRecovery(context.Background(), kept[0], c.memory.Host("shell"), os.Stderr)
+	require.NoError(t, err)
+	require.True(t, r.Left)
+	require.NoError(t, r.Run())
+	require.NoError(t, r.Close())
+	back := c.start("y", func(cfg *Config) { cfg.DataDir = kept[0] })
+	back.votes(1)
+	require.Equal(t, "1", back.read("/old"))
+}
+
+// A leave that would stop the cluster is refused. The server stops and stays a member, and its next start
+// goes on without a join.
+func TestLastVotersAreKept(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	put(t, a.Member(), "/x", "1")
+	b.end() // a crash, of which nobody knows yet
+	err := a.Leave(context.Background())
+	require.ErrorIs(t, err, ErrStays)
+	require.ErrorContains(t, err, "a quorum")
+	<-a.Ended()
+	a.end()
+	a, b = c.start("a", nil), c.start("b", nil)
+	a.votes(2)
+	require.NoError(t, b.Leave(context.Background()))
+	a.votes(1)
+	err = a.Leave(context.Background())
+	require.ErrorIs(t, err, ErrStays)
+	require.ErrorContains(t, err, "the only voter")
+	a.end()
+	a = c.start("a", nil)
+	a.votes(1)
+	require.Equal(t, "1", a.read("/x"))
+}
+
+// Two clusters never merge, from whichever side it is tried. Without its raft/ the server joins.
+func TestSecondBootstrap(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, x := c.first("a"), c.start("b", nil), c.first("x")
+	a.joins("b")
+	put(t, a.Member(), "/a", "1")
+	put(t, x.Member(), "/x", "2")
+	for _, try := range []struct {
+		from *runningServer
+		to   string
+	}{{a, "x"}, {x, "a"}, {b, "x"}} {
+		err := try.from.Join(context.Background(), try.to, Credential{})
+		require.ErrorIs(t, err, ErrTwoClusters)
+		require.ErrorContains(t, err, "remove raft/")
+	}
+	require.Equal(t, "1", b.read("/a"))
+	require.Equal(t, "2", x.read("/x"))
+	x.end()
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", raftDir)))
+	x = c.start("x", nil)
+	x.joins("b")
+	x.votes(3)
+	require.Equal(t, "1", x.read("/a"))
+}
+
+// A server that has lost its disk takes the place of its old member. It does not take that of one that
+// still answers.
+func TestWipedServerIsReplaced(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	old := d.Member().ID()
+	_, err := a.admit(context.Background(), a.Member(), "d:2380", 7)
+	require.ErrorContains(t, err, "responded at this address")
+	d.end()
+	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
+	d = c.start("d", nil)
+	d.joins("b")
+	d.votes(3)
+	require.True(t, b.Member().replica.MemberRemoved(old))
+}
+
+func tableOf(r *runningServer) []kernel.Member {
+	table, _, _ := r.Member().replica.Cluster()
+	return table
+}
+
+// Only a node that does not answer is removed by force.
+func TestForceLeave(t *testing.T) {
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	ctx := context.Background()
+	require.ErrorIs(t, b.ForceLeave(ctx, "nobody", false), ErrNoNode)
+	err := b.ForceLeave(ctx, "d", false)
+	require.ErrorIs(t, err, ErrAlive)
+	require.ErrorContains(t, err, "run 'holdfast leave' on that node")
+	id := d.Member().ID()
+	d.end()
+	eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Answers(id) })
+	require.NoError(t, b.ForceLeave(ctx, formatID(id), false))
+	a.votes(2)
+	require.Equal(t, Left, b.Nodes()[2].Status)
+	require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
+}
+
+// A member that has moved is one node, and is not removed by its old address.
+func TestForceLeaveOfAMovedMember(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	b.end()
+	b = c.start("b2", func(cfg *Config) { cfg.Name, cfg.DataDir = "b", filepath.Join(c.dir, "b") })
+	b.joins("a")
+	for _, asked := range []*runningServer{a, d} {
+		eventually(t, "one line for b", func() bool {
+			nodes := asked.Nodes()
+			return len(nodes) == 3 && nodes[1].PeerAddr == "b2:2380" && nodes[1].Status == Alive
+		})
+	}
+	require.ErrorIs(t, d.ForceLeave(context.Background(), "b", false), ErrAlive)
+	require.ErrorIs(t, d.ForceLeave(context.Background(), "b:2380", true), ErrNoNode)
+	a.votes(3)
+}
+
+// A member that was removed while it was down says so, and then waits to be joined.
+func TestRemovedServerComesBack(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+	a.joins("b")
+	a.joins("d")
+	id := d.Member().ID()
+	d.end()
+	eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Answers(id) })
+	require.NoError(t, b.ForceLeave(context.Background(), "d", false))
+	fatal := make(chan error, 1)
+	d = c.start("d", func(cfg *Config) { cfg.Fatal = func(err error) { fatal <- err } })
+	err := <-fatal
+	require.ErrorIs(t, err, replica.ErrRemoved)
+	require.ErrorContains(t, err, "run 'holdfast join'")
+	d.end()
+	d = c.start("d", nil)
+	require.Nil(t, d.Member())
+	d.joins("a")
+	d.votes(3)
+}
+
+// A start that fails releases the data directory.
+func TestGossipDoesNotStart(t *testing.T) {
+	c := newServers(t)
+	cfg := c.config("a")
+	cfg.StartGossip = func(GossipConfig) (Gossip, error) {
+		var none *gossipNode // an interface that is not nil
+		return none, os.ErrPermission
+	}
+	for _, cfg.Bootstrap = range []bool{false, true} {
+		_, err := StartAgent(context.Background(), cfg)
+		require.ErrorIs(t, err, os.ErrPermission)
+	}
+	c.start("a", nil)
+}
+
+// Of two calls of Leave one leaves, and both say how it ended.
+func TestLeaveTwice(t *testing.T) {
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	var wg sync.WaitGroup
+	for range 2 {
+		wg.Go(func() { assert.NoError(t, a.Leave(context.Background())) })
+	}
+	wg.Wait()
+	b.votes(1)
+}
+
+// A server with --join does not start if nobody answers. Otherwise its start does not wait for the cluster,
+// which can only add it then.
+func TestJoinAtStart(t *testing.T) {
+	c := newServers(t)
+	cfg := c.config("b")
+	cfg.Join = []string{"nobody:2380", "a:2380"}
+	_, err := StartAgent(context.Background(), cfg)
+	require.ErrorContains(t, err, "--retry-join")
+	c.first("a")
+	begun := time.Now()
+	b := c.start("b", func(cfg *Config) { cfg.Join = []string{"nobody:2380", "a:2380"} })
+	require.Less(t, time.Since(begun), settleTime)
+	b.votes(2)
+}
+
+// A leader removes a server that does not answer for long, but not one without which no majority would
+// answer.
+func TestDeadServerIsRemoved(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
+	a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
+	b, d := c.start("b", impatient), c.start("d", impatient)
+	a.joins("b")
+	a.joins("d")
+	d.end()
+	for _, r := range []*runningServer{a, b} {
+		eventually(t, "the dead server is removed", func() bool { return len(r.Member().replica.Servers()) == 2 })
+	}
+	require.True(t, a.log.contain("removed d (member") || b.log.contain("removed d (member"))
+	put(t, a.Member(), "/x", "1")
+}
+
+// A member that has restarted and has no leader does not report a removal that it has not made.
+func TestForceLeaveWithoutLeader(t *testing.T) {
+	t.Parallel()
+	c := newServers(t)
+	a, b := c.first("a"), c.start("b", nil)
+	a.joins("b")
+	a.end()
+	b.end()
+	a = c.start("a", nil)
+	require.Error(t, a.ForceLeave(t.Context(), "b:2380", false))
+}

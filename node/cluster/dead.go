@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// deadServers removes members that do not answer their leader for long.
+type deadServers struct {
+	silentSince map[uint64]time.Time // as this leader has noticed it
+	refused     map[uint64]string    // why a member could not be removed
+}
+
+// SetDeadServerAfter changes Config.DeadServerAfter.
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
+
+// remove removes the members that have not answered for Config.DeadServerAfter. A member that has never
+// started is none of them. The replica refuses a removal after which no majority would answer.
+func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
+	limit := time.Duration(m.deadServerAfter.Load())
+	if limit <= 0 {
+		return
+	}
+	if m.replica.Status().LeaderID != m.id {
+		d.silentSince = nil // only a leader knows who answers
+		return
+	}
+	if d.silentSince == nil {
+		d.silentSince, d.refused = map[uint64]time.Time{}, map[uint64]string{}
+	}
+	table, _, _ := m.replica.Cluster()
+	for _, k := range table {
+		if k.ID == m.id || len(k.ClientURLs) == 0 || m.replica.Answers(k.ID) {
+			delete(d.silentSince, k.ID)
+			delete(d.refused, k.ID)
+			continue
+		}
+		since, known := d.silentSince[k.ID]
+		if !known {
+			d.silentSince[k.ID] = time.Now()
+			continue
+		}
+		if time.Since(since) < limit {
+			continue
+		}
+		if err := m.changeMembers(replica.Internal(ctx), kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
+			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.refused[k.ID] != reason {
+				d.refused[k.ID] = reason
+				a.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
+			}
+			continue
+		}
+		delete(d.silentSince, k.ID)
+		a.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
+	}
+}

@@ -1,0 +1,333 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+// startError starts a member, which must fail, and returns the error.
+func startError(t *testing.T, cfg Config) error {
+	t.Helper()
+	m, err := Start(context.Background(), cfg)
+	if err == nil {
+		require.NoError(t, m.Close())
+	}
+	require.Error(t, err)
+	require.NotContains(t, err.Error(), "%!", "a message that was put together wrongly")
+	require.NotContains(t, err.Error(), "\n", "a message of more than one line")
+	return err
+}
+
+// A directory with other files is not changed.
+func TestNotDataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
+	err := startError(t, config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+	require.ErrorIs(t, err, ErrNotDataDirectory)
+	require.ErrorContains(t, err, dir)
+	require.ErrorContains(t, err, `"letters.txt"`)
+	require.Equal(t, []string{"letters.txt"}, files(t, dir))
+}
+
+// What a fresh volume contains does not prevent the first start, and no stray file prevents a restart.
+func TestStrayFiles(t *testing.T) {
+	dir := t.TempDir()
+	for _, strays := range [][]string{
+		{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
+		{"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes", "raft/log/00000000000000000001.bak", "raft/snapshots/notes"},
+	} {
+		for _, name := range strays {
+			if path := filepath.Join(dir, name); name[len(name)-1] == '/' {
+				require.NoError(t, os.MkdirAll(path, 0o700))
+			} else {
+				require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
+			}
+		}
+		m, err := Start(context.Background(), config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+		require.NoError(t, err)
+		require.NoError(t, m.Close())
+	}
+}
+
+func TestDataDirIsAFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "data")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	err := startError(t, config(t, transport.NewMemory().Host("n1"), file, "n1:2380"))
+	require.ErrorContains(t, err, file)
+	require.ErrorContains(t, err, "set --data-dir to a directory")
+}
+
+// The disk is not at fault if the files belong to another user, for example after a start as
+// root.
+func TestFilesOfAnotherUser(t *testing.T) {
+	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
+	require.EqualError(t, err, "open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
+}
+
+// Missing parents of the data directory are created.
+func TestDataDirIsCreated(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "b", "data")
+	m := start(t, config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+	info, err := os.Stat(dir)
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o700), info.Mode().Perm(), "the store is its user's alone")
+}
+
+// A member that has lost its log, but that its peers know, cannot start, however often it
+// tries. It may have voted in the current term. The attempts must leave nothing behind that
+// lets a later start succeed.
+func TestWipedMember(t *testing.T) {
+	c := newTrio(t)
+	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	published(t, members[1], "n1", "n2", "n3")
+	published(t, members[2], "n1", "n2", "n3")
+	members[3].end(t)
+	require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+	for range 2 {
+		err := startError(t, c.config(3))
+		require.ErrorIs(t, err, ErrBootstrapped)
+		require.ErrorContains(t, err, "run 'holdfast member remove "+formatID(members[3].ID())+"', then add it again")
+		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+	}
+	// --initial-cluster-state existing does not help either.
+	cfg := c.config(3)
+	cfg.Existing = true
+	require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
+	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+
+	// One peer that knows the member is enough.
+	members[1].end(t)
+	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+}
+
+// All members restart after a power failure, and one has lost its disk. The first peer that is
+// up has its log but does not know which entries are committed. The wiped member must not
+// conclude that this peer does not know it.
+func TestWipedMemberWhenAllRestart(t *testing.T) {
+	c := newTrio(t)
+	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	published(t, members[1], "n1", "n2", "n3")
+	for _, m := range members[1:] {
+		m.end(t)
+	}
+	require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+	first := c.start(1)
+	cfg := c.config(3)
+	cfg.BootstrapTimeout = 100 * time.Millisecond
+	require.ErrorIs(t, startError(t, cfg), ErrUnsure)
+	second := c.start(2)
+	published(t, first, "n1", "n2", "n3")
+	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+	second.end(t)
+}
+
+// If either the log or raft/id is lost, the member must not start as a new one.
+func TestLogOrIDLost(t *testing.T) {
+	for _, c := range []struct{ lost, message string }{
+		{logDir, "the log directory raft/log is missing"},
+		{idFile, "the file is missing, but a log exists"},
+	} {
+		nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+		start(t, config(t, nw, dir, "n1:2380")).end(t)
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, c.lost)))
+		for range 2 {
+			err := startError(t, config(t, nw, dir, "n1:2380"))
+			require.ErrorIs(t, err, ErrDamaged, c.lost)
+			require.ErrorContains(t, err, c.message)
+			require.NoFileExists(t, filepath.Join(dir, raftDir, c.lost))
+		}
+	}
+}
+
+func TestExistingWithoutPeers(t *testing.T) {
+	c := newTrio(t)
+	cfg := c.config(3)
+	cfg.Existing = true
+	err := startError(t, cfg)
+	require.ErrorIs(t, err, ErrNotMember)
+	require.ErrorContains(t, err, "n1:2380")
+	require.ErrorContains(t, err, "n2:2380")
+	require.ErrorContains(t, err, "start the other members first")
+	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+
+	cfg.Initial = c.initial[2:]
+	err = startError(t, cfg)
+	require.ErrorIs(t, err, ErrNotMember)
+	require.ErrorContains(t, err, "--initial-cluster lists no other members")
+}
+
+// Peers do not accept a member that was not added. An added member gets the id that the cluster
+// gave it, and keeps it even if it restarts before it has a leader.
+func TestExisting(t *testing.T) {
+	memory := transport.NewMemory()
+	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
+	put(t, first.Member, "/a", "1")
+	cfg := config(t, memory.Host("n2"), t.TempDir(), "n2:2380")
+	cfg.Name, cfg.Existing = "n2", true
+	cfg.Initial = []InitialMember{{"default", "http://n1:2380"}, {"n2", "http://n2:2380"}}
+	err := startError(t, cfg)
+	require.ErrorIs(t, err, ErrNotMember)
+	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
+
+	added := &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
+	require.NoError(t, first.propose(context.Background(), added))
+	second := start(t, cfg)
+	require.Equal(t, uint64(0xabc), second.ID())
+	require.Equal(t, first.Replica().Status().ClusterID, second.Replica().Status().ClusterID)
+	require.Empty(t, second.Replica().Voters(), "it begins no cluster of its own")
+	second.end(t)
+	first.end(t)
+	second = start(t, cfg)
+	require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
+}
+
+func TestDamagedIdentity(t *testing.T) {
+	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	m := start(t, config(t, nw, dir, "n1:2380"))
+	m.end(t)
+	path := filepath.Join(dir, raftDir, idFile)
+	good, err := os.ReadFile(path)
+	require.NoError(t, err)
+	for _, c := range []struct {
+		name, content, message string
+		other                  bool // not damage
+	}{
+		{name: "empty", content: "", message: "unexpected end of JSON input"},
+		{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
+		{name: "no JSON", content: "id", message: "invalid character"},
+		{name: "other JSON", content: `{"version":1,"member_id":7}`, message: "member_id"},
+		{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
+		{name: "newer", content: `{"version":2,"member_id":7}`, message: "unsupported version 2; run the version of holdfast that wrote the file", other: true},
+		{name: "no ids", content: `{"version":1}`, message: `member_id: invalid ID ""`},
+		{name: "zero", content: `{"version":1,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: invalid ID "0000000000000000"`},
+		{name: "zero cluster", content: `{"version":1,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
+		{name: "half an id", content: `{"version":1,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
+		{name: "zero voter", content: `{"version":1,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: invalid ID "0"`},
+		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			require.NoError(t, os.WriteFile(path, []byte(c.content), 0o600))
+			err := startError(t, config(t, nw, dir, "n1:2380"))
+			require.ErrorContains(t, err, path)
+			require.ErrorContains(t, err, c.message)
+			if !c.other {
+				require.ErrorIs(t, err, ErrDamaged)
+				require.ErrorContains(t, err, remedyID)
+			}
+			kept, err := os.ReadFile(path)
+			require.NoError(t, err)
+			require.Equal(t, c.content, string(kept), "it is left for people to look at")
+		})
+	}
+	require.NoError(t, os.WriteFile(path, good, 0o600))
+	require.Equal(t, m.ID(), start(t, config(t, nw, dir, "n1:2380")).ID())
+}
+
+// FuzzIdentity: any content of raft/id is decoded or gives an error. A decoded identity is
+// valid.
+func FuzzIdentity(f *testing.F) {
+	f.Add([]byte(`{"version":1,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		id, err := decodeIdentity("id", b)
+		if err != nil {
+			return
+		}
+		require.NotZero(t, id.Member)
+		require.NotZero(t, id.Cluster)
+		dir := t.TempDir()
+		require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir), 0o700))
+		require.NoError(t, saveIdentity(dir, id))
+		again, err := readIdentity(filepath.Join(dir, raftDir, idFile))
+		require.NoError(t, err)
+		require.Equal(t, id, again)
+	})
+}
+
+// A peer port in use gives an error that says so. When it is free, a start on the same
+// directory creates the cluster, also with corrected flags. The member answers at all its ports.
+func TestPeerPortInUse(t *testing.T) {
+	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	other, err := nw.Listen("n1:2381")
+	require.NoError(t, err)
+	cfg := config(t, nw, dir, "n1:2380")
+	cfg.ListenPeer = append(cfg.ListenPeer, "n1:2381")
+	err = startError(t, cfg)
+	require.ErrorIs(t, err, transport.ErrAddrInUse)
+	require.ErrorContains(t, err, "peer port: ")
+	require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
+	require.NoError(t, other.Close())
+	m := start(t, cfg)
+	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+	for _, addr := range cfg.ListenPeer {
+		info, err := replica.AskClusterInfo(t.Context(), nw, addr)
+		require.NoError(t, err)
+		require.Len(t, info.Members, 1)
+	}
+}
+
+func TestBadConfig(t *testing.T) {
+	nw, dir := transport.NewMemory().Host("n1"), filepath.Join(t.TempDir(), "data")
+	long := string(make([]byte, kernel.MaxURLBytes+1))
+	for message, change := range map[string]func(*Config){
+		"missing host or port; use the form http://host:2380":    func(c *Config) { c.PeerURL = "n1" },
+		"does not include this member's peer URL http://n1:2380": func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}} },
+		`peer URL: "n2": missing host or port`:                   func(c *Config) { c.Initial = append(c.Initial, InitialMember{"n2", "n2"}) },
+		"shorten the name or the URLs":                           func(c *Config) { c.ClientURLs = []string{long} },
+	} {
+		cfg := config(t, nw, dir, "n1:2380")
+		cfg.Initial = []InitialMember{{"default", "http://n1:2380"}}
+		change(&cfg)
+		require.ErrorContains(t, startError(t, cfg), message)
+		require.NoFileExists(t, filepath.Join(dir, raftDir, idFile))
+	}
+}
+
+// After an interrupted first start, the next start repeats it. If there is no log yet, it uses
+// the new flags. If there may be one, it uses the configuration that the log was to begin with.
+func TestInterruptedFirstStart(t *testing.T) {
+	nw := transport.NewMemory().Host("n1")
+	old := memberID("http://old:2380", "t")
+	cut := memberIdentity{Member: old, Cluster: clusterID([]uint64{old})}
+	for _, log := range []bool{false, true} {
+		dir := t.TempDir()
+		require.NoError(t, prepareDataDir(dir))
+		id := cut
+		if log {
+			id.Voters = append(id.Voters, replica.Server{ID: old, Addr: "n1:2380"})
+			require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
+		}
+		require.NoError(t, saveIdentity(dir, id))
+		m := start(t, config(t, nw, dir, "n1:2380"))
+		require.Equal(t, log, m.ID() == old)
+		require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+		m.end(t)
+		id, known, err := loadIdentity(dir)
+		require.NoError(t, err)
+		require.True(t, known && id.LogCreated)
+		require.Equal(t, m.ID(), id.Member)
+	}
+}
+
+// A request to a peer that accepts the connection and never answers ends with the context.
+func TestSilentPeer(t *testing.T) {
+	c := newTrio(t)
+	silent, err := c.memory.Host("n2").Listen("n2:2380")
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer cancel()
+	_, err = replica.AskClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.NoError(t, silent.Close())
+}

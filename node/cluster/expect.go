@@ -1,0 +1,233 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree Paxos
+// (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no Paxos
+// messages: each server writes its state to disk, reports it in its status, and polls the others.
+//
+// A quorum is every candidate that responds, provided that at least N do and that fewer than N known servers do not. With
+// fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of the other, through
+// the join list or gossip, because the other quorum would be N servers that do not respond.
+
+// ballot orders proposals. Only the server with the ID Server proposes in it. The zero value precedes all others.
+type ballot struct{ Round, Server uint64 }
+
+func (b ballot) compare(o ballot) int {
+	return cmp.Or(cmp.Compare(b.Round, o.Round), cmp.Compare(b.Server, o.Server))
+}
+
+// acceptor is the Paxos state of one server. It is stored in raft/bootstrap until the server has a log.
+type acceptor struct {
+	replica.Server
+	Promised, Accepted ballot
+	// Voters is the configuration that the server accepted in ballot Accepted.
+	Voters []replica.Server
+}
+
+// step returns the server's next state, given the states of the rest of a quorum, and reports whether its Voters are chosen.
+func (p acceptor) step(others []acceptor) (next acceptor, chosen bool) {
+	latest := p
+	for _, o := range others {
+		if o.Promised.compare(p.Promised) > 0 {
+			p.Promised = o.Promised
+		}
+		if o.Accepted.compare(latest.Accepted) > 0 {
+			latest = o
+		}
+	}
+	all := func(holds func(acceptor) bool) bool {
+		return !slices.ContainsFunc(others, func(o acceptor) bool { return !holds(o) })
+	}
+	switch {
+	case latest.Voters != nil && latest.Accepted == p.Promised:
+		p.Accepted, p.Voters = latest.Accepted, latest.Voters
+	case p.Promised.Server == p.ID && all(func(o acceptor) bool { return o.Promised == p.Promised }):
+		if p.Accepted, p.Voters = p.Promised, latest.Voters; p.Voters == nil {
+			p.Voters = []replica.Server{p.Server}
+			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
+				p.Voters = append(p.Voters, o.Server)
+			}
+		}
+	case p.Promised.Server != p.ID && all(func(o acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock
+		p.Promised = ballot{p.Promised.Round + 1, p.ID}
+	}
+	return p, p.Voters != nil && all(func(o acceptor) bool { return o.Accepted == p.Accepted })
+}
+
+// cluster returns the ID of the cluster with the accepted configuration, or 0.
+func (p acceptor) cluster() uint64 {
+	var ids []uint64
+	for _, v := range p.Voters {
+		ids = append(ids, v.ID)
+	}
+	if ids == nil {
+		return 0
+	}
+	return clusterID(ids)
+}
+
+// expectServers takes one step toward creating the cluster, unless a cluster may exist already.
+func (a *Agent) expectServers(r *round, gossiped []Node) {
+	if a.cfg.BootstrapExpect == 0 {
+		return
+	}
+	others, err := a.quorum(r, gossiped)
+	if err == nil {
+		own := a.ownAcceptor()
+		next, chosen := own.step(others)
+		if next.Promised != own.Promised || next.Accepted != own.Accepted {
+			err = a.saveAcceptor(next)
+		}
+		if err == nil && chosen {
+			a.startAsFounder()
+		}
+		a.wake() // poll again soon
+	}
+	if err != nil {
+		a.logWait(err)
+	}
+}
+
+// mayBootstrap reports whether a new server with --bootstrap may create a cluster, which it may unless its join list leads to
+// one. It waits while that is unknown. The flag is easily left in place on a server that later loses its disk.
+func (a *Agent) mayBootstrap(ctx context.Context) (bool, error) {
+	for ; ctx.Err() == nil; pause(ctx, rejoinPause) {
+		r := a.query(ctx, a.joinList())
+		if peer, err := r.namedCluster(); peer != nil || err != nil {
+			a.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
+			return false, nil
+		}
+		err := cmp.Or(r.unknown, r.checkNoData())
+		if err == nil {
+			return true, nil
+		}
+		a.logWait(err)
+	}
+	return false, ctx.Err()
+}
+
+// logWait logs why this server is not creating a cluster, if the reason has changed.
+func (a *Agent) logWait(reason error) {
+	switch text := reason.Error(); {
+	case text == a.waitsFor:
+	case errors.Is(reason, errTooFew):
+		a.logf("bootstrap: %s", text)
+	default:
+		a.warnf("bootstrap: not creating a cluster: %s", text)
+	}
+	a.waitsFor = reason.Error()
+}
+
+var errTooFew = errors.New("waiting for more servers")
+
+// quorum returns the states of the other candidates, or the reason why they are not a quorum. Only their own responses count
+// toward it. Gossip can prevent a quorum, but cannot create one. None of the reasons times out, because that could create a
+// second cluster.
+func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
+	expect := a.cfg.BootstrapExpect
+	if id := cmp.Or(a.view.Load().cluster, a.contacts.anyCluster()); id != 0 {
+		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists", id)
+	}
+	if err := r.checkNoData(); err != nil {
+		return nil, err
+	}
+	candidates, names := map[uint64]acceptor{}, map[string]bool{a.cfg.Name: true}
+	for _, s := range r.found {
+		names[s.Name] = true
+		switch {
+		case !s.idle() || s.Expect == 0:
+		case s.Expect != expect:
+			return nil, fmt.Errorf("%s has --bootstrap-expect %d, but this server has %d; use the same value on all servers", s.label(), s.Expect, expect)
+		default:
+			candidates[s.Member] = s.Acceptor
+		}
+	}
+	silent := 0
+	for _, n := range gossiped {
+		switch {
+		case n.Status == Left || r.found[n.PeerAddr] != nil:
+		case n.Cluster != 0:
+			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists", n.PeerAddr)
+		case n.Expect != 0 && !names[n.Name]:
+			silent++
+		}
+	}
+	switch silent = max(silent, r.down); {
+	case len(candidates)+1 < expect:
+		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
+	case r.unknown != nil:
+		return nil, r.unknown
+	case silent >= expect:
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
+	}
+	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
+}
+
+// startAsFounder makes this server a member if it is in the accepted configuration, which must be chosen. It reports whether it is.
+func (a *Agent) startAsFounder() bool {
+	own := a.ownAcceptor()
+	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {
+		return false
+	}
+	if a.claim() {
+		a.logf("bootstrap: creating the cluster with %d servers", len(own.Voters))
+		a.admitted <- memberIdentity{Member: own.ID, Cluster: own.cluster(), Voters: own.Voters}
+	}
+	return true
+}
+
+func (a *Agent) ownAcceptor() acceptor {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	own := a.acceptor
+	own.Addr = a.peerAddr()
+	return own
+}
+
+func acceptorPath(dir string) string { return filepath.Join(dir, raftDir, acceptorFile) }
+
+// saveAcceptor makes a state durable, and only then visible to the other servers.
+func (a *Agent) saveAcceptor(p acceptor) error {
+	b, err := json.Marshal(p)
+	if err == nil {
+		err = replaceFile(acceptorPath(a.cfg.DataDir), b)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; check that the disk is writable and has free space", err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.acceptor = p
+	return nil
+}
+
+// loadAcceptor reads the state of a server that has no log. A new server gets a random ID.
+func loadAcceptor(dir string) (p acceptor, err error) {
+	b, err := os.ReadFile(acceptorPath(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		p.ID = NewMemberID()
+		return p, nil
+	}
+	if err != nil {
+		return p, fmt.Errorf("identity: %w", err)
+	}
+	if json.Unmarshal(b, &p) != nil || p.ID == 0 || len(p.Voters) > kernel.MaxMembers {
+		return p, fmt.Errorf("identity: %s: %w; delete the file, and start this server while the other servers are running", acceptorPath(dir), ErrDamaged)
+	}
+	return p, nil
+}

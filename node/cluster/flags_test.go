@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"io"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/node/replica/logs"
+	"holdfast/transport"
+)
+
+// After a restart, each flag that differs from the first start is logged with both values.
+// Flags that are equal or missing are not.
+func TestRestartFlags(t *testing.T) {
+	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	for _, c := range []struct {
+		name   string
+		change func(*Config)
+		logs   []string
+	}{
+		{name: "first start", change: func(*Config) {}},
+		{name: "the same", change: func(*Config) {}},
+		{name: "given as a list", change: func(c *Config) { c.Initial = []InitialMember{{"default", "http://n1:2380"}} }},
+		{name: "no token", change: func(c *Config) { c.Token = DefaultToken }},
+		{name: "another token", change: func(c *Config) { c.Token = "u" }, logs: []string{
+			"settings: --initial-cluster-token u is ignored: this member's ID is " + formatID(memberID("http://n1:2380", "t")) +
+				", not " + formatID(memberID("http://n1:2380", "u")) + "; the flag applies only when a member starts for the first time\n",
+		}},
+		{name: "a list", change: func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}, {"default", "http://n1:2380"}} }, logs: []string{
+			"settings: --initial-cluster with http://n1:2380,http://n2:2380 is ignored: the current members are http://n1:2380; ",
+		}},
+		{name: "a loopback URL", change: func(c *Config) { c.PeerURL = "http://127.0.0.1:2380" }, logs: []string{
+			"peer URL: keeping this member's registered URL http://n1:2380, because other hosts cannot reach http://127.0.0.1:2380; ",
+		}},
+		{name: "another name", change: func(c *Config) { c.Name = "b" }, logs: []string{
+			`name: renaming this member from "default" to "b", as set by --name`,
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cfg, logged := single(t, nw, dir)
+			c.change(&cfg)
+			m := start(t, cfg)
+			eventually(t, "published", m.isSetUp)
+			m.end(t)
+			for _, line := range c.logs {
+				require.True(t, logged.contain(line), line)
+			}
+			if c.logs == nil {
+				require.False(t, logged.contain("is ignored"))
+				require.False(t, logged.contain("name: "))
+			}
+		})
+	}
+}
+
+// A member does not start on another member's directory. With their own directories all start.
+func TestSwappedDirectories(t *testing.T) {
+	c := newTrio(t)
+	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	published(t, members[1], "n1", "n2", "n3")
+	for _, m := range members[1:] {
+		m.end(t)
+	}
+	for _, listed := range []bool{true, false} {
+		cfg := c.config(2)
+		cfg.DataDir = c.data(1)
+		if !listed {
+			cfg.Initial = nil
+		}
+		err := startError(t, cfg)
+		require.ErrorIs(t, err, ErrOtherMember)
+		require.ErrorContains(t, err, "start: "+c.data(1)+": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
+	}
+	members = []*running{nil, c.start(1), c.start(2)}
+	published(t, members[1], "n1", "n2", "n3")
+
+	// With its own URL but another member's name, it serves and logs the conflict.
+	cfg, logged := c.config(3), &lines{}
+	cfg.Name, cfg.Initial, cfg.Log = "n2", nil, logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
+	start(t, cfg)
+	eventually(t, "logged", func() bool {
+		return logged.contain("name: member " + formatID(members[2].ID()) + ` is also named "n2"; set a unique --name on each member`)
+	})
+}

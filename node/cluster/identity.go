@@ -1,0 +1,219 @@
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// memberIdentity is the content of raft/id: the ids of this member and its cluster.
+//
+// It is written before the log is created, and again with LogCreated when the log exists. Without
+// LogCreated, a missing log means that the first start was interrupted, and it may be repeated. With
+// LogCreated it means that the log was lost, and the member must not start.
+type memberIdentity struct {
+	Member  uint64
+	Cluster uint64
+	// Lineage is zero until the member has applied the command that sets it.
+	Lineage kernel.Lineage
+	// HadLog lists the members that have had a log in this cluster: see [replica.Config].
+	HadLog []uint64
+	// Voters is the initial configuration. It is removed when the log certainly contains it.
+	Voters     []replica.Server
+	LogCreated bool
+	// Removed says that the cluster has removed this member.
+	Removed bool
+	// Recovering says that a [Recovery] of this directory has begun and not ended. Lineage may not be
+	// that of the log.
+	Recovering bool
+	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
+	// state, which is before it can become a voter.
+	JoinAddr string
+	// Labels and UID are what the member still has to publish: see Entry.
+	Labels []kernel.Label
+	UID    uint64
+}
+
+// identityJSON is the JSON form of raft/id. Ids are hexadecimal.
+type identityJSON struct {
+	Version    int         `json:"version"`
+	Member     string      `json:"member_id"`
+	Cluster    string      `json:"cluster_id"`
+	Lineage    string      `json:"lineage_id,omitempty"`
+	HadLog     []string    `json:"had_log,omitempty"`
+	Voters     []voterJSON `json:"voters,omitempty"`
+	LogCreated bool        `json:"started"`
+	Removed    bool        `json:"removed,omitempty"`
+	Recovering bool        `json:"recovering,omitempty"`
+	JoinAddr   string      `json:"join_addr,omitempty"`
+	Labels     []labelJSON `json:"labels,omitempty"`
+	UID        uint64      `json:"uid,omitempty"`
+}
+
+// labelJSON is a label of the member, or of the cluster.
+type labelJSON struct {
+	OfCluster bool   `json:"of_cluster,omitempty"`
+	Name      string `json:"name"`
+	Value     string `json:"value"`
+}
+
+type voterJSON struct {
+	Member string `json:"member_id"`
+	Addr   string `json:"addr"`
+}
+
+const (
+	identityVersion = 1
+	// maxIdentityBytes is the largest accepted size of raft/id.
+	maxIdentityBytes = 64 << 10
+	// remedyID and remedyLog say what to do. A copy of the id file is always good, because ids
+	// never change. A copy of the log may be too old.
+	remedyID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
+	remedyLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
+)
+
+// HasMember reports whether a data directory is that of a member that has run before.
+func HasMember(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, raftDir, idFile))
+	return err == nil
+}
+
+// loadIdentity reads raft/id and checks that the log exists if it should. restart is false if
+// no log was ever created here.
+func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
+	path := filepath.Join(dir, raftDir, idFile)
+	id, err = readIdentity(path)
+	noFile := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !noFile {
+		return id, false, err
+	}
+	_, err = os.Stat(filepath.Join(dir, raftDir, logDir))
+	noLog := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case err != nil && !noLog:
+		return id, false, fmt.Errorf("identity: %w", err)
+	case noLog && !noFile && id.LogCreated:
+		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s", path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
+	case !noLog && noFile:
+		return id, false, damaged(path, "the file is missing, but a log exists")
+	}
+	return id, !noLog, nil
+}
+
+func readIdentity(path string) (id memberIdentity, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return id, fmt.Errorf("identity: %w", err)
+	}
+	if info.Size() > maxIdentityBytes {
+		return id, damaged(path, fmt.Sprintf("file size %d exceeds the limit of %d bytes", info.Size(), maxIdentityBytes))
+	}
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return id, fmt.Errorf("identity: %w", err)
+	}
+	return decodeIdentity(path, b)
+}
+
+// decodeIdentity decodes the content of raft/id. path is only for errors.
+func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
+	// Check the version first, because a later one may change the other fields.
+	var version struct {
+		Version int `json:"version"`
+	}
+	if err := json.Unmarshal(b, &version); err != nil {
+		return id, damaged(path, err.Error())
+	}
+	if version.Version != identityVersion {
+		return id, fmt.Errorf("identity: %s: unsupported version %d; run the version of holdfast that wrote the file", path, version.Version)
+	}
+	var file identityJSON
+	if err := json.Unmarshal(b, &file); err != nil {
+		return id, damaged(path, err.Error())
+	}
+	id.LogCreated, id.Removed, id.Recovering = file.LogCreated, file.Removed, file.Recovering
+	if id.Member, err = parseID(file.Member); err != nil {
+		return id, damaged(path, "member_id: "+err.Error())
+	}
+	if id.Cluster, err = parseID(file.Cluster); err != nil {
+		return id, damaged(path, "cluster_id: "+err.Error())
+	}
+	if file.Lineage != "" {
+		if id.Lineage, err = kernel.ParseLineage(file.Lineage); err != nil {
+			return id, damaged(path, err.Error())
+		}
+	}
+	for _, text := range file.HadLog {
+		member, err := parseID(text)
+		if err != nil {
+			return id, damaged(path, "had_log: "+err.Error())
+		}
+		id.HadLog = append(id.HadLog, member)
+	}
+	id.UID, id.JoinAddr = file.UID, file.JoinAddr
+	for _, l := range file.Labels {
+		label := kernel.Label{Member: id.Member, Name: l.Name, Value: l.Value}
+		if l.OfCluster {
+			label.Member = 0
+		}
+		id.Labels = append(id.Labels, label)
+	}
+	for _, v := range file.Voters {
+		voter, err := parseID(v.Member)
+		if err != nil {
+			return id, damaged(path, "voters: "+err.Error())
+		}
+		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: v.Addr})
+	}
+	return id, nil
+}
+
+func parseID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 16, 64)
+	if err != nil || id == 0 {
+		return 0, fmt.Errorf("invalid ID %.32q: expected 1 to 16 hexadecimal digits, not all zero", text)
+	}
+	return id, nil
+}
+
+func damaged(path, cause string) error {
+	return fmt.Errorf("identity: %s: %w: %s; %s", path, ErrDamaged, cause, remedyID)
+}
+
+// saveIdentity writes raft/id atomically and syncs it.
+func saveIdentity(dir string, id memberIdentity) error {
+	file := identityJSON{
+		Version: identityVersion, Member: formatID(id.Member), Cluster: formatID(id.Cluster),
+		LogCreated: id.LogCreated, Removed: id.Removed, Recovering: id.Recovering,
+	}
+	if id.Lineage != (kernel.Lineage{}) {
+		file.Lineage = id.Lineage.String()
+	}
+	for _, member := range id.HadLog {
+		file.HadLog = append(file.HadLog, formatID(member))
+	}
+	file.UID, file.JoinAddr = id.UID, id.JoinAddr
+	for _, l := range id.Labels {
+		file.Labels = append(file.Labels, labelJSON{l.Member == 0, l.Name, l.Value})
+	}
+	for _, v := range id.Voters {
+		file.Voters = append(file.Voters, voterJSON{formatID(v.ID), v.Addr})
+	}
+	b, err := json.Marshal(file)
+	if err != nil {
+		return fmt.Errorf("identity: %w", err)
+	}
+	if err := replaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
+		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)
+	}
+	return nil
+}
+
+func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }

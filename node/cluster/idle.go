@@ -1,0 +1,226 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	mathrand "math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// An idle server belongs to no cluster. It draws a member ID, and requests admission from a member of a cluster that one of its
+// contacts reports. It starts its replica only after that member has confirmed that it is in the log.
+
+// NewMemberID draws the id of a member that is added to a running cluster.
+func NewMemberID() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return max(binary.BigEndian.Uint64(b[:]), 1)
+}
+
+// firstIdentity is that of a server that makes a cluster of one.
+func (a *Agent) firstIdentity() (memberIdentity, error) {
+	addr, err := hostPort(a.cfg.PeerURL)
+	id := a.memberID()
+	return memberIdentity{Member: id, Cluster: clusterID([]uint64{id}), Voters: []replica.Server{{ID: id, Addr: addr}}}, err
+}
+
+// errNoMember means that an idle server has found no member of any cluster.
+var errNoMember = errors.New("no cluster member is reachable")
+
+// findCluster is the periodic work of an idle server. It reports whether the next attempt should follow soon.
+func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
+	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.toldAlone {
+		t.toldAlone = true
+		if a.JoinsAtStart() {
+			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.joinList(), ", "))
+		} else {
+			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.peerAddr())
+		}
+	}
+	a.mu.Lock()
+	through, credential := a.entry.Through, a.entry.Credential
+	a.mu.Unlock()
+	err := a.requestAdmission(ctx, through, credential)
+	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
+		return false
+	}
+	if err.Error() != t.refusal {
+		t.refusal, t.refusals = err.Error(), 0
+	}
+	if t.refusals++; t.refusals == quietRefusals {
+		a.warnf("this server is not a member yet: %v", err)
+	}
+	return t.refusals < quietRefusals && !errors.Is(err, ErrNoConsent)
+}
+
+// requestAdmission makes one attempt to obtain an identity for this idle server: from a member, or by creating the
+// cluster with --bootstrap-expect. through is an address that an operator has specified with the credential, or "".
+// Credentials are sent only to the addresses that were specified with them, never to one that gossip suggests.
+func (a *Agent) requestAdmission(ctx context.Context, through string, credential Credential) error {
+	return a.exclusively(ctx, func() error {
+		if a.found.Load() {
+			return nil
+		}
+		entries := []string{through}
+		if through == "" {
+			entries, credential = a.joinList(), a.cfg.JoinCredential
+		}
+		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // anyone may have specified through
+		if err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+		if id := a.ownAcceptor().cluster(); r.reports(id) && a.startAsFounder() { // so the configuration was chosen
+			return nil
+		}
+		member := r.chooseMember(credential.Authorization != "")
+		if member == nil {
+			if through == "" {
+				a.expectServers(r, a.gossip.Nodes())
+			}
+			return errNoMember
+		}
+		view := a.view.Load().with(member)
+		a.view.Store(&view)
+		if !slices.Contains(r.named, member.dialed) {
+			credential = Credential{}
+		}
+		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.peerAddr()}
+		err = a.callAs(ctx, member.dialed, request{Op: opAdmit, Member: a.memberID(), PeerAddr: a.peerAddr()}, credential, &id.Member)
+		switch {
+		case errors.Is(err, ErrNoConsent):
+			return adviseConsent(err, a.peerAddr())
+		case err == nil && id.Member == 0:
+			return fmt.Errorf("%s returned no member ID", member.dialed)
+		case err == nil && a.claim():
+			a.admitted <- id
+		}
+		return err
+	})
+}
+
+// findMembers queries the nodes behind some entries, the contacts, and the servers that they or gossip suggest. The result
+// omits the nodes of clusters that this idle server may not enter. If unverified is set, the entries get no special trust.
+func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
+	own := a.ownAcceptor()
+	for _, v := range own.Voters {
+		a.contacts.add(v.Addr, 0)
+	}
+	contacts := a.contacts.addrs()
+	var former []string
+	if a.JoinsAtStart() { // without a join list, a server that has left waits for an operator
+		former = a.formerPeers
+	}
+	r := a.query(ctx, entries, slices.Concat(contacts, former, a.suggested(a.gossip.Nodes()))...)
+	named, err := r.namedCluster()
+	if err != nil {
+		return nil, err
+	}
+	trusted := func(s *status) bool {
+		return s.Found == own.cluster() || former != nil && s.Lineage == a.retainedLineage && s.Lineage != kernel.Lineage{} ||
+			!unverified && slices.Contains(r.named, s.dialed)
+	}
+	var hints []string
+	for addr, s := range r.found {
+		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
+			continue
+		}
+		if trusted(s) || slices.Contains(contacts, addr) && a.follows(s.Found, s.FoundLineage) {
+			a.contacts.add(addr, s.Found)
+			if s.Cluster == 0 {
+				hints = append(hints, a.suggested(s.Members)...)
+			}
+		}
+	}
+	maps.Copy(r.found, a.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool { return r.found[addr] != nil || r.failed[addr] != nil })))
+	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
+		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
+			return true
+		}
+		return s.Cluster != 0 && !trusted(s) && !(a.contacts.leadTo(s.Cluster) && a.follows(s.Cluster, s.Lineage))
+	})
+	return r, nil
+}
+
+// reports reports whether a node that responded belongs to a cluster or has found it.
+func (r *round) reports(cluster uint64) bool {
+	return cluster != 0 && slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
+}
+
+// adviseConsent adds to ErrNoConsent how root admits the server at a peer address.
+func adviseConsent(err error, addr string) error {
+	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
+		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
+}
+
+// chooseMember returns the leader or else a random member among the nodes that responded, or nil. With preferNamed it chooses
+// among the named nodes if one of them is a member.
+func (r *round) chooseMember(preferNamed bool) *status {
+	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
+	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
+	if preferNamed && len(named) > 0 {
+		members = named
+	}
+	if i := slices.IndexFunc(members, func(s *status) bool { return s.Leader }); i >= 0 {
+		return members[i]
+	}
+	if len(members) == 0 {
+		return nil
+	}
+	return members[mathrand.IntN(len(members))]
+}
+
+// memberID returns the id of this server.
+func (a *Agent) memberID() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.member != nil {
+		return a.member.id
+	}
+	return a.acceptor.ID
+}
+
+// peerAddr returns the address at which others reach this node.
+func (a *Agent) peerAddr() string {
+	addr, _ := hostPort(a.cfg.PeerURL) // already checked
+	return addr
+}
+
+// become starts the member of a server that was idle. The data of an earlier member is set aside.
+func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) {
+	if id.Member != 0 { // else it is in the data directory
+		kept, err := setAside(a.cfg.DataDir)
+		if err != nil {
+			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+		}
+		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
+			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md", kept)
+		}
+		a.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
+	}
+	a.mu.Lock()
+	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
+	a.mu.Unlock()
+	m, err := startMember(ctx, a.cfg, locks{a.lock, a.disk}, a.mux, &id)
+	a.lock, a.disk = nil, nil // startMember has them
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	a.member, a.entry.Credential = m, Credential{}
+	a.mu.Unlock()
+	a.wake()
+	return m, nil
+}
+
+// NoCluster is what an idle server answers to everything that needs a cluster.
+const NoCluster = "not part of a cluster; see docs/consul.md"

@@ -1,0 +1,330 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+const (
+	// rejoinPause is the pause between two attempts of a node that knows no cluster. lostPause is that of
+	// one that lacks only some nodes.
+	rejoinPause = time.Second
+	lostPause   = 10 * time.Second
+	// settleTime limits how long Join waits until the cluster has added the servers.
+	settleTime = 5 * time.Second
+)
+
+var (
+	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join' on the new node with this member's peer address")
+	errNotAdded = errors.New("the server was not added")
+)
+
+// Join joins this node and the nodes at addr, and all nodes that either side has found. Port 2380 is the default. If one side
+// is a member and the other an idle server, Join adds that server and waits a few seconds until it votes. It fails if the
+// server is not added, unless the cluster has no leader: then the server is added later.
+//
+// While authentication is on, that needs root's consent. On a member it comes from the caller in ctx. An idle server
+// sends the credential to addr. Without consent the error wraps ErrNoConsent.
+func (a *Agent) Join(ctx context.Context, addr string, credential Credential) error {
+	if a.gossip == nil {
+		return errNoGossip
+	}
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
+	}
+	a.mu.Lock()
+	a.entry.failed = false
+	a.mu.Unlock()
+	peers, err := a.contact(ctx, true, addr)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	var reason error
+	for ; ctx.Err() == nil; pause(ctx, idleInterval/2) {
+		var errs error
+		peers = slices.DeleteFunc(peers, func(peer *status) bool {
+			done, err := a.settle(ctx, addr, peer, credential)
+			errs = cmp.Or(errs, err)
+			return done
+		})
+		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) || errors.Is(errs, replica.ErrRemoved) {
+			return errs
+		}
+		if ctx.Err() == nil || errs == nil || reason == nil {
+			reason = errs
+		}
+	}
+	// While authentication is off, an idle server keeps requesting admission by itself.
+	auth := a.ClusterRequiresAuth()
+	if s := a.status(); s.Cluster != 0 {
+		auth = s.Auth || !s.Ready
+	}
+	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
+		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
+	}
+	a.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up", addr)
+	return nil
+}
+
+// contact connects this node with every node behind some entries, except those of other clusters, and returns them. It fails if
+// there is none. direct means that an operator has just specified the entries.
+func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
+	r := a.query(ctx, entries)
+	if err := a.chooseCluster(ctx, r, direct); err != nil {
+		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
+	}
+	// The join list of a node that has been in contact with its cluster may have gone out of date.
+	introduce := direct || a.cfg.Mode != Client && (a.Member() == nil || !a.contacted.Load())
+	addrs := slices.Sorted(maps.Keys(r.found))
+	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
+	errs := make([]error, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			if s := r.found[addr]; s != nil {
+				errs[i] = a.connect(ctx, s, introduce, direct)
+			} else if errs[i] = a.gossip.Join(ctx, addr); errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
+				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
+			} // gossip's errors have better advice
+		})
+	}
+	wg.Wait()
+	for i, addr := range addrs {
+		if errs[i] == nil {
+			peers = append(peers, cmp.Or(r.found[addr], &status{}))
+		}
+	}
+	if len(peers) == 0 && (!r.self || len(r.found) > 0) {
+		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
+	}
+	a.contacted.Store(true)
+	a.wake()
+	return peers, nil
+}
+
+// chooseCluster makes a node without a member adopt the cluster of the named nodes. Only an operator's join replaces one that
+// it has already found.
+func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error {
+	v := a.view.Load()
+	if a.Member() != nil || v.cluster != 0 && !direct {
+		return nil
+	}
+	peer, err := r.namedCluster()
+	switch {
+	case peer == nil:
+		return err
+	case a.AwaitsConsent() && !a.follows(peer.Found, peer.FoundLineage):
+		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join", ErrTwoClusters)
+	case a.cfg.Mode == Client:
+		if err := checkMerge(a.servers(), []Node{peer.Node}); err != nil {
+			return err
+		}
+		a.refreshServers(ctx, peer)
+		return nil
+	case v.cluster == 0 && peer.Cluster != 0: // so that AwaitsConsent holds from the start
+		first := v.with(peer)
+		a.view.CompareAndSwap(v, &first)
+	}
+	a.contacts.add(peer.dialed, peer.Found)
+	return nil
+}
+
+// connect joins the gossip of a node that has responded, unless it belongs to another cluster. With introduce, an idle server
+// records this node as a contact.
+func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) error {
+	self := a.status()
+	ours := self.Node
+	if a.cfg.Mode == Client || !direct {
+		ours.Cluster, ours.Lineage = self.Found, self.FoundLineage
+	}
+	if err := checkMerge([]Node{ours}, []Node{s.Node}); err != nil {
+		return fmt.Errorf("join %s: %w", s.dialed, err)
+	}
+	if direct && self.Cluster == 0 {
+		a.contacts.add(s.dialed, s.Found)
+	}
+	if introduce && s.idle() {
+		q := request{Op: opIntroduce, PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
+		if err := a.call(ctx, s.dialed, q, false, &struct{}{}); err != nil && self.Cluster != 0 {
+			return fmt.Errorf("join %s: %w", s.dialed, err)
+		}
+	} else if s.idle() && s.Found != self.Found {
+		return nil
+	}
+	if g := s.in(a.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
+		return nil
+	}
+	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) { // else the peer has just become a member
+		return err
+	}
+	return nil
+}
+
+// settle makes one attempt to add the idle server among this node and peer, which is behind addr. It reports whether
+// nothing is left to wait for.
+func (a *Agent) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
+	m := a.Member()
+	switch {
+	case a.cfg.Mode == Client:
+		if peer.idle() && a.ClusterRequiresAuth() { // a client agent cannot relay root's consent
+			return false, adviseConsent(ErrNoConsent, peer.PeerAddr)
+		}
+		return true, nil
+	case m == nil:
+		if err = a.requestAdmission(ctx, addr, credential); errors.Is(err, errNoMember) && peer.Cluster == 0 {
+			return true, nil
+		}
+		return false, err
+	case !peer.idle():
+		return m.isVoter(m.id), m.checkRemoved(ctx, peer.dialed)
+	}
+	now, err := a.statusOf(ctx, peer.dialed)
+	switch {
+	case err != nil:
+		return false, err
+	case now.Cluster != 0:
+		return m.isVoter(now.Member), checkMerge([]Node{a.describe()}, []Node{now.Node})
+	case now.Starting:
+		return false, nil
+	}
+	if err = m.catchUp(ctx); err == nil {
+		_, err = a.admit(ctx, m, now.PeerAddr, now.Member)
+	}
+	if errors.Is(err, replica.ErrForbidden) {
+		err = adviseConsent(ErrNoConsent, peer.PeerAddr)
+	}
+	return false, err
+}
+
+func (m *Member) isVoter(id uint64) bool {
+	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
+}
+
+// checkRemoved stops this member, and returns an error, if it was removed before it had received its own entry. Its log
+// may then list no member that the replica could query, so this queries the member at addr.
+func (m *Member) checkRemoved(ctx context.Context, addr string) error {
+	if addr == "" || m.lists(m.id) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if removed, err := replica.AskRemoved(ctx, m.cfg.Network, addr, m.mux.Identity(), m.id); err != nil || removed != replica.Removed {
+		return nil // the caller retries
+	}
+	m.fatal(replica.ErrRemoved)
+	return m.errRemoved(m.id)
+}
+
+// joinAtStart contacts the nodes of Config.Join. It is enough to reach one. A member that restarts may be
+// the first of its cluster, and then reaches none.
+func (a *Agent) joinAtStart(ctx context.Context) error {
+	if len(a.cfg.Join) == 0 {
+		return nil
+	}
+	_, err := a.contact(ctx, false, a.cfg.Join...)
+	if err != nil && a.Member() != nil {
+		a.warnf("--join: %v; retrying", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("--join: %w; use --retry-join to retry automatically", err)
+	}
+	return nil
+}
+
+// keepJoined reconnects this node with the nodes that it has lost, and returns to the join list while members are missing
+// or no cluster is known.
+func (a *Agent) keepJoined(ctx context.Context) {
+	for reason := ""; ctx.Err() == nil; {
+		lost, member, complete := a.lostNodes()
+		var wg sync.WaitGroup
+		wg.Go(func() { a.reconnect(ctx, lost) })
+		m := a.Member()
+		if a.JoinsAtStart() && (!complete || !a.contacted.Load()) {
+			entries := a.joinList()
+			if a.cfg.Mode == Client && a.view.Load().cluster == 0 {
+				entries = append(entries, a.contacts.addrs()...)
+			}
+			_, err := a.contact(ctx, false, entries...)
+			// A member that is down or starts later needs no action.
+			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
+				reason = err.Error()
+				a.warnf("%v; retrying", err)
+			}
+		}
+		wg.Wait()
+		hasLeader := m != nil && m.replica.Status().LeaderID != 0
+		if m != nil && !hasLeader {
+			_ = m.checkRemoved(ctx, member) // which reports it
+		}
+		if hasLeader && (member != "" || complete) || a.cfg.Mode == Client && complete {
+			pause(ctx, lostPause)
+		} else {
+			pause(ctx, rejoinPause)
+		}
+	}
+}
+
+// lostNodes returns the nodes that may belong with this node, but that gossip does not report as running. On a member these
+// are members; after a restart, all others. member is the address of a random other running member, or "". complete reports
+// whether a member sees all members, or a client agent sees one.
+func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
+	self, gossiped := a.status(), a.gossip.Nodes()
+	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
+		return n.Status != Alive || n.Cluster == 0 || n.Cluster != self.Found || n.PeerAddr == self.PeerAddr
+	})
+	if len(running) > 0 {
+		member = running[rand.IntN(len(running))].PeerAddr
+	}
+	m := a.Member()
+	if m == nil {
+		lost = slices.DeleteFunc(gossiped, func(n Node) bool { return n.Status != Failed || n.Role != RoleServer })
+		return lost[:min(len(lost), kernel.MaxMembers)], member, a.cfg.Mode == Client && member != ""
+	}
+	servers := m.replica.Servers()
+	for _, s := range servers {
+		if n := (Node{Member: s.ID, PeerAddr: s.Addr}); s.ID != m.id && n.in(running) == nil {
+			lost = append(lost, n)
+		}
+	}
+	return lost, member, len(servers) > 0 && len(lost) == 0
+}
+
+// reconnect connects this node with the lost nodes that have returned. An address is not an identity: whatever else responds
+// there is left alone.
+func (a *Agent) reconnect(ctx context.Context, lost []Node) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, n := range lost {
+		wg.Go(func() {
+			s, err := a.statusOf(ctx, n.PeerAddr)
+			if err != nil {
+				return
+			}
+			self := a.status()
+			switch {
+			case s.Cluster != 0 && s.Cluster == self.Found:
+			case s.idle() && self.Cluster != 0 && s.Member == n.Member: // an initial member that has not started yet
+			case s.idle() && self.idle() && s.Name == n.Name && self.Found == 0:
+			default:
+				return
+			}
+			_ = a.connect(ctx, s, true, s.idle()) // the next round retries
+		})
+	}
+}

@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// A server that has left a cluster keeps its data. When it becomes a member again, that data moves to a subdirectory, which
+// is a data directory of its own for a [Recovery]. It is deleted only after the server has received a newer copy from the
+// same cluster.
+
+// leftPrefix begins the names of those subdirectories.
+const leftPrefix = "left-"
+
+func keptName(l kernel.Lineage) string { return leftPrefix + l.String()[:8] }
+
+// keptDirs returns the subdirectories with data that was set aside, and whose names have a prefix.
+func keptDirs(dir, prefix string) (kept []string, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), leftPrefix) && strings.HasPrefix(e.Name(), prefix) && !e.Type().IsRegular() {
+			kept = append(kept, filepath.Join(dir, e.Name()))
+		}
+	}
+	return kept, err
+}
+
+// setAside empties raft/ for a new member, except for the state of --bootstrap-expect. It returns the subdirectory to which it
+// has moved the data of an earlier member, or "" if there was none.
+func setAside(dir string) (kept string, err error) {
+	link := filepath.Join(dir, raftDir)
+	current := linkTarget(link)
+	old, hasLog, err := loadIdentity(dir)
+	if err != nil {
+		return "", err
+	}
+	if !hasLog {
+		entries, _ := os.ReadDir(current) // makeDir reports a problem
+		for _, e := range entries {
+			if e.Name() != acceptorFile {
+				err = errors.Join(err, removeAll(filepath.Join(current, e.Name())))
+			}
+		}
+		return "", errors.Join(err, makeDir(current))
+	}
+	first := filepath.Join(dir, keptName(old.Lineage))
+	kept = first
+	for i := 2; !isEmpty(filepath.Join(kept, raftDir)); i++ {
+		kept = fmt.Sprint(first, "-", i)
+	}
+	if err := makeDir(kept); err != nil {
+		return "", err
+	}
+	to := filepath.Join(kept, raftDir)
+	err = diskOp("rename", kept, func() error {
+		if current == link {
+			return os.Rename(current, to)
+		}
+		beside := current + strings.TrimPrefix(filepath.Base(kept), "left") // on the same disk
+		return errors.Join(os.Rename(current, beside), os.Symlink(beside, to))
+	})
+	if err != nil {
+		return "", err
+	}
+	return kept, errors.Join(syncDir(kept), makeDir(current))
+}
+
+// finishJoin deletes the older copies of this cluster's data once this member has a new one. It reports whether that is done. The
+// caller has seen the member's own entry in the applied state.
+func (m *Member) finishJoin() bool {
+	m.mu.Lock()
+	id := m.identity
+	m.mu.Unlock()
+	if id.JoinAddr == "" {
+		return true
+	}
+	if !slices.ContainsFunc(m.replica.Servers(), func(s replica.Server) bool { return s.ID == m.id }) {
+		return false // the copy cannot be recovered yet
+	}
+	kept, err := keptDirs(m.cfg.DataDir, keptName(id.Lineage))
+	for _, dir := range kept {
+		// The identity is unreadable after an interrupted deletion. It has another lineage after a recovery.
+		if old, _, unreadable := loadIdentity(dir); unreadable != nil || old.Member == 0 || old.Lineage == id.Lineage {
+			err = errors.Join(err, removeAll(linkTarget(filepath.Join(dir, raftDir))), removeAll(dir))
+		}
+	}
+	if err != nil {
+		m.warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
+	}
+	if err := m.updateIdentity(func(id *memberIdentity) { id.JoinAddr = "" }); err != nil {
+		m.warnf("%v; retrying", err)
+		return false
+	}
+	return true
+}
+
+// completeCopy returns the data directory to recover: dir, or the data that was set aside there for a join that did not finish.
+func completeCopy(dir string) string {
+	id, hasLog, err := loadIdentity(dir)
+	if err != nil || hasLog && id.JoinAddr == "" {
+		return dir
+	}
+	prefix := ""
+	if id.JoinAddr != "" {
+		prefix = keptName(id.Lineage)
+	}
+	kept, _ := keptDirs(dir, prefix) // the caller fails to read dir, too
+	kept = slices.DeleteFunc(kept, func(dir string) bool {
+		old, hasLog, err := loadIdentity(dir)
+		return err != nil || !hasLog || old.JoinAddr != ""
+	})
+	if len(kept) != 1 {
+		return dir
+	}
+	return kept[0]
+}
+
+// moveBack makes the data in the subdirectory kept the current data of dir again, and sets the current data aside.
+func moveBack(kept, dir string) error {
+	current := linkTarget(filepath.Join(dir, raftDir))
+	_, err := setAside(dir)
+	if err == nil {
+		err = removeAll(current)
+	}
+	if err == nil {
+		err = diskOp("rename", current, func() error { return os.Rename(linkTarget(filepath.Join(kept, raftDir)), current) })
+	}
+	if err == nil {
+		err = errors.Join(syncDir(filepath.Dir(current)), removeAll(kept))
+	}
+	if err != nil {
+		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s", kept, dir, err, kept)
+	}
+	return nil
+}
+
+// removeAll durably removes a file or directory, if it exists.
+func removeAll(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := diskOp("remove", path, func() error { return os.RemoveAll(path) }); err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(path))
+}

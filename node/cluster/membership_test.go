@@ -1,0 +1,402 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/node/replica/logs"
+	"holdfast/transport/raftrpc"
+)
+
+// growing is a cluster that begins with one member. Its members are numbered from 1.
+type growing struct {
+	*trio
+	fatal chan error // of all members
+}
+
+func newGrowing(t *testing.T) (*growing, *running) {
+	c := &growing{newTrio(t), make(chan error, 8)}
+	c.initial = c.initial[:1]
+	return c, start(t, c.config(1))
+}
+
+func (c *growing) config(i int) Config {
+	cfg := c.trio.config(i)
+	cfg.Existing = i > 1
+	if i > 1 {
+		cfg.Initial = append(slices.Clone(c.initial), InitialMember{cfg.Name, cfg.PeerURL})
+	}
+	cfg.Fatal = func(err error) { c.fatal <- err }
+	return cfg
+}
+
+// change makes a change of members on m, and returns the refusal.
+func change(t *testing.T, m *running, op kernel.Op, member kernel.Member) *kernel.Error {
+	t.Helper()
+	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: op, Member: member})
+	require.NoError(t, err)
+	var result replica.ProposeResult
+	unknown := false
+	eventually(t, "a change of members", func() bool {
+		result, err = m.Replica().Propose(context.Background(), command)
+		unknown = unknown || errors.Is(err, replica.ErrUnknown)
+		return err == nil
+	})
+	// A leader that is removed may hand over before its answer has arrived. The next attempt finds no such member.
+	if unknown && op == kernel.OpMemberRemove && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
+		return nil
+	}
+	return result.Err
+}
+
+// join adds member i through m, starts it, and waits until it votes.
+func (c *growing) join(m *running, i int) *running {
+	c.t.Helper()
+	return c.joinAs(m, i, uint64(i))
+}
+
+func (c *growing) joinAs(m *running, i int, id uint64) *running {
+	c.t.Helper()
+	url := fmt.Sprintf("http://n%d:2380", i)
+	require.Nil(c.t, change(c.t, m, kernel.OpMemberAdd, kernel.Member{ID: id, PeerURLs: []string{url}}))
+	joined := start(c.t, c.config(i))
+	require.Equal(c.t, id, joined.ID())
+	voters(c.t, m, func(ids []uint64) bool { return slices.Contains(ids, id) })
+	eventually(c.t, "the new member serves clients", func() bool { return joined.Replica().Ready() })
+	return joined
+}
+
+// voters waits until the ids of the voters, as m knows them, satisfy a condition.
+func voters(t *testing.T, m *running, condition func([]uint64) bool) {
+	t.Helper()
+	eventually(t, "the voters", func() bool {
+		var ids []uint64
+		for _, v := range m.Replica().Voters() {
+			ids = append(ids, v.ID)
+		}
+		return condition(ids)
+	})
+}
+
+func leads(m *running) bool { return m.Replica().Status().State == "leader" }
+
+func removed(t *testing.T, c *growing) {
+	t.Helper()
+	select {
+	case err := <-c.fatal:
+		require.ErrorIs(t, err, replica.ErrRemoved)
+		require.ErrorContains(t, err, "holdfast member add")
+	case <-time.After(limit):
+		t.Fatal("the member does not notice that it was removed")
+	}
+}
+
+// A cluster grows from one member to three. Then its leader is removed, through a follower: it hands
+// over, the others go on, and it stops. It cannot start again, neither with its log nor without.
+func TestGrowAndRemoveTheLeader(t *testing.T) {
+	c, first := newGrowing(t)
+	put(t, first.Member, "/a", "1")
+	second := c.join(first, 2)
+	third := c.join(second, 3)
+	put(t, third.Member, "/b", "2")
+	require.True(t, leads(first))
+
+	require.Nil(t, change(t, third, kernel.OpMemberRemove, kernel.Member{ID: first.ID()}))
+	removed(t, c)
+	put(t, second.Member, "/c", "3")
+	first.end(t)
+	voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
+	require.Equal(t, kernel.CodeMemberExists, change(t, second, kernel.OpMemberAdd, kernel.Member{ID: first.ID()}).Code)
+
+	c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
+	cfg := c.config(1)
+	cfg.Network = c.memory.Host("nowhere") // nobody has to be asked
+	_, err := Start(t.Context(), cfg)
+	require.ErrorIs(t, err, replica.ErrRemoved)
+	require.NoError(t, os.RemoveAll(c.data(1)))
+	cfg = c.config(1)
+	cfg.Existing, cfg.Initial = true, c.initial
+	require.ErrorIs(t, startError(t, cfg), ErrNotMember)
+	put(t, third.Member, "/d", "4")
+}
+
+// A follower is removed and stops. Its server comes back with an empty disk, under a new id. Under that
+// it is refused when it has lost its disk again, also by a peer that has no leader.
+func TestReplaceAFollower(t *testing.T) {
+	c, first := newGrowing(t)
+	second, third := c.join(first, 2), c.join(first, 3)
+	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	removed(t, c)
+	third.end(t)
+	put(t, second.Member, "/a", "1")
+
+	require.NoError(t, os.RemoveAll(c.data(3)))
+	require.ErrorIs(t, startError(t, c.config(3)), ErrNotMember)
+	third = c.joinAs(second, 3, 33)
+	put(t, third.Member, "/b", "2")
+
+	for _, m := range []*running{first, second, third} {
+		m.end(t)
+	}
+	require.NoError(t, os.RemoveAll(c.data(3)))
+	first = start(t, c.config(1))
+	cfg := c.config(3)
+	cfg.BootstrapTimeout = 100 * time.Millisecond
+	require.ErrorIs(t, startError(t, cfg), ErrUnsure)
+	start(t, c.config(2))
+	put(t, first.Member, "/c", "3")
+	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+}
+
+// A follower that is removed answers the writes that it has forwarded, although it never gets their entries.
+// Since it lacks them, it answers no reads any more.
+func TestRemovedMemberAnswers(t *testing.T) {
+	c, first := newGrowing(t)
+	c.join(first, 2)
+	third := c.join(first, 3)
+	write, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/a", Value: "1"})
+	require.NoError(t, err)
+	refused := make(chan *kernel.Error, 1)
+	go func() { refused <- change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 3}) }()
+	for noticed := false; !noticed; {
+		select {
+		case err := <-c.fatal:
+			require.ErrorIs(t, err, replica.ErrRemoved)
+			noticed = true
+		default:
+		}
+		_, err := third.Replica().Propose(context.Background(), slices.Clone(write))
+		require.NotErrorIs(t, err, replica.ErrUnknown)
+	}
+	require.Nil(t, <-refused)
+	_, err = third.Replica().Local()
+	require.ErrorIs(t, err, replica.ErrStopped)
+	require.True(t, third.Replica().NeedsProxy(), "others can answer")
+}
+
+// A follower that was just cut off still knows its leader. But it may lack the latest changes of members, so a
+// new member must not take its id from it.
+func TestCutOffMemberIsNotUpToDate(t *testing.T) {
+	c, first := newGrowing(t)
+	c.join(first, 2)
+	c.join(first, 3)
+	ask := func() replica.Freshness {
+		info, err := replica.AskClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
+		require.NoError(t, err)
+		return info.Freshness
+	}
+	eventually(t, "up to date", func() bool { return ask() == replica.UpToDate })
+	c.memory.Cut("n2", "n1")
+	c.memory.Cut("n2", "n3")
+	require.Equal(t, replica.Behind, ask())
+}
+
+// A static member that was removed and has lost its disk does not take up its old id again.
+func TestRemovedMemberWithoutLog(t *testing.T) {
+	c := newTrio(t)
+	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	for _, m := range members[1:] {
+		published(t, m, "n1", "n2", "n3")
+	}
+	members[3].end(t)
+	eventually(t, "removed", func() bool {
+		refused := change(t, members[1], kernel.OpMemberRemove, kernel.Member{ID: members[3].ID()})
+		return refused == nil
+	})
+	voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
+	require.NoError(t, os.RemoveAll(c.data(3)))
+	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+}
+
+// A member that was down when it was removed finds that out when it starts.
+func TestRemovedWhileDown(t *testing.T) {
+	c, first := newGrowing(t)
+	second, third := c.join(first, 2), c.join(first, 3)
+	third.end(t)
+	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
+	term := first.Replica().Status().Term
+	third = start(t, c.config(3))
+	removed(t, c)
+	require.Equal(t, term, first.Replica().Status().Term, "it disturbs nobody")
+	third.end(t)
+	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+}
+
+// A new member can be removed before a leader has sent it anything. It finds that out from the others.
+func TestRemovedBeforeTheFirstEntry(t *testing.T) {
+	c, first := newGrowing(t)
+	c.join(first, 2)
+	require.Nil(t, change(t, first, kernel.OpMemberAdd, kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}))
+	c.memory.Cut("n1", "n3")
+	cfg := c.config(3)
+	for i := range cfg.Initial {
+		cfg.Initial[i].PeerURL = strings.Replace(cfg.Initial[i].PeerURL, "n1", "n2", 1)
+	}
+	start(t, cfg)
+	require.Nil(t, change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	removed(t, c)
+}
+
+// A new member tells the leader that it has started, although no configuration names that yet. Otherwise it would wait until
+// the leader's last attempt to reach it has timed out.
+func TestNewMemberAnnouncesItsStart(t *testing.T) {
+	c, first := newGrowing(t)
+	c.join(first, 2)
+	eventually(t, "the announcement", func() bool {
+		return first.Replica().TransportStats().Traffic[raftrpc.ClassVote].ReceivedRequests > 0
+	})
+	require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
+}
+
+// What would cost the quorum is refused with the reason.
+func TestUnsafeChanges(t *testing.T) {
+	t.Parallel()
+	c, first := newGrowing(t)
+	put(t, first.Member, "/a", "1")
+	refused := change(t, first, kernel.OpMemberRemove, kernel.Member{ID: first.ID()})
+	require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
+	require.Contains(t, refused.Cause, "only voter")
+	require.Equal(t, kernel.CodeKeyNotFound, change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 77}).Code)
+
+	second, third := c.join(first, 2), c.join(first, 3)
+	for op, id := range map[kernel.Op]uint64{kernel.OpMemberAdd: 4, kernel.OpMemberUpdate: 3} {
+		refused = change(t, second, op, kernel.Member{ID: id, PeerURLs: []string{"http://n4:2380", "https://n2:2380"}})
+		require.Equal(t, kernel.CodeMemberExists, refused.Code)
+		require.Equal(t, "http://n2:2380", refused.Cause, "one address, whatever the scheme")
+	}
+	failures := first.Replica().PeerStats()[1].Fail
+	third.end(t)
+	eventually(t, "the leader knows that the third does not answer", func() bool {
+		return first.Replica().PeerStats()[1].Fail > failures
+	})
+	for _, m := range []*running{first, second} { // on the leader, and through a follower
+		refused = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}})
+		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
+		require.Contains(t, refused.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
+		require.Contains(t, refused.Cause, "3 at n3:2380")
+		refused = change(t, m, kernel.OpMemberRemove, kernel.Member{ID: 2})
+		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
+		require.Contains(t, refused.Cause, "1 of 2 voters")
+	}
+	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	require.Nil(t, change(t, second, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}))
+}
+
+// Of two members that are added at once with one URL only one is. Two with different URLs both are.
+func TestChangesAtOnce(t *testing.T) {
+	c, first := newGrowing(t)
+	second := c.join(first, 2)
+	var wg sync.WaitGroup
+	results := make([]*kernel.Error, 4)
+	for i, url := range []string{"http://n3:2380", "http://n3:2380", "http://n4:2380", "http://n5:2380"} {
+		wg.Go(func() {
+			m := []*running{first, second}[i%2]
+			results[i] = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}})
+		})
+	}
+	wg.Wait()
+	assert.Nil(t, results[2])
+	assert.Nil(t, results[3])
+	require.True(t, (results[0] == nil) != (results[1] == nil), "%v %v", results[0], results[1])
+	eventually(t, "the configuration follows", func() bool { return len(first.Replica().Servers()) == 5 })
+	require.Len(t, first.Replica().Voters(), 2, "those that have not started do not vote")
+}
+
+// Members restart with other peer URLs, the leader among them. The cluster learns their new addresses
+// by itself. A copy of a running member's directory at another address is refused.
+func TestMoved(t *testing.T) {
+	t.Parallel()
+	c, first := newGrowing(t)
+	second, third := c.join(first, 2), c.join(first, 3)
+	moved := func(i int) (Config, *lines) {
+		cfg, logged := c.config(i), &lines{}
+		cfg.PeerURL, cfg.ListenPeer, cfg.Log = fmt.Sprintf("http://n%d:3380", i), []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
+		return cfg, logged
+	}
+	at := func(m *running, id uint64, addr string) {
+		t.Helper()
+		eventually(t, addr, func() bool { return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr}) })
+	}
+	copied, logged := moved(3)
+	copied.DataDir = c.data(33)
+	require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(c.data(3))))
+	imposter := start(t, copied)
+	eventually(t, "refused", func() bool { return logged.contain(replica.ErrStillThere.Error()) })
+	imposter.end(t)
+	at(first, 3, "n3:2380")
+
+	third.end(t)
+	cfg, logged := moved(3)
+	third = start(t, cfg)
+	at(first, 3, "n3:3380")
+	require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
+	put(t, third.Member, "/a", "1")
+	// Those that stay must know it: the leader may end before it has told them.
+	for _, m := range []*running{second, third} {
+		voters(t, m, func(ids []uint64) bool { return slices.Contains(ids, 3) })
+	}
+
+	first.end(t)
+	cfg, _ = moved(1)
+	first = start(t, cfg)
+	at(second, first.ID(), "n1:3380")
+	put(t, first.Member, "/b", "2")
+	members, _, _ := first.Replica().Cluster()
+	i := slices.IndexFunc(members, func(k kernel.Member) bool { return k.ID == first.ID() })
+	require.Equal(t, []string{"http://n1:3380"}, members[i].PeerURLs)
+}
+
+// A member is cut off, and a copy of its directory runs elsewhere. The leader cannot tell it from a member
+// that has moved. The copy gets the vote anew. When it has ended, the member finds out and takes its place
+// again.
+func TestCopyTakesThePlace(t *testing.T) {
+	t.Parallel()
+	c, first := newGrowing(t)
+	second, third := c.join(first, 2), c.join(first, 3)
+	for _, host := range []string{"n1", "n2"} {
+		c.memory.Cut("n3", host)
+	}
+	cfg := c.config(3)
+	cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
+	cfg.PeerURL, cfg.ListenPeer = "http://n4:2380", []string{"n4:2380"}
+	require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(c.data(3))))
+	imposter := start(t, cfg)
+	votesAt := func(addr string) {
+		t.Helper()
+		eventually(t, addr, func() bool { return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr}) })
+	}
+	votesAt("n4:2380")
+	put(t, imposter.Member, "/a", "1")
+
+	imposter.end(t)
+	c.memory.HealAll()
+	votesAt("n3:2380")
+	put(t, third.Member, "/b", "2")
+	put(t, second.Member, "/c", "3")
+}
+
+// A single member moves, too.
+func TestSingleMoved(t *testing.T) {
+	c, m := newGrowing(t)
+	put(t, m.Member, "/a", "1")
+	m.end(t)
+	cfg := c.config(1)
+	cfg.PeerURL, cfg.ListenPeer = "http://n1:3380", []string{"n1:3380"}
+	m = start(t, cfg)
+	eventually(t, "moved", func() bool {
+		return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})
+	})
+}

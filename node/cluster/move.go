@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+// movePause is the pause before a member that has moved tells the others again.
+const movePause = 500 * time.Millisecond
+
+// quietMoves is how often it tries before it logs why it is not heard. Usually the leader first has to
+// notice that the old address no longer answers.
+const quietMoves = 5
+
+// hasMoved reports whether this member has restarted with another peer URL than the cluster knows, and
+// logs both. An address that other hosts cannot reach does not replace one that they can: then
+// probably a flag was forgotten.
+func (m *Member) hasMoved(known string) bool {
+	if m.cfg.PeerURL == known {
+		return false
+	}
+	if replica.ReachedOnlyHere(m.cfg.PeerURL, known) {
+		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.PeerURL)
+		return false
+	}
+	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.PeerURL)
+	return true
+}
+
+// announceMove tells the cluster this member's new peer URL until raft's configuration has it. Its own
+// directory proves who it is: only a member of this lineage is heard.
+func (m *Member) announceMove(ctx context.Context) {
+	defer m.wg.Done()
+	addr, _ := hostPort(m.cfg.PeerURL) // already checked
+	reason := ""
+	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) && ctx.Err() == nil; tries++ {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		err := m.replica.AnnounceMove(asking, []string{m.cfg.PeerURL})
+		cancel()
+		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
+			reason = err.Error()
+			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
+		}
+		pause(ctx, movePause)
+	}
+}
+
+// locateMembers searches for members that have moved, while this member has no leader or after one has announced a move.
+func (a *Agent) locateMembers(ctx context.Context) {
+	var listed []string
+	for hadLeader := true; ctx.Err() == nil; pause(ctx, movePause) {
+		m := a.Member()
+		if m == nil {
+			continue
+		}
+		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.TakeAnnouncedAddresses()
+		if !hasLeader && !hadLeader || len(announced) > 0 {
+			seen, displaced, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
+			listed = next
+			m.replica.NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+		}
+		hadLeader = hasLeader
+	}
+}
+
+// sightMembers returns the members that respond, the members at whose configured address another node responds, the
+// addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
+func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []replica.Sighting, displaced []uint64, listed []string, anyLeader bool) {
+	addrs = append(addrs, a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)...)
+	for _, i := range a.cfg.Initial {
+		if addr, err := hostPort(i.PeerURL); err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	if a.gossip != nil {
+		addrs = append(addrs, a.suggested(a.gossip.Nodes())...)
+	}
+	configured := map[uint64]string{}
+	for _, s := range m.replica.Servers() {
+		configured[s.ID], addrs = s.Addr, append(addrs, s.Addr)
+	}
+	// Abandoned addresses are often silent, and delay every round by this timeout.
+	ctx, cancel := context.WithTimeout(ctx, max(askTimeout/2, 2*a.cfg.Replica.ElectionTimeout))
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	at, registered, reached := map[uint64]string{}, map[uint64]replica.LogEnd{}, map[string]bool{}
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+		wg.Go(func() {
+			s, err := a.statusOf(ctx, addr)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				m.learnLineage(s)
+			}
+			self := m.mux.Identity()
+			reached[addr] = err == nil || transport.IsRefused(err)
+			for id, old := range configured {
+				if err == nil && old == addr && s.Member != id {
+					displaced = append(displaced, id)
+				}
+			}
+			if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
+				return
+			}
+			anyLeader = anyLeader || !s.NoLeader
+			for _, n := range s.Members {
+				listed = append(listed, n.PeerAddr)
+			}
+			// A member at its configured address takes precedence over a copy.
+			old, known := configured[s.Member]
+			if !known || at[s.Member] != old && !replica.ReachedOnlyHere("http://"+s.PeerAddr, "http://"+old) {
+				at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
+			}
+		})
+	}
+	wg.Wait()
+	for _, id := range slices.Sorted(maps.Keys(at)) {
+		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
+	}
+	return seen, displaced, listed, anyLeader
+}
+
+// learnLineage gives the lineage to an initial member that has moved before it received any entry. The leader cannot reach it,
+// and rejects its announcement without one. Static members are excluded, because they get the same ID after losing their disk.
+func (m *Member) learnLineage(from *status) {
+	self := m.mux.Identity()
+	if m.cfg.Mode != Server || !m.moved || self.Lineage != (kernel.Lineage{}) || from.Cluster != self.Cluster {
+		return
+	}
+	if len(from.Members) == 0 || slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
+		if err := m.replica.AdoptLineage(from.Lineage); err != nil {
+			m.warnf("%v; retrying", err)
+		}
+	}
+}

@@ -1,0 +1,191 @@
+package keystore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// featureLevel is the cluster's level from which on it can store secrets.
+const featureLevel = 2
+
+// Set stores a secret or replaces it. The cluster must have one voter, and this member must be it: the other
+// members would not have the key.
+//
+// After a replica.ErrUnknown the secret may be stored or not. Set can be repeated.
+func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
+	variable := EnvironmentName(name)
+	switch {
+	case !kernel.ValidSecretName(name):
+		return Entry{}, refuse(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`, kernel.MaxNameBytes)
+	case value == "":
+		return Entry{}, refuse(Invalid, "secret %s: the value is empty; provide a value, or delete the secret", name)
+	case len(value) > MaxValueBytes:
+		return Entry{}, refuse(Invalid, "secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value", name, len(value), MaxValueBytes)
+	}
+	c, err := k.begin(ctx, "set "+variable+" in each member's environment instead, and restart the members one at a time")
+	if err != nil {
+		return Entry{}, err
+	}
+	defer k.changes.Unlock()
+	old, exists := c.view.Secret(name)
+	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
+		return Entry{}, refuse(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
+	}
+	// A new key would hide that the old one is missing.
+	if err := k.readable(c); err != nil {
+		return Entry{}, err
+	}
+	if len(c.keys) == 0 {
+		c.keys = keys{newKey()}
+		if err := k.write(c.keys); err != nil {
+			return Entry{}, err
+		}
+	}
+	now := time.Now()
+	created := now
+	if h, err := headerOf(old); exists && err == nil {
+		created = h.created
+	}
+	sealed := c.keys[0].seal(name, value, created, now)
+	if err := c.propose(ctx, kernel.Command{Op: kernel.OpSecretSet, Path: name, Value: sealed.Sealed}); err != nil {
+		return Entry{}, err
+	}
+	return k.describe(sealed, c.keys, nil), nil
+}
+
+// Delete removes a stored secret. It needs a cluster with one voter, but not the key.
+func (k *Keystore) Delete(ctx context.Context, name string) error {
+	if !kernel.ValidSecretName(name) {
+		return refuse(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
+	}
+	c, err := k.begin(ctx, "the encrypted secret can be deleted only when the cluster has a single voter")
+	if err != nil {
+		return err
+	}
+	defer k.changes.Unlock()
+	if _, exists := c.view.Secret(name); !exists {
+		return refuse(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
+	}
+	return c.propose(ctx, kernel.Command{Op: kernel.OpSecretDelete, Path: name})
+}
+
+// Rotate makes a new key and encrypts all secrets again. It returns their number. The old key stays in the key file
+// until no secret needs it. If Rotate is interrupted at any moment, all secrets stay readable, and it can be repeated.
+func (k *Keystore) Rotate(ctx context.Context) (int, error) {
+	c, err := k.begin(ctx, "the key can be rotated only when the cluster has a single voter")
+	if err != nil {
+		return 0, err
+	}
+	defer k.changes.Unlock()
+	if err := k.readable(c); err != nil {
+		return 0, err
+	}
+	// The first round completes an earlier Rotate, and drops all keys but one.
+	if len(c.keys) > 1 {
+		if err := k.encryptAll(ctx, c); err != nil {
+			return 0, err
+		}
+	}
+	c.keys = append(keys{newKey()}, c.keys...)
+	if err := k.write(c.keys); err != nil {
+		return 0, err
+	}
+	if err := k.encryptAll(ctx, c); err != nil {
+		return 0, err
+	}
+	return len(c.view.Secrets), nil
+}
+
+// encryptAll encrypts all secrets with the first key, and then removes the others from the key file.
+func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
+	for _, s := range c.view.Secrets {
+		value, err := k.decrypt(s, c.keys)
+		if err != nil {
+			return refuse(Unavailable, "secret %s: %v", s.Name, err)
+		}
+		h, _ := headerOf(s) // decrypt has read it
+		if h.key == c.keys[0].id {
+			continue
+		}
+		sealed := c.keys[0].seal(s.Name, value, h.created, h.updated)
+		if err := c.propose(ctx, kernel.Command{Op: kernel.OpSecretSet, Path: s.Name, Value: sealed.Sealed}); err != nil {
+			return fmt.Errorf("secret %s: %w", s.Name, err)
+		}
+	}
+	// What is in the log decides which keys are still needed.
+	v, err := c.replica.Linearizable(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range v.Secrets {
+		if h, err := headerOf(s); err != nil || h.key != c.keys[0].id {
+			return refuse(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
+		}
+	}
+	c.view, c.keys = v, c.keys[:1]
+	return k.write(c.keys)
+}
+
+// change is what a change of the secrets begins with.
+type change struct {
+	replica *replica.Replica
+	view    replica.View
+	keys    keys
+}
+
+// begin checks that this member may change secrets, and locks k.changes unless it returns an error. instead says what to
+// do if there are several voters.
+func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err error) {
+	r := k.replica.Load()
+	if r == nil {
+		return nil, refuse(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
+	}
+	voters := r.Voters()
+	switch {
+	case len(voters) > 1:
+		return nil, refuse(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s", len(voters), instead)
+	case len(voters) == 1 && voters[0].ID != r.Status().ID:
+		return nil, refuse(Unavailable, "this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
+	}
+	k.changes.Lock()
+	defer func() {
+		if err != nil {
+			k.changes.Unlock()
+		}
+	}()
+	c = &change{replica: r}
+	c.keys, c.view, err = k.state(func() (replica.View, error) { return r.Linearizable(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	if r.FeatureLevel() < featureLevel {
+		return nil, refuse(Unavailable, "some members run an earlier version that does not support secrets; upgrade all members")
+	}
+	return c, nil
+}
+
+// readable returns an error if a stored secret cannot be decrypted.
+func (k *Keystore) readable(c *change) error {
+	for _, s := range c.view.Secrets {
+		if _, err := k.decrypt(s, c.keys); err != nil {
+			return refuse(Unavailable, "cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
+		}
+	}
+	return nil
+}
+
+func (c *change) propose(ctx context.Context, command kernel.Command) error {
+	result, err := c.replica.ProposeAs(ctx, &command)
+	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
+		return refuse(Invalid, "secret %s: %s; delete keys, or raise the quota", command.Path, result.Err.Cause)
+	}
+	if err == nil && result.Err != nil {
+		return refuse(Unavailable, "secret %s: %s", command.Path, strings.ToLower(result.Err.Cause))
+	}
+	return err
+}

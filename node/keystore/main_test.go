@@ -1,0 +1,56 @@
+package keystore
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holdfast/node/cluster"
+	"holdfast/transport"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// start starts a cluster and returns a keystore for each member, with a key file of its own.
+func start(t *testing.T, members int) []*Keystore {
+	network, dir := transport.NewMemory(), t.TempDir()
+	var initial []cluster.InitialMember
+	for i := range members {
+		initial = append(initial, cluster.InitialMember{Name: fmt.Sprint("m", i), PeerURL: fmt.Sprintf("http://m%d:2380", i)})
+	}
+	list := make([]*Keystore, members)
+	for i, m := range initial {
+		addr := strings.TrimPrefix(m.PeerURL, "http://")
+		running, err := cluster.Start(context.Background(), cluster.Config{
+			Name: m.Name, DataDir: filepath.Join(dir, m.Name), Network: network.Host(m.Name), ListenPeer: []string{addr}, PeerURL: m.PeerURL,
+			Initial: initial, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+		})
+		require.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, running.Close()) })
+		list[i] = New(KeyFile(filepath.Join(dir, m.Name)))
+		list[i].SetReplica(running.Replica())
+	}
+	for _, k := range list {
+		require.Eventually(t, func() bool { return k.replica.Load().Ready() && k.replica.Load().FeatureLevel() >= featureLevel }, 20*time.Second, time.Millisecond)
+	}
+	return list
+}
+
+func (k *Keystore) set(t *testing.T, name, value string) {
+	_, err := k.Set(context.Background(), name, value)
+	require.NoError(t, err)
+}
+
+// gives checks that a secret has this value.
+func (k *Keystore) gives(t *testing.T, name, value string) {
+	got, err := k.Resolve(name)
+	require.NoError(t, err)
+	require.Equal(t, value, got)
+}

@@ -1,0 +1,108 @@
+package keystore
+
+import (
+	"errors"
+	"os"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+)
+
+// irregular are the variables that are not called like their secrets.
+var irregular = map[string]string{
+	"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS",
+	"google.project":     "GOOGLE_CLOUD_PROJECT",
+	"google.location":    "GOOGLE_CLOUD_LOCATION",
+}
+
+// EnvironmentName returns the variable that can contain a secret: OPENAI_API_KEY for openai.api_key.
+func EnvironmentName(name string) string {
+	if variable, ok := irregular[name]; ok {
+		return variable
+	}
+	return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(name))
+}
+
+// Resolve returns the value of a secret: the stored one, or else that in the environment. Call it each time when the
+// value is used, because it can change.
+func (k *Keystore) Resolve(name string) (string, error) {
+	if !kernel.ValidSecretName(name) {
+		return "", refuse(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
+	}
+	value, problem := k.stored(name)
+	if problem == nil {
+		return value, nil
+	}
+	variable := EnvironmentName(name)
+	if value := os.Getenv(variable); value != "" {
+		return value, nil
+	}
+	switch {
+	case errors.Is(problem, errNoState):
+		return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
+			name, variable)
+	case errors.Is(problem, errNotStored):
+		return "", refuse(NotFound, "secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
+	}
+	return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
+}
+
+var (
+	errNotStored = errors.New("not stored")
+	// errNoState says that this keystore has no replica. That of the flags never has one, also when a member reads
+	// them again.
+	errNoState = errors.New("the replicated state is not available")
+)
+
+func (k *Keystore) stored(name string) (string, error) {
+	r := k.replica.Load()
+	if r == nil {
+		return "", errNoState
+	}
+	list, v, err := k.state(func() (replica.View, error) { return r.Local() })
+	if err != nil {
+		return "", err
+	}
+	s, exists := v.Secret(name)
+	if !exists {
+		return "", errNotStored
+	}
+	return k.decrypt(s, list)
+}
+
+// ReferenceStart begins a reference to a secret.
+const ReferenceStart, referenceEnd = "${secret:", "}"
+
+// Expand replaces each ${secret:name} in a text by the value of the secret. It does not look for references in the
+// values. An error names the secret, and not the text around it.
+func (k *Keystore) Expand(text string) (string, error) {
+	var out strings.Builder
+	for {
+		before, rest, found := strings.Cut(text, ReferenceStart)
+		out.WriteString(before)
+		if !found {
+			return out.String(), nil
+		}
+		name, after, closed := strings.Cut(rest, referenceEnd)
+		if !closed {
+			return "", refuse(Invalid, `secret reference is missing the closing "}"; use ${secret:NAME}`)
+		}
+		value, err := k.Resolve(name)
+		if err != nil {
+			return "", err
+		}
+		out.WriteString(value)
+		text = after
+	}
+}
+
+// references returns the names of the secrets that a text refers to.
+func references(text string) (names []string) {
+	for _, part := range strings.Split(text, ReferenceStart)[1:] {
+		if name, _, closed := strings.Cut(part, referenceEnd); closed && kernel.ValidSecretName(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,179 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/replica/logs"
+)
+
+// A new leader expires the keys that clients of the old one have set.
+func TestKeysExpireAfterFailover(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2})
+	require.NoError(t, err)
+	lead := c.leader()
+	c.propose(c.live[lead], command)
+	next := c.live[(lead+1)%3]
+	// Followers have seen ticks by then, which must not count as asked.
+	c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })
+	other := c.live[(lead+2)%3]
+	next.batcher.expire()
+	other.batcher.expire()
+	c.stop(lead)
+	c.put(next, "/x", "1")
+	c.eventually("expired", func() bool {
+		v, err := next.Local()
+		require.NoError(t, err)
+		_, refused := v.Get("/t")
+		return refused != nil
+	})
+}
+
+// A new leader counts the restores before it has applied the last one, and the previous leader has opened a session after that
+// restore. Then the state machine refuses the session of the new leader. It must open another one, or no key expires before the
+// next election.
+func TestRefusedSessionIsOpenedAgain(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[c.leader()]
+	opened := r.batcher.session()
+	require.NotZero(t, opened.Term)
+	b := r.batcher
+	b.mu.Lock()
+	refused := *b.leadership
+	b.mu.Unlock()
+	refused.session.ArchiveRestores++ // entries with another session than that of the state do not move cluster time, either
+	b.setLeadership(&refused)
+	r.reopenSession()
+	c.eventually("the session is that of the state again", func() bool { return b.session() == opened })
+	before := r.state.view().Clock.Now
+	c.eventually("cluster time goes on", func() bool {
+		c.put(r, "/k", "v")
+		return r.state.view().Clock.Now > before
+	})
+}
+
+// firstServed returns the index of the first state that a member serves after its start.
+func (c *trio) firstServed(member int) (first kernel.StoreIndex) {
+	c.t.Helper()
+	c.eventually("serves", func() bool {
+		v, err := c.live[member].Local()
+		if err == nil {
+			first = v.Index
+		}
+		return err == nil
+	})
+	return first
+}
+
+// A follower that restarts while its leader keeps running serves nothing older than before,
+// although the first entries that it replays are of the leader's own term.
+func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	lead := c.leader()
+	f := (lead + 1) % 3
+	var last ProposeResult
+	for range 300 {
+		last = c.put(c.live[lead], "/k", "x")
+	}
+	for range 3 {
+		c.eventually("caught up", func() bool {
+			v, err := c.live[f].Local()
+			return err == nil && v.Index >= last.Event.Index
+		})
+		c.stop(f)
+		c.start(f)
+		require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
+	}
+}
+
+// Before a member restarts, others may have answered its clients with entries that it did not have itself. So what it
+// serves first is no older than what the leader had then.
+func TestLocalReadsDoNotGoBackBehindAnswersOfOthers(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	lead := c.leader()
+	f := (lead + 1) % 3
+	c.put(c.live[lead], "/k", "x")
+	c.eventually("serves", func() bool { _, err := c.live[f].Local(); return err == nil })
+	for range 10 {
+		c.stop(f)
+		var last ProposeResult
+		for range 50 {
+			last = c.put(c.live[lead], "/k", "x")
+		}
+		c.start(f)
+		require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
+	}
+}
+
+// Close returns although raft never completes the future of an entry that is committed and not yet
+// applied when raft stops.
+func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
+	for range 6 {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		r.state.mu.Lock() // the apply goroutine stands still
+		asked := make(chan error, 2)
+		for range 2 {
+			before := r.currentRaft().CommitIndex()
+			go func() {
+				_, err := r.ProposeSetup(context.Background(), set("/k", "v"))
+				asked <- err
+			}()
+			c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
+		}
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			c.stop(0)
+		}()
+		c.eventually("stopping", func() bool { return r.currentRaft().isStopped() })
+		r.state.mu.Unlock()
+		select {
+		case <-done:
+		case <-time.After(limit):
+			t.Fatal("Close hangs")
+		}
+		for range 2 {
+			if err := <-asked; err != nil {
+				require.ErrorIs(t, err, ErrUnknown, "what was committed may be applied")
+			}
+		}
+	}
+}
+
+// A leader whose opening entry failed opens another clock session.
+func TestLeaderWithoutASessionOpensOne(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.live[c.leader()]
+	l.batcher.mu.Lock()
+	g := l.batcher.leadership
+	l.batcher.mu.Unlock()
+	l.batcher.endLeadership(g)
+	c.eventually("leads again", l.batcher.isLeading)
+	c.put(l, "/k", "v")
+}
+
+// If the first start was interrupted between raft's term and its first entry, the next start
+// completes it.
+func TestBootstrapCutOff(t *testing.T) {
+	r := &Replica{cfg: Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t}})}, counters: newCounters()}
+	require.NoError(t, r.openStores())
+	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 1))
+	require.True(t, r.bootstrapInterrupted())
+	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 2))
+	require.False(t, r.bootstrapInterrupted(), "a member that has seen an election is not new")
+	r.closeStores()
+}
+
+type testWriter struct{ t *testing.T }
+
+func (w testWriter) Write(b []byte) (int, error) {
+	w.t.Log(string(b))
+	return len(b), nil
+}

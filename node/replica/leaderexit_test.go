@@ -1,0 +1,249 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/node/replica/logs"
+	"holdfast/transport"
+)
+
+// said stores what a member logs.
+type said struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (s *said) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.b.Write(p)
+}
+
+func (s *said) has(text string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.Contains(s.b.String(), text)
+}
+
+const (
+	stands   = "starting an election"
+	timedOut = "heartbeat timeout reached"
+)
+
+// When the leader's process has ended, the first of the other voters, by id, stands for election at
+// once, without a timeout. If that one is down as well, the next one does.
+func TestSuccession(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		name    string
+		members int
+		down    int // of those that would be first
+	}{{"of three", 3, 0}, {"of five, the first successor is gone too", 5, 1}} {
+		t.Run(row.name, func(t *testing.T) {
+			all := map[uint64]*said{}
+			c := newCluster(t, row.members, patient(all))
+			lead := c.leader()
+			successors := c.successors(lead)
+			for _, i := range successors[:row.down] {
+				c.stop(i)
+			}
+			next := successors[row.down]
+			for _, l := range all { // the first election was one of patience
+				l.mu.Lock()
+				l.b.Reset()
+				l.mu.Unlock()
+			}
+			c.stop(lead)
+			c.eventually("the successor leads", func() bool { return c.live[next].currentRaft().State() == raft.Leader })
+			require.True(t, all[c.peers[next].ID].has(stands))
+			for id, l := range all {
+				require.False(t, l.has(timedOut), "member %d", id)
+			}
+			c.put(c.live[next], "/k", "v")
+		})
+	}
+}
+
+// A leader that only closed a connection stays the leader. The end of a follower's connection has
+// no effect.
+func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, patient(map[uint64]*said{}))
+	lead := c.leader()
+	term := c.live[lead].currentRaft().CurrentTerm()
+	for i, r := range c.live {
+		r.connectionEnded(serverID(c.peers[lead].ID))
+		r.connectionEnded(serverID(c.peers[(i+1)%3].ID))
+		c.eventually("looked", func() bool { return !r.checkingLeader.Load() })
+	}
+	c.put(c.live[(lead+1)%3], "/k", "v")
+	require.Equal(t, lead, c.leader())
+	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
+}
+
+// successors returns the members other than the leader, in the order of their ids.
+func (c *trio) successors(lead int) (list []int) {
+	for i := range c.live {
+		if i != lead {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// patient makes election timeouts so long that none ends during a test, and stores what members
+// log.
+func patient(all map[uint64]*said) func(*Config) {
+	return func(cfg *Config) {
+		cfg.ElectionTimeout = 2 * time.Second
+		all[cfg.ID] = new(said)
+		cfg.Log = logs.New(logs.Options{Output: all[cfg.ID], Level: hclog.Debug})
+	}
+}
+
+// A successor that is slow when the one before it is elected does not depose it.
+func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, patient(map[uint64]*said{}))
+	lead := c.leader()
+	successors := c.successors(lead)
+	first, second := c.live[successors[0]], c.live[successors[1]]
+	asked := make(chan struct{})
+	var once sync.Once
+	second.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, ok := o.Data.(raft.RequestVoteRequest); ok {
+			once.Do(func() {
+				close(asked)
+				// A sync that takes longer than a turn, and is done well before
+				// the candidate gives the vote up (raftrpc.DefaultVoteTimeout).
+				time.Sleep(second.candidateDelay() * 5 / 4)
+			})
+		}
+		return false
+	}))
+	c.stop(lead)
+	<-asked
+	c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
+	term := first.currentRaft().CurrentTerm()
+	c.eventually("the second successor is done", func() bool { return !second.checkingLeader.Load() })
+	c.put(second, "/k", "v")
+	require.Equal(t, raft.Leader, first.currentRaft().State())
+	require.Equal(t, term, first.currentRaft().CurrentTerm())
+}
+
+// A successor whose log may be behind loses its election. Then the next one is elected, without a
+// timeout.
+func TestSuccessorWhoseLogIsBehind(t *testing.T) {
+	t.Parallel()
+	all := map[uint64]*said{}
+	c := newCluster(t, 3, patient(all))
+	lead := c.leader()
+	successors := c.successors(lead)
+	c.memory.Cut(fmt.Sprintf("n%d", lead), fmt.Sprintf("n%d", successors[0]))
+	c.put(c.live[lead], "/k", "v")
+	for _, l := range all {
+		l.mu.Lock()
+		l.b.Reset()
+		l.mu.Unlock()
+	}
+	c.stop(lead)
+	c.memory.HealAll() // what was under way may arrive, or not
+	next := c.leader()
+	require.True(t, all[c.peers[next].ID].has(stands))
+	for _, i := range successors {
+		require.False(t, all[c.peers[i].ID].has(timedOut), "member %d", i)
+	}
+}
+
+// unreachable is a network on which connections to one address get no answer.
+type unreachable struct {
+	transport.Network
+	addr *atomic.Pointer[string]
+}
+
+func (n unreachable) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if a := n.addr.Load(); a != nil && *a == addr {
+		return nil, errors.New("no route to host")
+	}
+	return n.Network.Dial(ctx, addr)
+}
+
+// No answer to a connection attempt does not prove that the leader has ended.
+func TestNoSuccessionWithoutARefusal(t *testing.T) {
+	t.Parallel()
+	var addr atomic.Pointer[string]
+	c := newCluster(t, 3, func(cfg *Config) {
+		patient(map[uint64]*said{})(cfg)
+		cfg.Network = unreachable{cfg.Network, &addr}
+	})
+	lead := c.leader()
+	term := c.live[lead].currentRaft().CurrentTerm()
+	addr.Store(&c.peers[lead].Addr)
+	for _, i := range c.successors(lead) {
+		c.live[i].connectionEnded(serverID(c.peers[lead].ID))
+		c.eventually("looked", func() bool { return !c.live[i].checkingLeader.Load() })
+	}
+	addr.Store(nil)
+	c.put(c.live[lead], "/k", "v")
+	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
+}
+
+// refusing is the network of a member. It counts the connections that the member closes although
+// its peer port still accepts others.
+type refusing struct {
+	transport.Network
+	mux      *transport.Mux
+	stopping *atomic.Bool
+	early    *atomic.Int32
+}
+
+type refusingConn struct {
+	net.Conn
+	n refusing
+}
+
+func (n refusing) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return refusingConn{c, n}, nil
+}
+
+func (c refusingConn) Close() error {
+	if c.n.stopping.Load() {
+		if l, err := c.n.Listen(c.n.mux.Addr().String()); err != nil {
+			c.n.early.Add(1)
+		} else {
+			_ = l.Close()
+		}
+	}
+	return c.Conn.Close()
+}
+
+// A leader that stops refuses connections before its own end. So a voter that sees one end never
+// finds a leader that still listens, however long its files take to close.
+func TestStoppingLeaderRefusesFirst(t *testing.T) {
+	var stopping [3]atomic.Bool
+	var early atomic.Int32
+	c := newCluster(t, 3, func(cfg *Config) {
+		cfg.Network = refusing{cfg.Network, cfg.Mux, &stopping[cfg.ID-1], &early}
+	})
+	lead := c.leader()
+	stopping[lead].Store(true)
+	c.stop(lead)
+	require.Zero(t, early.Load())
+}

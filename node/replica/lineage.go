@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/replica/logs"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+)
+
+// adoptCluster stores what this member has to know of its cluster before it can read its log.
+func (r *Replica) adoptCluster(k *kernel.State) error {
+	if err := r.AdoptLineage(k.Lineage()); err != nil {
+		return err
+	}
+	return r.noteMembers(k)
+}
+
+// AdoptLineage stores a committed lineage in raft/id and for new connections. The replica calls it before it applies
+// any entry after the one that sets the lineage. From then on this member rejects members of other lineages, also
+// after a restart. The zero lineage has no effect, and one that differs from the stored lineage is an error.
+func (r *Replica) AdoptLineage(l kernel.Lineage) error {
+	self := r.cfg.Mux.Identity()
+	switch {
+	case l == self.Lineage || l == kernel.Lineage{}:
+		return nil
+	case self.Lineage != kernel.Lineage{}:
+		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
+			l, self.Lineage)
+	}
+	if err := r.cfg.SaveLineage(l); err != nil {
+		return fmt.Errorf("save lineage ID: %w", err)
+	}
+	self.Lineage = l
+	r.cfg.Mux.SetIdentity(self)
+	r.transport.DropIdle() // their preambles said that this member has no lineage
+	return nil
+}
+
+// dial opens a connection to a peer and sends it this member's identity.
+func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
+	c, peer, err := transport.DialProto(ctx, r.cfg.Network, addr, proto, r.cfg.Mux.Identity())
+	if errors.Is(err, transport.ErrForeign) {
+		logForeign(r.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
+	}
+	if err != nil || proto != transport.ProtoRaft {
+		return c, err
+	}
+	if err := r.checkPeerLog(addr, peer); err != nil {
+		if errors.Is(err, errLostLog) {
+			logForeign(r.cfg.Log, "not replicating to peer "+addr, err)
+		}
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// isMember reports whether the peer of an accepted connection has sent this cluster's ID. Until a cluster has a
+// lineage, it may have members of an earlier build, which send none.
+func (r *Replica) isMember(c net.Conn) bool {
+	self := r.cfg.Mux.Identity()
+	return r.cfg.Mux.Peer(c).Cluster == self.Cluster || self.Lineage == kernel.Lineage{}
+}
+
+// logRefusedPeer logs that a peer was refused.
+func (r *Replica) logRefusedPeer(peer net.Addr, cause error) {
+	logForeign(r.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
+}
+
+// admit refuses raft's requests from members of other clusters. It also refuses to vote for a copy of a
+// member's directory that runs at another address: the copy and the member could both vote in one term.
+func (r *Replica) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
+	if err := r.cfg.Mux.Check(c); err != nil {
+		r.logRefusedPeer(c.RemoteAddr(), err)
+		return err
+	}
+	if class != raftrpc.ClassVote {
+		return nil
+	}
+	err := r.checkAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
+	if err != nil {
+		logForeign(r.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
+	}
+	return err
+}
+
+// checkAddress returns an error if raft reaches the member at another address.
+func (r *Replica) checkAddress(id raft.ServerID, addr raft.ServerAddress) error {
+	rf := r.currentRaft()
+	if rf == nil { // raft is being started
+		return nil
+	}
+	for _, s := range rf.GetConfiguration().Configuration().Servers {
+		if s.ID == id && r.locate(id, s.Address) != addr {
+			return fmt.Errorf("%w: member %s is at %s, not at %s", errOtherAddress, id, s.Address, addr)
+		}
+	}
+	return nil
+}
+
+var errOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/members.md")
+
+// logForeign logs a problem between this member and a member of another cluster. Nothing is logged about
+// members without a lineage, which is the cluster's random id: while a cluster is being created, some
+// members know it a moment before others.
+func logForeign(log *logs.Logger, what string, cause error) {
+	if errors.Is(cause, transport.ErrNoLineage) {
+		return
+	}
+	advice := ""
+	if errors.Is(cause, transport.ErrForeign) {
+		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their raft/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
+	}
+	log.Warnf("%s: %v%s", what, cause, advice)
+}
+
+// hostOf returns the address of a connection without the port, which is another one at each attempt.
+func hostOf(peer net.Addr) string {
+	host, _, err := net.SplitHostPort(peer.String())
+	if err != nil {
+		return peer.String()
+	}
+	return host
+}

@@ -1,0 +1,199 @@
+package replica
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/replica/logs"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+)
+
+// raft may delete all entries except committed ones that are in no snapshot.
+func TestLogStoreKeepsCommittedEntries(t *testing.T) {
+	for _, tt := range []struct {
+		name                          string
+		covered, committed, from, end uint64 // of ten entries, from to end are to be deleted
+		kept                          uint64 // the last entry then
+		refused                       bool
+	}{
+		{"a suffix that nobody committed", 0, 6, 7, 10, 6, false},
+		{"a suffix with a committed entry", 0, 7, 7, 10, 10, true},
+		{"all of it, committed", 0, 10, 1, 10, 10, true},
+		{"all of it, behind a snapshot of all", 10, 10, 1, 10, 0, false},
+		{"all of it, behind a snapshot of what is committed", 8, 8, 1, 10, 0, false},
+		{"all of it, behind a snapshot of less", 5, 8, 1, 10, 10, false},
+		{"a prefix behind a snapshot", 5, 8, 1, 5, 10, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c := newCluster(t, 1, nil)
+			r := c.live[0]
+			require.NoError(t, r.log.Reset(1))
+			for i := range uint64(10) {
+				require.NoError(t, r.log.StoreLog(&raft.Log{Index: i + 1, Term: 1}))
+			}
+			s := r.logStore(nil)
+			var conflict error
+			s.conflict = func(err error) { conflict = err }
+			s.appliedSnapshotEnd = func() (uint64, uint64) { return tt.covered, 1 }
+			s.commitIndex = func() uint64 { return tt.committed }
+			err := s.DeleteRange(tt.from, tt.end)
+			last, lastErr := r.log.LastIndex()
+			require.NoError(t, lastErr)
+			require.Equal(t, tt.kept, last)
+			if tt.refused {
+				require.ErrorIs(t, err, ErrCommitted)
+				require.Equal(t, err, conflict)
+				return
+			}
+			require.NoError(t, err)
+			require.NoError(t, conflict)
+		})
+	}
+}
+
+// A leader that asks this member to delete committed entries makes it stop serving clients, but
+// does not stop the member.
+func TestLogConflict(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[0]
+	require.NoError(t, r.checkServing())
+	require.ErrorIs(t, r.logStore(nil).DeleteRange(1, 1<<60), ErrCommitted)
+	require.ErrorIs(t, r.checkServing(), ErrNotReady)
+	require.ErrorIs(t, r.checkServing(), ErrCommitted)
+	_, err := r.Local()
+	require.ErrorIs(t, err, ErrNotReady)
+	r.logConflict(nil) // its own leader goes on
+	require.NoError(t, r.checkServing())
+}
+
+// A copy of a member's directory that runs at another address gets no votes.
+func TestNoVoteForACopy(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	conn, other := net.Pipe()
+	defer conn.Close()
+	defer other.Close()
+	r := c.live[0]
+	member := raft.RPCHeader{ID: []byte(serverID(c.peers[1].ID)), Addr: []byte(c.peers[1].Addr)}
+	moved := raft.RPCHeader{ID: member.ID, Addr: []byte("elsewhere:2380")}
+	require.NoError(t, r.admit(conn, raftrpc.ClassVote, member))
+	require.ErrorIs(t, r.admit(conn, raftrpc.ClassVote, moved), errOtherAddress)
+	require.NoError(t, r.admit(conn, raftrpc.ClassAppend, moved), "who leads was elected")
+}
+
+// A member that has had a log gets no part in raft without one. A new member does, and so does one that
+// has its log.
+func TestNoPartWithoutTheLog(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	var saved []uint64
+	notes := &Replica{cfg: Config{SaveHadLog: func(ids []uint64) error { saved = ids; return nil }}}
+	notes.hadLog.members.Store(new([]uint64))
+	k := kernel.New()
+	apply := func(cmd kernel.Command) {
+		command, err := kernel.AppendCommand(nil, &cmd)
+		require.NoError(t, err)
+		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, [][]byte{command}))
+		require.NoError(t, err)
+		require.NoError(t, notes.noteMembers(k))
+	}
+	apply(kernel.RaiseFeatureLevel(1, kernel.Lineage{1}))
+	for i, p := range c.peers {
+		apply(kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: p.ID, PeerURLs: []string{"http://" + p.Addr}}})
+		if i < 2 {
+			apply(kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: p.ID, Name: "n", ClientURLs: []string{"http://c"}}})
+		}
+	}
+	require.Empty(t, saved, "they may be older than the lineage")
+	apply(kernel.RaiseFeatureLevel(lineageKnownLevel, kernel.Lineage{1}))
+	require.Equal(t, []uint64{c.peers[0].ID, c.peers[1].ID}, saved)
+	k = kernel.New()
+	apply(kernel.RaiseFeatureLevel(lineageKnownLevel, kernel.Lineage{1})) // a log that is read again
+	require.Len(t, saved, 2)
+
+	r, lineage := c.live[0], kernel.Lineage{1}
+	r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Lineage: lineage})
+	r.hadLog.members.Store(&saved)
+	empty := transport.ClusterIdentity{}
+	require.ErrorIs(t, r.checkPeerLog(c.peers[1].Addr, empty), errLostLog)
+	require.NoError(t, r.checkPeerLog(c.peers[2].Addr, empty))
+	require.NoError(t, r.checkPeerLog(c.peers[1].Addr, transport.ClusterIdentity{Lineage: lineage}))
+}
+
+// A refused member of another cluster is logged. A member that has no lineage yet is not.
+func TestForeignLog(t *testing.T) {
+	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}}
+	for _, tt := range []struct {
+		peer transport.ClusterIdentity
+		told int
+	}{
+		{transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}}, 1},
+		{transport.ClusterIdentity{Cluster: 2}, 1},
+		{transport.ClusterIdentity{Cluster: 1}, 0},
+	} {
+		var told strings.Builder
+		log := logs.New(logs.Options{Output: &told})
+		for range 3 {
+			logForeign(log, "peer refused", self.Check(tt.peer, transport.ProtoRaft))
+		}
+		require.Equal(t, tt.told, strings.Count(told.String(), "\n"), "%v", tt.peer)
+	}
+}
+
+// A new address counts in elections only without a leader, and only if it cannot be a single copy of a running member.
+func TestWhenANewAddressVotes(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	r := c.live[0]
+	second, third := Sighting{Server: Server{2, "b:1"}}, Sighting{Server: Server{3, "c:1"}}
+	for name, test := range map[string]struct {
+		seen              []Sighting
+		leaderless, votes bool
+	}{
+		"one, whose old address is silent":     {[]Sighting{second}, true, false},
+		"one, whose old address is vacant":     {[]Sighting{{Server: second.Server, Vacated: true}}, true, true},
+		"one, whose newer log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Term: 1 << 40}}}, true, true},
+		"one, whose older log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Index: 1 << 40}}}, true, false},
+		"a majority":                           {[]Sighting{second, third}, true, true},
+		"there is a leader":                    {[]Sighting{{Server: second.Server, Vacated: true}, third}, false, false},
+	} {
+		r.NoteSightings(test.seen, nil, test.leaderless)
+		require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
+		require.Equal(t, !test.votes, r.checkAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
+		r.NoteSightings([]Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, nil, false)
+	}
+}
+
+// A vote is not granted again in its term to another member that has taken the candidate's address.
+func TestVoteBelongsToAnID(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.stop(1)
+	c.stop(2)
+	r := c.live[0]
+	granted := func(id uint64) bool {
+		const addr = "reused:2380"
+		r.NoteSightings([]Sighting{{Server: Server{id, addr}, Vacated: true}}, nil, true)
+		ln, err := c.memory.Host("reused").Listen(addr)
+		require.NoError(t, err)
+		candidate, err := raftrpc.New(raftrpc.Config{
+			LocalID: serverID(id), LocalAddr: addr, Listener: ln, AppliedIndex: func() uint64 { return 0 }, VoteTimeout: limit,
+			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+				return r.dial(ctx, addr, transport.ProtoRaft)
+			},
+		})
+		require.NoError(t, err)
+		defer candidate.Close()
+		var resp raft.RequestVoteResponse
+		require.NoError(t, candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID(id)), Addr: []byte(addr)},
+			Term:      1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+		}, &resp))
+		return resp.Granted
+	}
+	require.True(t, granted(2))
+	require.False(t, granted(3))
+}

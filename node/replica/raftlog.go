@@ -1,0 +1,86 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"holdfast/node/replica/logs"
+)
+
+// raftLog is what raft logs to. Much of what raft calls a warning is normal: elections, and members that
+// catch up. That is logged only when somebody debugs raft.
+type raftLog struct {
+	hclog.Logger // for the level debug
+	log          *logs.Logger
+}
+
+func newRaftLog(log *logs.Logger) raftLog { return raftLog{log.Raw(), log} }
+
+// Info implements hclog.Logger.
+func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
+
+// Warn implements hclog.Logger.
+func (l raftLog) Warn(text string, args ...any) {
+	switch text {
+	case "Election timeout reached, restarting election":
+		l.log.Trouble("cannot elect a leader", "a majority of voters is unreachable or not up to date")
+	case "failed to contact quorum of nodes, stepping down":
+		l.log.Warnf("stepping down as leader because a majority of voters is unreachable")
+	default:
+		l.Debug(text, args...)
+	}
+}
+
+// Error implements hclog.Logger. All attempts to reach a member belong to one fault.
+func (l raftLog) Error(text string, args ...any) {
+	var detail strings.Builder
+	var cause any
+	for i := 0; i+1 < len(args); i += 2 {
+		if args[i] == "error" {
+			cause = args[i+1]
+		}
+		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
+	}
+	if err, ok := cause.(error); ok && (errors.Is(err, errLacksCommitted) || errors.Is(err, raft.ErrNotLeader)) {
+		return // this member did not send the request: checkCampaign has logged why, or it was deposed
+	}
+	if addr, asked := askedMember(text, args); asked {
+		l.log.Trouble(silent(addr), cause)
+		return
+	}
+	l.log.Fault(text, strings.TrimPrefix(detail.String(), " "))
+}
+
+// askedMember returns the address of the member that does not answer, if a line says that.
+func askedMember(text string, args []any) (addr raft.ServerAddress, asked bool) {
+	switch text {
+	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries", "failed to make requestVote RPC":
+	default:
+		return "", false
+	}
+	switch peer := args[1].(type) {
+	case raft.Server:
+		return peer.Address, true
+	case raft.ServerAddress:
+		return peer, true
+	}
+	return "", false
+}
+
+// silent is the fault of a member that does not answer.
+func silent(addr raft.ServerAddress) string {
+	return fmt.Sprintf("peer %s is unreachable", addr)
+}
+
+// answersAgain ends the fault of a member that did not answer.
+func (r *Replica) answersAgain(rf *raft.Raft, id raft.ServerID) {
+	for _, s := range rf.GetConfiguration().Configuration().Servers {
+		if s.ID == id {
+			r.raftLog.log.Recovered(silent(s.Address), fmt.Sprintf("peer %s is reachable again", s.Address))
+		}
+	}
+}
