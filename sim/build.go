@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/build"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"holdfast/sim/interrupt"
 	"holdfast/sim/limits/rewrite"
@@ -30,19 +33,36 @@ type Build struct {
 	// Edits are changes to our sources or those of dependencies. They are applied on top of Overlay
 	// and Modfile.
 	Edits []patch.Edit
+	// Mutants are further edits by ID. The guest contains all of them, and Options.Mutant selects one.
+	Mutants map[string][]patch.Edit
+	// Coverage, if not nil, makes the guest report the blocks that it runs. BuildGuest adds all blocks to it.
+	Coverage Coverage
 	// PlainScheduler keeps the scheduler of the Go runtime as it is. Goroutines then run in the
 	// order in which they became ready, whatever the seed. The default is the changed scheduler,
 	// see scheduler.
 	PlainScheduler bool
 }
 
-// rewriteAll changes a source file of the production guest: see the packages rewrite and interrupt.
-func rewriteAll(folder, source string) (string, error) {
-	source, err := rewrite.File(folder, source)
-	if err != nil {
+// rewrite instruments a source file of the production guest: see Coverage, and the packages rewrite and interrupt.
+func (b *Build) rewrite(folder, file, source string) (_ string, err error) {
+	if b.Coverage != nil && folder != interrupt.Raft && inGuest(file, source) {
+		if source, err = b.Coverage.instrument(folder+"/"+file, source); err != nil {
+			return "", err
+		}
+	}
+	if source, err = rewrite.File(folder, source); err != nil {
 		return "", err
 	}
 	return interrupt.File(folder, source)
+}
+
+// inGuest reports whether the build constraints of a file include it in the guest.
+func inGuest(file, source string) bool {
+	target := build.Context{GOOS: "wasip1", GOARCH: "wasm", OpenFile: func(string) (io.ReadCloser, error) {
+		return io.NopCloser(strings.NewReader(source)), nil
+	}}
+	matches, err := target.MatchFile("", file)
+	return matches && err == nil
 }
 
 // BuildGuest compiles a guest with the go command. The bytes of the module depend only on the
@@ -56,11 +76,11 @@ func BuildGuest(ctx context.Context, b Build) error {
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return fmt.Errorf("%w: %w", ErrBuild, err)
 	}
-	edits, sources := b.Edits, patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile}
+	edits, sources := b.Edits, patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
 	if !b.PlainScheduler {
 		if b.Package == GuestPackage {
 			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
-			sources.Rewrite = rewriteAll
+			sources.Rewrite = b.rewrite
 			sources.Folders, sources.Modules = slices.Concat(rewrite.Folders(), interrupt.Folders()), []string{interrupt.Raft}
 			slices.Sort(sources.Folders)
 			sources.Folders = slices.Compact(sources.Folders)

@@ -189,6 +189,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	if p.Forms() {
 		return scheduleFormation(&o, p)
 	}
+	o.applyTheme()
 	d := draws(o.Seed)
 	mix := drawMix(d, o.Faults, p)
 	if len(mix) == 0 {

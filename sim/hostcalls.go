@@ -53,6 +53,7 @@ func (e *Engine) exportHostCalls(ctx context.Context) error {
 			}
 		}), words(f.args), words(f.results)).Export(f.name)
 	}
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.covered), words(2), nil).Export("covered")
 	_, err := b.Instantiate(ctx)
 	return err
 }

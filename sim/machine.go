@@ -8,6 +8,7 @@ import (
 
 	"holdfast/sim/disk"
 	"holdfast/sim/limits"
+	"holdfast/sim/patch"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/experimental/sys"
@@ -140,6 +141,9 @@ func (p *process) config() wazero.ModuleConfig {
 		if text := p.m.w.draws.interrupts(who); text != "" {
 			c = c.WithEnv(interruptVariable, text)
 		}
+	}
+	if id := p.m.w.plan.Mutant; id != "" {
+		c = c.WithEnv(patch.VariantVariable, id)
 	}
 	if p.m.limits != "" {
 		c = c.WithEnv(limits.Variable, p.m.limits)

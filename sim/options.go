@@ -47,6 +47,8 @@ type Options struct {
 	Faults    []string
 	// Formation is one of FormationModes, which then decides the number of nodes; empty: the cluster is static.
 	Formation string
+	// Mutant is the ID of the mutant that members run, if Module was built with Build.Mutants; empty: none.
+	Mutant string
 	// Schedule is ScheduleUniform or SchedulePriority; empty: drawn from the seed.
 	Schedule string
 	// OpsPerSecond is the target rate of all clients together; 0: drawn from the seed.

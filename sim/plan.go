@@ -20,6 +20,10 @@ import (
 // that one.
 type Plan struct {
 	Nodes int `json:"nodes"`
+	// Theme is the name of the run's theme, see themes; empty: the run mixes all kinds of faults.
+	Theme string `json:"theme,omitempty"`
+	// Mutant is Options.Mutant.
+	Mutant string `json:"mutant,omitempty"`
 	// Spares is the number of machines without a member at the start. Runs that have some change the
 	// members of their cluster: one run in six, see costlyOneIn, unless it has an earlier version.
 	Spares int `json:"spares,omitempty"`
@@ -155,6 +159,7 @@ const (
 	drawRights
 	drawDaemonKnobs
 	drawQuota
+	drawTheme
 	drawClients  = 100 // and above: one per workload
 	drawFaultMix = 200 // and above: two per kind
 )
@@ -201,11 +206,14 @@ var daemonKnobs = note.Knobs{
 // Derive draws the plan of a run. It depends only on Seed, Nodes, Duration, Workloads, OpsPerSecond
 // and Schedule, and on whether there is a guest Before.
 func Derive(o Options) Plan {
+	theme := o.applyTheme()
 	d := draws(o.Seed)
 	pick := func(which uint64, lo, hi int64) int64 { return d.between(forOptions, which, 0, lo, hi) }
 	whole := int64(o.Duration)
 	p := Plan{
 		Nodes:           o.Nodes,
+		Theme:           theme,
+		Mutant:          o.Mutant,
 		LatencyMinNanos: 80_000,
 		LatencyMaxNanos: pick(drawLatency, 300_000, 3_000_000),
 		TailPerMille:    pick(drawTail, 0, 20),
@@ -394,6 +402,12 @@ func (p *Plan) Lines() []string {
 		fmt.Sprintf("workloads=%s at %d operations per second, timeout=%v bulk=%d bytes",
 			strings.Join(work, ","), p.OpsPerSecond, d(p.TimeoutNanos), p.BulkBytes),
 		fmt.Sprintf("quiet=%v end=%v schedule=%v", d(p.QuietAtNanos), d(p.EndNanos), p.scheduled()),
+	}
+	if p.Theme != "" {
+		lines = append(lines, "theme="+p.Theme)
+	}
+	if p.Mutant != "" {
+		lines = append(lines, "mutant="+p.Mutant)
 	}
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())

@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"holdfast/sim/patch"
 )
 
 // ErrWallTime is the cause with which to cancel the context of a run when its real time is up. Run
@@ -38,6 +41,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	d := decide(&o)
+	if d.Plan.Mutant != "" && !bytes.Contains(o.Module, []byte(patch.VariantVariable)) {
+		return nil, fmt.Errorf("%w: it contains no mutants; build it with: holdfast-sim guest --mutants", ErrModule)
+	}
 	rep := &Report{Seed: d.Seed, Module: ModuleHash(o.Module), Plan: d.Plan}
 	if d.Mixed() {
 		rep.Before = ModuleHash(o.Before)
@@ -79,7 +85,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		err = errors.Join(err, traceErr)
 	}
 	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.hash, t.diverged, w.counts, w.now
-	rep.Counts.Steps = t.count
+	rep.Counts.Steps, rep.Covered = t.count, w.covered
 	if errors.Is(err, ErrWallTime) {
 		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time had reached %v", time.Duration(w.now))
 		return rep, nil

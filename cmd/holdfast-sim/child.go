@@ -43,6 +43,7 @@ type runResult struct {
 	Stats         sim.Stats `json:"stats"`
 	// Probes is how often each probe was reached.
 	Probes       map[string]int `json:"probes,omitempty"`
+	Covered      sim.Coverage   `json:"covered,omitempty"`
 	Counts       sim.Counts     `json:"counts"`
 	VirtualNanos int64          `json:"virtual_nanos"`
 }
@@ -66,7 +67,7 @@ func reportOf(rep *sim.Report) *runResult {
 		Verdict: rep.Verdict, Fired: rep.Fired, Detail: rep.Detail,
 		OK: rep.OK, Failed: rep.Failed, Unknown: rep.Unknown, Operations: rep.Operations,
 		Checks: len(rep.Checks), CheckTimeouts: rep.CheckTimeouts,
-		Stats: rep.Stats, Probes: rep.Probes, Counts: rep.Counts, VirtualNanos: rep.VirtualNanos,
+		Stats: rep.Stats, Probes: rep.Probes, Covered: rep.Covered, Counts: rep.Counts, VirtualNanos: rep.VirtualNanos,
 	}
 }
 

@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch", proveDeterminism,
 				manyFlags(), scenarioFlags(0, determinismDuration), moduleFlags(), beforeFlags()),
 			sub("mutants", "build the guest with each mutant (an injected bug) and check that the simulator detects it", huntMutants,
-				mutantFlags(), scenarioFlags(3, mutantDuration), moduleFlags()),
+				mutantFlags(), scenarioFlags(0, mutantDuration), moduleFlags()),
 			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure, moduleFlags(), benchFlags()),
 			worker,
 			sub("guest", "build the guest module", buildGuest, guestFlags()),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim"
+	"holdfast/sim/mutant"
 
 	"github.com/urfave/cli/v3"
 )
@@ -48,6 +50,7 @@ type scenario struct {
 	// Nil: drawn from the seed.
 	workloads, faults []string
 	formation         string        // a mode, anyFormation or none; empty: none
+	mutant            string        // an ID; empty: none
 	schedule          string        // empty: drawn from the seed
 	ops               int64         // operations a virtual second, 0: drawn
 	pace              time.Duration // between two faults, 0: drawn
@@ -69,7 +72,7 @@ func seedFlags() []cli.Flag {
 func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 	members := fmt.Sprintf("number of members, %d to %d", sim.MinNodes, sim.MaxNodes)
 	if nodes == 0 {
-		members += "; 0 uses three for even seeds, five for odd seeds, and seven for every eighth seed"
+		members += "; 0 lets the seed choose"
 	}
 	return []cli.Flag{
 		&cli.IntFlag{Name: "nodes", Value: nodes, Usage: members},
@@ -90,6 +93,7 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 			Name: "schedule", DefaultText: "chosen by the seed",
 			Usage: "`KIND` of goroutine scheduling in members: " + sim.ScheduleUniform + " " + sim.SchedulePriority,
 		},
+		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built with guest --mutants"},
 		&cli.Int64Flag{Name: "ops", DefaultText: "chosen by the seed", Usage: "total target rate of all clients, in operations per virtual second"},
 		&cli.DurationFlag{Name: "pace", DefaultText: "chosen by the seed", Usage: "mean virtual time between faults"},
 	}
@@ -138,6 +142,10 @@ func readScenario(c *cli.Command) (scenario, error) {
 	s.schedule = c.String("schedule")
 	if c.IsSet("schedule") && s.schedule != sim.ScheduleUniform && s.schedule != sim.SchedulePriority {
 		return s, usagef("schedule: unknown value %q; use %s or %s", s.schedule, sim.ScheduleUniform, sim.SchedulePriority)
+	}
+	s.mutant = c.String("mutant")
+	if _, known := mutant.ByID(s.mutant); c.IsSet("mutant") && !known {
+		return s, usagef("mutant: unknown ID %q; valid IDs: %s", s.mutant, strings.Join(ids(mutant.All()), " "))
 	}
 	s.formation = c.String("formation")
 	if known := append(sim.FormationModes(), anyFormation, none); c.IsSet("formation") && !slices.Contains(known, s.formation) {
@@ -190,15 +198,12 @@ func (s scenario) with(seed uint64) scenario {
 	if seed%8 == 4 && s.formation == "" && s.nodes == 0 && s.workloads == nil && s.faults == nil && s.pace == 0 && s.before == "" {
 		s.formation = anyFormation
 	}
-	switch {
-	case s.nodes != 0:
-	case seed%8 == 7:
-		s.nodes = 7
-	default:
-		s.nodes = 3 + 2*int(seed%2)
-	}
+	s.nodes = cmp.Or(s.nodes, clusterSizes[seed%uint64(len(clusterSizes))])
 	return s
 }
+
+// clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each size.
+var clusterSizes = [...]int{3, 3, 5, 3, 4, 3, 3, 5, 3, 3, 5, 3, 7}
 
 func formationMode(n uint64) string {
 	modes := sim.FormationModes()
@@ -239,6 +244,9 @@ func (s scenario) flags() []string {
 	if s.formation != "" {
 		args = append(args, "--formation", s.formation)
 	}
+	if s.mutant != "" {
+		args = append(args, "--mutant", s.mutant)
+	}
 	if s.schedule != "" {
 		args = append(args, "--schedule", s.schedule)
 	}
@@ -278,7 +286,7 @@ func (s scenario) options() (sim.Options, error) {
 func (s scenario) cached() (sim.Options, error) {
 	o := sim.Options{
 		Seed: s.seed, Nodes: s.nodes, Duration: s.duration, Workloads: s.workloads, Faults: s.faults, OpsPerSecond: s.ops,
-		Schedule: s.schedule, Pace: s.pace, CacheDir: s.cache,
+		Mutant: s.mutant, Schedule: s.schedule, Pace: s.pace, CacheDir: s.cache,
 	}
 	if s.formation == anyFormation {
 		o.Formation = formationMode(s.seed)

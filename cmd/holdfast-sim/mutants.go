@@ -29,7 +29,7 @@ func mutantFlags() []cli.Flag {
 		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "`NUMBER` of the first seed; use a value that has not been used before"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
 		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only, the default is standard output"},
-		&cli.StringFlag{Name: "keep", Usage: "save the mutant modules and the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
+		&cli.StringFlag{Name: "keep", Usage: "save the module with the mutants and the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
 	}
 }
 
@@ -50,7 +50,7 @@ type hunt struct {
 	dir       string // for modules, compiled modules, and logs
 	keep      bool
 	play      player
-	build     func(ctx context.Context, m mutant.Mutant, out string) error
+	build     func(ctx context.Context, list []mutant.Mutant, out string) error
 	stdout    io.Writer
 	bar       *progress
 	runs      atomic.Int64 // number of finished runs
@@ -162,9 +162,18 @@ func (h *hunt) first(campaign int) uint64 { return h.campaign.First + uint64(cam
 // fills the page, and reports whether enough mutants were caught and the clean module had no
 // failure.
 func (h *hunt) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
+	s := h.scenario
+	s.module, s.cache = filepath.Join(h.dir, "mutants.wasm"), filepath.Join(h.dir, "compiled")
+	defer os.RemoveAll(s.cache) // it is large
+	if err := h.build(ctx, list, s.module); err != nil {
+		return false, err
+	}
+	if err := warm(ctx, h.play, s); err != nil {
+		return false, err
+	}
 	var failed error
 	each(ctx, h.jobs, within(list),
-		func(m mutant.Mutant) huntResult { return h.hunt(ctx, m) },
+		func(m mutant.Mutant) huntResult { return h.hunt(ctx, s, m) },
 		func(q huntResult) {
 			if q.err != nil {
 				failed = errors.Join(failed, q.err)
@@ -203,20 +212,10 @@ func (h *hunt) spent(page *mutant.Report) (seeds []uint64) {
 	return seeds
 }
 
-// hunt builds one mutant and plays seeds with it, in each campaign until it is caught or the budget
-// is spent. The time to compile it does not count.
-func (h *hunt) hunt(ctx context.Context, m mutant.Mutant) huntResult {
+// hunt runs seeds with one mutant, in each campaign until it is caught or the budget is spent.
+func (h *hunt) hunt(ctx context.Context, s scenario, m mutant.Mutant) huntResult {
 	q := huntResult{row: mutant.Row{Mutant: m}}
-	module := filepath.Join(h.dir, m.ID+".wasm")
-	if q.err = h.build(ctx, m, module); q.err != nil {
-		return q
-	}
-	s := h.scenario
-	s.module, s.cache = module, filepath.Join(h.dir, m.ID+".compiled")
-	defer os.RemoveAll(s.cache) // it is large and not needed any more
-	if q.err = warm(ctx, h.play, s); q.err != nil {
-		return q
-	}
+	s.mutant = m.ID
 	var last outcome
 	campaign := h.campaign
 	campaign.Play = func(ctx context.Context, _ string, seed uint64) (mutant.Outcome, error) {
@@ -227,7 +226,7 @@ func (h *hunt) hunt(ctx context.Context, m mutant.Mutant) huntResult {
 	for i := range h.campaigns {
 		campaign.First = h.first(i)
 		var score mutant.Score
-		if score, q.err = campaign.Hunt(ctx, module); q.err != nil {
+		if score, q.err = campaign.Hunt(ctx, m.ID); q.err != nil {
 			return q
 		}
 		q.row.Scores = append(q.row.Scores, score)

@@ -27,7 +27,7 @@ func hunting(t *testing.T, redFrom map[string]uint64) (*hunt, *bytes.Buffer) {
 		scenario: scenario{duration: mutantDuration, module: "clean.wasm"},
 		campaign: mutant.Campaign{First: 0x10, Budget: 20 * time.Second}, campaigns: 1,
 		jobs: 1, dir: t.TempDir(), stdout: &out, bar: newProgress(&bytes.Buffer{}),
-		build: func(_ context.Context, _ mutant.Mutant, out string) error { return os.WriteFile(out, nil, 0o600) },
+		build: func(_ context.Context, _ []mutant.Mutant, out string) error { return os.WriteFile(out, nil, 0o600) },
 		play: func(_ context.Context, s scenario, extra ...string) outcome {
 			o := green(s.seed)
 			from, spoilt := redFrom[filepath.Base(s.module)] // by key only
@@ -126,7 +126,7 @@ func TestHuntFails(t *testing.T) {
 
 	stale := errors.New("stale")
 	h, _ = hunting(t, nil)
-	h.build = func(context.Context, mutant.Mutant, string) error { return stale }
+	h.build = func(context.Context, []mutant.Mutant, string) error { return stale }
 	_, err = h.run(t.Context(), twoMutants, &page)
 	require.ErrorIs(t, err, stale)
 }

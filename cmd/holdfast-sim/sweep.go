@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,6 +26,7 @@ func sweepFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "stop-at-first", Usage: "stop starting new seeds after the first failure"},
 		&cli.StringFlag{Name: "resume", Usage: "record passing seeds in `FILE`, and skip seeds that are already recorded"},
 		&cli.BoolFlag{Name: "corpus", Usage: "start with the corpus, a set of seeds known to reach rare states"},
+		&cli.StringFlag{Name: "cover", Usage: "add the statements that run to the coverage profile in `FILE`, which guest --cover wrote"},
 		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless every probe (a rare state) is reached by at least one seed"},
 	}
 }
@@ -40,7 +42,8 @@ type sweep struct {
 	keep        string
 	stopAtFirst bool
 	everyProbe  bool
-	ledger      *ledger // nil: none is kept
+	ledger      *ledger      // nil: none is kept
+	coverage    sim.Coverage // nil: not measured
 	play        player
 	stdout      io.Writer
 	bar         *progress
@@ -83,6 +86,12 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 			return 0, err
 		}
 		defer func() { err = errors.Join(err, sw.ledger.close()) }()
+	}
+	if name := c.String("cover"); name != "" {
+		if sw.coverage, err = sim.ReadCoverage(name); err != nil {
+			return 0, usagef("cover: %w; create the profile and the module with guest --cover", err)
+		}
+		defer func() { err = errors.Join(err, sw.coverage.WriteFile(name)) }()
 	}
 	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d corpus=%d module=%s commit=%s duration=%v\n",
 		sw.from, sw.seeds, len(sw.corpus), sw.module, program.Revision(), sw.scenario.duration)
@@ -165,6 +174,9 @@ func (sw *sweep) collect(ctx context.Context, o *outcome) {
 		return
 	}
 	sw.totals.add(o)
+	if sw.coverage != nil && o.report != nil {
+		maps.Copy(sw.coverage, o.report.Covered)
+	}
 	sw.printLost(o)
 	if sw.err == nil { // no line may follow an incomplete one
 		sw.err = sw.ledger.add(o)
@@ -234,6 +246,7 @@ func keepFailure(dir string, o *outcome) (string, error) {
 func (sw *sweep) conclude(interrupted error) int {
 	t := &sw.totals
 	t.write(sw.stdout)
+	sw.coverage.WriteSummary(sw.stdout)
 	names := sim.Probes()
 	if sw.scenario.before != "" {
 		names = append(names, sim.MixedProbes()...)

@@ -40,9 +40,9 @@ func (o Outcome) Red() bool {
 	return false
 }
 
-// Play runs one seed with the guest in the file module. An error ends the campaign. A fault of the
+// Play runs one seed with the mutant that has this ID. An error ends the campaign. A fault of the
 // cluster is not an error.
-type Play func(ctx context.Context, module string, seed uint64) (Outcome, error)
+type Play func(ctx context.Context, id string, seed uint64) (Outcome, error)
 
 // Campaign describes the search for the fault of a build.
 type Campaign struct {
@@ -70,9 +70,9 @@ type Score struct {
 	Undecided int
 }
 
-// Hunt runs new seeds with the guest in the file module until the first one fails, or until the
+// Hunt runs new seeds with the mutant that has this ID until the first one fails, or until the
 // budget is spent. At least one seed runs. If it returns an error the score has the runs before it.
-func (c Campaign) Hunt(ctx context.Context, module string) (Score, error) {
+func (c Campaign) Hunt(ctx context.Context, id string) (Score, error) {
 	budget := c.Budget
 	if budget == 0 {
 		budget = DefaultBudget
@@ -81,11 +81,11 @@ func (c Campaign) Hunt(ctx context.Context, module string) (Score, error) {
 	for s.Seeds == 0 || s.CPU < budget && s.Seeds < maxSeeds {
 		seed := c.First + uint64(s.Seeds)
 		if err := ctx.Err(); err != nil {
-			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, module, seed, context.Cause(ctx))
+			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, id, seed, context.Cause(ctx))
 		}
-		o, err := c.Play(ctx, module, seed)
+		o, err := c.Play(ctx, id, seed)
 		if err != nil {
-			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, module, seed, err)
+			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, id, seed, err)
 		}
 		s.Seeds++
 		s.Seed = seed

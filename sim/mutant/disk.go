@@ -31,7 +31,7 @@ var disk = []Mutant{
 			cause = "record extends beyond the end of the file"
 			break
 		}
-		name := segmentPath(s.dir, s.first)
+		name := segmentPath(scannedDir, s.first)
 		s.fileSize = s.size + int64(width+n)
 		if err := os.Truncate(name, s.fileSize); err != nil {
 			return buf, err
@@ -42,7 +42,9 @@ var disk = []Mutant{
 			{
 				File: "wal/scan.go",
 				Old:  "// scanRecord reads the next record and either adds it or sets stopCause.\n",
-				New: `func (s *segmentScan) padded(name string, width int64, n int, k frameKey) ([]byte, error) {
+				New: `var scannedDir string
+
+func (s *segmentScan) padded(name string, width int64, n int, k frameKey) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -68,13 +70,8 @@ var disk = []Mutant{
 			},
 			{
 				File: "wal/scan.go",
-				Old:  "	fileSize  int64\n	stopCause ",
-				New:  "	dir       string\n	fileSize  int64\n	stopCause ",
-			},
-			{
-				File: "wal/scan.go",
 				Old:  "	s := segmentScan{segment: segment{first: first}}\n",
-				New:  "	s := segmentScan{segment: segment{first: first}, dir: dir}\n",
+				New:  "	s := segmentScan{segment: segment{first: first}}\n	scannedDir = dir\n",
 			},
 			{
 				File: "wal/frame.go",

@@ -3,7 +3,6 @@ package mutant
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -49,11 +48,17 @@ func ByID(id string) (Mutant, bool) {
 	return all[i], true
 }
 
-// Build builds the guest with the fault and writes it to the file out. Call it in the tree of the
-// module.
-func Build(ctx context.Context, m Mutant, out string) error {
-	if err := sim.BuildGuest(ctx, sim.Build{Package: sim.GuestPackage, Out: out, Edits: m.Edits}); err != nil {
-		return fmt.Errorf("mutant %s: %w", m.ID, err)
+// Edits returns the edits of some mutants by ID, for [sim.Build.Mutants] or [patch.Sources.Variants].
+func Edits(list []Mutant) map[string][]patch.Edit {
+	edits := map[string][]patch.Edit{}
+	for _, m := range list {
+		edits[m.ID] = m.Edits
 	}
-	return nil
+	return edits
+}
+
+// Build builds a guest that contains some mutants, and writes it to the file out. [sim.Options.Mutant] selects one for a
+// run. The working directory must be inside the module.
+func Build(ctx context.Context, list []Mutant, out string) error {
+	return sim.BuildGuest(ctx, sim.Build{Package: sim.GuestPackage, Out: out, Mutants: Edits(list)})
 }

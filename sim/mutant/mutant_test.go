@@ -4,8 +4,6 @@ package mutant
 
 import (
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"holdfast/sim/patch"
@@ -37,51 +35,21 @@ func TestAll(t *testing.T) {
 	assert.False(t, ok)
 }
 
-// apart divides all mutants into groups. No two of a group change the same file.
-func apart() (groups [][]Mutant) {
-	changes := func(m Mutant, e patch.Edit) bool {
-		return slices.ContainsFunc(m.Edits, func(o patch.Edit) bool { return o.Module == e.Module && o.File == e.File })
-	}
-	for _, m := range All() {
-		i := slices.IndexFunc(groups, func(group []Mutant) bool {
-			return !slices.ContainsFunc(m.Edits, func(e patch.Edit) bool {
-				return slices.ContainsFunc(group, func(o Mutant) bool { return changes(o, e) })
-			})
-		})
-		if i < 0 {
-			i, groups = len(groups), append(groups, nil)
-		}
-		groups[i] = append(groups[i], m)
-	}
-	return groups
-}
-
-// Every edit applies to the present sources, and the result compiles for the guest. One build has many
-// mutants, because each takes seconds.
+// Every edit applies to the current sources, and the result compiles for the guest.
 func TestMutantsCompile(t *testing.T) {
-	for _, group := range apart() {
-		var ids []string
-		var edits []patch.Edit
-		for _, m := range group {
-			ids, edits = append(ids, m.ID), append(edits, m.Edits...)
-		}
-		t.Run(strings.Join(ids, " "), func(t *testing.T) {
-			flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{}, edits)
-			require.NoError(t, err)
-			// No programs, because linking them takes longer than all the rest.
-			cmd := flags.Build(t.Context(), "-trimpath", "holdfast/node/cluster", "holdfast/httpd")
-			cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
-			said, err := cmd.CombinedOutput()
-			require.NoError(t, err, string(said))
-		})
-	}
+	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(All())}, nil)
+	require.NoError(t, err)
+	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/agent") // not a program, because linking is slow
+	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, string(output))
 }
 
 // If an edit does not apply the build fails. Otherwise a mutant could be a build without a fault
 // unnoticed.
 func TestBuildFailsWhenTheSourceHasChanged(t *testing.T) {
 	m := Mutant{ID: "M99", Edits: []patch.Edit{{File: "wal/append.go", Old: "no such text", New: ""}}}
-	err := Build(t.Context(), m, filepath.Join(t.TempDir(), "guest.wasm"))
+	err := Build(t.Context(), []Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm"))
 	require.ErrorIs(t, err, patch.ErrStale)
 	assert.ErrorContains(t, err, "M99")
 	assert.ErrorContains(t, err, "wal/append.go")

@@ -69,11 +69,8 @@ var snapshots = []Mutant{
 				New:  "emptied: func() {},",
 			},
 			// With two entries inflight a deposed leader has so few uncommitted ones that an installed snapshot hardly ever ends among them.
-			{
-				File: "node/replica/config.go",
-				Old:  "	maxInflight       = 2 // entries\n",
-				New:  "	maxInflight       = 64 // entries\n",
-			},
+			{File: "node/replica/batcher.go", Old: "*inflightEntry, maxInflight)", New: "*inflightEntry, 64)"},
+			{File: "node/replica/batcher_run.go", Old: "len(b.inflight) < maxInflight", New: "len(b.inflight) < 64"},
 		},
 	},
 	{

@@ -63,13 +63,8 @@ var votes = []Mutant{
 		Edits: []patch.Edit{
 			{
 				File: "transport/raftrpc/instance_transport.go",
-				Old:  "func (it *instanceTransport) SetHeartbeatHandler(func(raft.RPC)) {}\n",
-				New:  "func (it *instanceTransport) SetHeartbeatHandler(f func(raft.RPC)) { it.fast.Store(&f) }\n",
-			},
-			{
-				File: "transport/raftrpc/instance_transport.go",
-				Old:  "	turn chan struct{}\n}\n",
-				New:  "	turn chan struct{}\n	fast atomic.Pointer[func(raft.RPC)]\n}\n",
+				Old:  "SetHeartbeatHandler(handler func(raft.RPC)) {}\n",
+				New:  "SetHeartbeatHandler(handler func(raft.RPC)) { fastPath.Store(&handler) }\n\nvar fastPath atomic.Pointer[func(raft.RPC)]\n",
 			},
 			{
 				File: "transport/raftrpc/instance_transport.go",
@@ -79,7 +74,7 @@ var votes = []Mutant{
 			{
 				File: "transport/raftrpc/server.go",
 				Old:  "	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)\n",
-				New: `	if fast := it.fast.Load(); fast != nil && rpc.class == ClassHeartbeat {
+				New: `	if fast := fastPath.Load(); fast != nil && rpc.class == ClassHeartbeat {
 		answered := make(chan raft.RPCResponse, 1)
 		(*fast)(raft.RPC{Command: rpc.command, RespChan: answered})
 		select {

@@ -25,22 +25,35 @@ type Sources struct {
 	Dir     string // a directory in the main module; empty: the working directory
 	Overlay string // a file for go build -overlay to start from, with paths relative to Dir; empty: none
 	Modfile string // another go.mod to start from, with its go.sum beside it; empty: that of the module
-	// Rewrite changes the Go files in Folders of the main module, and in the root folders of other Modules, which it
-	// gets by their path, after all edits. Tests stay as they are. nil: nothing is changed.
-	Rewrite func(folder, source string) (string, error)
+	// Variants are alternative sets of edits, by name. All of them are compiled into the program, and VariantVariable
+	// selects one when it starts. They are applied after the other edits, and can only change the bodies of functions.
+	Variants map[string][]Edit
+	// Rewrite, if not nil, changes the non-test Go files in Folders of the main module and in the root directories of other
+	// Modules, after all edits. folder is an element of one of those lists, and file is the base name.
+	Rewrite func(folder, file, source string) (string, error)
 	Folders []string
 	Modules []string
+
+	toolchain string // the GOTOOLCHAIN setting; empty: that of the environment
 }
+
+// Toolchain is the Go release that builds programs with edits of GOROOT. Such edits depend on the exact text of the runtime,
+// so they cannot use whichever release is installed. The go command downloads this one if necessary.
+const Toolchain = "go1.26.8"
 
 // Flags has the files for the flags of the go command with the same names; empty: not needed.
 type Flags struct {
 	Overlay, Modfile string
+	toolchain        string // see Sources
 	goroot           string // another path of GOROOT, by which the overlay names its files
 }
 
 // Build returns the command go build with the flags, followed by args. Its Env is set and can be added to.
 func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
 	name, env := "go", append(os.Environ(), "GOWORK=off") // a workspace allows no -modfile
+	if f.toolchain != "" {
+		env = append(env, f.toolchain)
+	}
 	if f.goroot != "" {
 		name, env = filepath.Join(f.goroot, "bin", "go"), append(env, "GOROOT="+f.goroot, "GOTOOLCHAIN=local")
 	}
@@ -85,6 +98,7 @@ type patched struct {
 	main         string // root of the main module
 	gomod        string // its go.mod, or the given one
 	cachedGOROOT string // GOROOT if it is in the module cache, where the go command puts a toolchain that it downloads
+	toolchain    string
 	replace      map[string]string
 	changed      map[string]string // new content, by the path that it replaces
 	moved        []module          // modules with a changed file, by path
@@ -96,35 +110,30 @@ type module struct {
 }
 
 func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
-	p := &patched{changed: map[string]string{}}
+	all := slices.Concat(append(slices.Collect(maps.Values(s.Variants)), edits)...)
+	if slices.ContainsFunc(all, func(e Edit) bool { return e.Module == GOROOT }) {
+		s.toolchain = "GOTOOLCHAIN=" + Toolchain
+	}
+	p := &patched{changed: map[string]string{}, toolchain: s.toolchain}
 	var err error
 	if p.replace, err = s.given(); err != nil {
 		return nil, err
 	}
-	dirs, err := s.locate(ctx, p, edits)
+	dirs, err := s.locate(ctx, p, all)
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range edits {
-		path := filepath.Join(dirs[e.Module].dir, filepath.FromSlash(e.File))
-		if by, ok := p.replace[path]; ok {
-			return nil, fmt.Errorf("edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay", e.name(), by, ErrConflict)
-		}
-		content, seen := p.changed[path]
-		if !seen {
-			b, err := os.ReadFile(path)
-			if err != nil {
-				return nil, fmt.Errorf("edit %s: %w", e.name(), err)
-			}
-			content = string(b)
-		}
-		if p.changed[path], err = e.Apply(content); err != nil {
+		path, err := p.target(e, dirs)
+		if err != nil {
 			return nil, err
 		}
-		m := dirs[e.Module]
-		if m.version != "" && !slices.Contains(p.moved, m) {
-			p.moved = append(p.moved, m)
+		if p.changed[path], err = e.Apply(p.changed[path]); err != nil {
+			return nil, err
 		}
+	}
+	if err := p.addVariants(s.Variants, dirs); err != nil {
+		return nil, err
 	}
 	for _, path := range s.Modules {
 		if m := dirs[path]; !slices.Contains(p.moved, m) {
@@ -133,6 +142,23 @@ func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
 	}
 	slices.SortFunc(p.moved, func(a, b module) int { return cmp.Compare(a.path, b.path) })
 	return p, s.rewrite(p, dirs)
+}
+
+// target returns the path of the file that an edit changes, and loads that file into p.changed.
+func (p *patched) target(e Edit, modules map[string]module) (string, error) {
+	m := modules[e.Module]
+	path := filepath.Join(m.dir, filepath.FromSlash(e.File))
+	if by, ok := p.replace[path]; ok {
+		return "", fmt.Errorf("edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay", e.name(), by, ErrConflict)
+	}
+	var err error
+	if p.changed[path], err = p.content(path); err != nil {
+		return "", fmt.Errorf("edit %s: %w", e.name(), err)
+	}
+	if m.version != "" && !slices.Contains(p.moved, m) {
+		p.moved = append(p.moved, m)
+	}
+	return path, nil
 }
 
 // rewrite applies Sources.Rewrite.
@@ -154,7 +180,7 @@ func (s Sources) rewrite(p *patched, modules map[string]module) error {
 			if err != nil {
 				return fmt.Errorf("rewrite %s: %w", folder, err)
 			}
-			after, err := s.Rewrite(folder, before)
+			after, err := s.Rewrite(folder, filepath.Base(path), before)
 			if err != nil {
 				return fmt.Errorf("rewrite %s: %w", path, err)
 			}
@@ -264,6 +290,9 @@ func (s Sources) run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = s.Dir
 	cmd.Env = append(os.Environ(), "GOFLAGS=", "GOWORK=off")
+	if s.toolchain != "" {
+		cmd.Env = append(cmd.Env, s.toolchain)
+	}
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &said
 	if err := cmd.Run(); err != nil {
@@ -273,7 +302,7 @@ func (s Sources) run(ctx context.Context, args ...string) (string, error) {
 }
 
 func (p *patched) write(into string, s Sources) (Flags, error) {
-	var flags Flags
+	flags := Flags{toolchain: p.toolchain}
 	if p.cachedGOROOT != "" {
 		flags.goroot = filepath.Join(into, "goroot")
 		if err := os.Symlink(p.cachedGOROOT, flags.goroot); err != nil {

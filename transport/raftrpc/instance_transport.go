@@ -83,7 +83,7 @@ func (it *instanceTransport) LocalAddr() raft.ServerAddress { return it.t.cfg.Lo
 // changes raft's term and state on a goroutine of the transport while raft's main loop still acts
 // as the leader. The leader's next entry would then be written with the new leader's term
 // (hashicorp/raft#695).
-func (it *instanceTransport) SetHeartbeatHandler(func(raft.RPC)) {}
+func (it *instanceTransport) SetHeartbeatHandler(handler func(raft.RPC)) {}
 
 // AppendEntriesPipeline is not supported. Several inflight requests gain little on a LAN, and with
 // a stalled disk a pipelined follower can get stuck (hashicorp/raft#612).
