@@ -51,13 +51,13 @@ test: ## run the tests (a few minutes)
 check: lint cross race sim ## run all checks required for a change (about 30 minutes)
 	$(MAKE) test TAGS=gate
 
-lint: ## run gofmt, vet, staticcheck and the checks in lint_test.go
+lint: ## run gofmt, vet, staticcheck and the repository rules
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	$(GO) vet -tags gate,faults ./...
 	GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
 	$(GO) tool staticcheck -tags gate,faults ./...
-	$(GO) test -count=1 .
+	$(GO) test -count=1 ./cmd/internal/lint
 
 # Without optimization, which takes half of the time and finds no errors.
 cross: ## check that the daemon compiles for 32-bit platforms

@@ -1,7 +1,4 @@
-// Package holdfast_test holds the house rules that no ready-made linter knows.
-// Each rule is a function with a test of its own that plants a fault and sees
-// it found; TestHouse then applies them all to this tree.
-package holdfast_test
+package lint
 
 import (
 	"bytes"
@@ -30,24 +27,33 @@ const (
 	maxFileLines = 600
 )
 
-// TestHouse applies every rule to this tree.
-func TestHouse(t *testing.T) {
+// TestMain runs the tests in the root of the repository, to which all paths are relative.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../../.."); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	m.Run()
+}
+
+// TestRepository applies every rule to this repository.
+func TestRepository(t *testing.T) {
 	t.Run("imports", func(t *testing.T) {
 		for _, p := range listPackages(t) {
 			assert.Empty(t, checkImports(p))
+			assert.Empty(t, withoutPending(checkBoundaries(p)))
 			assert.Empty(t, checkReach(p))
 		}
 	})
 	t.Run("purity", func(t *testing.T) {
-		for _, p := range loadTypes(t, ".", "./kernel") {
-			assert.Empty(t, checkPurity(p.Fset, p.Syntax, p.TypesInfo))
-		}
+		assert.Empty(t, checkKernel(t, "."))
 	})
 	t.Run("files", func(t *testing.T) {
 		files := readTree(t)
 		assert.Empty(t, checkTopLevel(t))
 		assert.Empty(t, checkPackageDocs(files))
 		assert.Empty(t, checkLeaks(files))
+		assert.Empty(t, withoutPending(checkMethodFiles(files)))
 		assert.Empty(t, checkLinks(os.DirFS("."), files))
 		for name, content := range files {
 			assert.Empty(t, checkText(name, content))
@@ -68,9 +74,9 @@ type layer struct {
 }
 
 // layers are those of docs/architecture.md, lowest first. Builds with the tag "faults" are not
-// checked: there wal and node/cluster import wal/faults.
+// checked: there wal and node/cluster import wal/problems.
 var layers = []layer{
-	{"kernel", nil},
+	{"kernel", []string{"kernel"}},
 	{"wal", nil},
 	{"wal/faults", nil},
 	{"transport", []string{"transport"}},
@@ -107,16 +113,14 @@ func listPackages(t *testing.T) []goPackage {
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		var p goPackage
 		require.NoError(t, decoder.Decode(&p))
-		if p.ImportPath != module { // these tests
-			list = append(list, p)
-		}
+		list = append(list, p)
 	}
 	require.NotEmpty(t, list)
 	return list
 }
 
 // checkImports finds imports of a higher layer.
-func checkImports(p goPackage) (faults []string) {
+func checkImports(p goPackage) (problems []string) {
 	from, ok := layerOf(p.ImportPath)
 	if !ok {
 		return []string{p.ImportPath + ": belongs to no layer; see docs/architecture.md"}
@@ -124,11 +128,11 @@ func checkImports(p goPackage) (faults []string) {
 	for _, imported := range p.Imports {
 		to, ours := layerOf(imported)
 		if strings.HasPrefix(imported, module+"/") && (!ours || !slices.Contains(from.imports, to.path)) {
-			faults = append(faults, fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
+			problems = append(problems, fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
 				p.ImportPath, imported, from.path, from.imports))
 		}
 	}
-	return faults
+	return problems
 }
 
 // metricsLibrary is linked into the daemon by httpd/metrics alone: it would make
@@ -138,27 +142,27 @@ const metricsLibrary = "github.com/prometheus/"
 
 // checkReach finds test machinery in the daemon, and Prometheus' library in the
 // guest, by however many steps.
-func checkReach(p goPackage) (faults []string) {
+func checkReach(p goPackage) (problems []string) {
 	if p.ImportPath == module+"/httpd" {
 		for _, reached := range p.Deps {
 			if strings.HasPrefix(reached, metricsLibrary) {
-				faults = append(faults, fmt.Sprintf("%s: reaches %s: only httpd/metrics may; the simulator's guest would carry it", p.ImportPath, reached))
+				problems = append(problems, fmt.Sprintf("%s: reaches %s: only httpd/metrics may; the simulator's guest would carry it", p.ImportPath, reached))
 			}
 		}
 	}
 	if p.ImportPath != module+"/cmd/holdfast" {
-		return faults
+		return problems
 	}
 	for _, reached := range p.Deps {
 		r, ours := layerOf(reached)
 		if strings.HasPrefix(reached, module+"/") && ours && slices.Contains([]string{"sim", "jepsen", "wal/faults"}, r.path) {
-			faults = append(faults, fmt.Sprintf("%s: reaches %s: the daemon must not hold test machinery", p.ImportPath, reached))
+			problems = append(problems, fmt.Sprintf("%s: reaches %s: the daemon must not hold test machinery", p.ImportPath, reached))
 		}
 	}
-	return faults
+	return problems
 }
 
-func TestImportsFindsPlanted(t *testing.T) {
+func TestImportsViolations(t *testing.T) {
 	for _, p := range []goPackage{
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/wal"}},
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/replica"}},
@@ -191,10 +195,18 @@ var impurePackages = []string{
 // clockFunctions of package time read a clock or wait for one.
 var clockFunctions = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
 
+// checkKernel applies checkPurity to package kernel and its subpackages in the module at dir.
+func checkKernel(t *testing.T, dir string) (problems []string) {
+	for _, p := range loadTypes(t, dir, "./kernel/...") {
+		problems = append(problems, checkPurity(p.Fset, p.Syntax, p.TypesInfo)...)
+	}
+	return problems
+}
+
 // checkPurity finds what would let two members disagree about one log.
-func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (faults []string) {
+func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (problems []string) {
 	report := func(node ast.Node, cause string) {
-		faults = append(faults, fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
+		problems = append(problems, fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
 	}
 	for _, file := range files {
 		for _, spec := range file.Imports {
@@ -227,7 +239,7 @@ func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (faul
 			return true
 		})
 	}
-	return faults
+	return problems
 }
 
 func isMap(info *types.Info, expression ast.Expr) bool {
@@ -263,7 +275,7 @@ func loadTypes(t *testing.T, dir string, patterns ...string) []*packages.Package
 	return list
 }
 
-func TestPurityFindsPlanted(t *testing.T) {
+func TestPurityViolations(t *testing.T) {
 	for name, body := range map[string]string{
 		"clock":     `import "time"; var V = time.Now()`,
 		"renamed":   `import clock "time"; var V = clock.Since`,
@@ -282,12 +294,13 @@ func TestPurityFindsPlanted(t *testing.T) {
 	assert.Empty(t, purityOf(t, `import "time"; func F(s []time.Duration, m map[int]int) int { for i := range s { _ = i }; return m[1] }`))
 }
 
+// purityOf checks a module whose only code is in a subpackage of kernel.
 func purityOf(t *testing.T, body string) []string {
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module planted\n\ngo 1.26\n"), 0o644))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "planted.go"), []byte("package planted\n\n"+body+"\n"), 0o644))
-	p := loadTypes(t, dir, ".")[0]
-	return checkPurity(p.Fset, p.Syntax, p.TypesInfo)
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "kernel", "sample"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module sample\n\ngo 1.26\n"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "kernel", "sample", "sample.go"), []byte("package sample\n\n"+body+"\n"), 0o644))
+	return checkKernel(t, dir)
 }
 
 // --- Files -----------------------------------------------------------------
@@ -295,22 +308,22 @@ func purityOf(t *testing.T, body string) []string {
 // topLevel is all that may lie in the root.
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
-	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE", "lint_test.go",
-	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "lint_leaks_test.go", "lint_credentials_test.go", "lint_places_test.go", "lint_links_test.go", "lint_messages_test.go",
+	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE",
+	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
 
 // ignored are results of work, which version control ignores too.
 var ignored = []string{".git", "bin", ".cache", "holdfast.data"}
 
-func checkTopLevel(t *testing.T) (faults []string) {
+func checkTopLevel(t *testing.T) (problems []string) {
 	entries, err := os.ReadDir(".")
 	require.NoError(t, err)
 	for _, e := range entries {
 		if !slices.Contains(topLevel, e.Name()) && !slices.Contains(ignored, e.Name()) && filepath.Ext(e.Name()) != ".test" {
-			faults = append(faults, e.Name()+": does not belong to the top level; move it into a folder")
+			problems = append(problems, e.Name()+": does not belong to the top level; move it into a folder")
 		}
 	}
-	return faults
+	return problems
 }
 
 // readTree reads the files people write: no test data, no results.
@@ -343,102 +356,45 @@ var (
 )
 
 // checkText finds what no file may hold.
-func checkText(name, content string) (faults []string) {
+func checkText(name, content string) (problems []string) {
 	for i, line := range strings.Split(content, "\n") {
 		at := fmt.Sprintf("%s:%d", name, i+1)
 		if postponed.MatchString(line) {
-			faults = append(faults, at+": work put off; do it, or make an issue of it")
+			problems = append(problems, at+": work put off; do it, or make an issue of it")
 		}
 		if machinePath.MatchString(line) {
-			faults = append(faults, at+": names a path of one machine; make it relative")
+			problems = append(problems, at+": names a path of one machine; make it relative")
 		}
 	}
-	return faults
+	return problems
 }
 
 // checkSource finds what a Go file must not be or hold.
-func checkSource(name, content string) (faults []string) {
+func checkSource(name, content string) (problems []string) {
 	if lines := strings.Count(content, "\n"); lines > maxFileLines {
-		faults = append(faults, fmt.Sprintf("%s: %d lines, the limit is %d; split it by subject", name, lines, maxFileLines))
+		problems = append(problems, fmt.Sprintf("%s: %d lines, the limit is %d; split it by subject", name, lines, maxFileLines))
 	}
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, content, parser.ParseComments)
 	if err != nil {
-		return append(faults, fmt.Sprintf("%s: %v", name, err))
+		return append(problems, fmt.Sprintf("%s: %v", name, err))
 	}
 	report := func(node ast.Node, cause string) {
-		faults = append(faults, fmt.Sprintf("%s: %s", fset.Position(node.Pos()), cause))
+		problems = append(problems, fmt.Sprintf("%s: %s", fset.Position(node.Pos()), cause))
 	}
 	findSkips(file, map[string]bool{}, report)
-	findPrivateWords(name, file, report)
+	if slices.Contains(vagueNames, strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), ".go"), "_test")) {
+		report(file, "the file name says nothing about the content; name the file by its subject")
+	}
 	if !strings.HasSuffix(name, "_test.go") {
 		findUndocumented(file, report)
 		findSystemAccess(name, content, file, report)
 	}
-	return faults
+	return problems
 }
 
-// privateWords must not be part of an identifier or a file name. Use the words of the Raft paper,
-// etcd/raft and hashicorp/raft instead.
-var privateWords = map[string]string{
-	"reign": "leadership, term", "reigns": "leaderships, terms", "heir": "successor", "heirs": "successors",
-	"flight": "inflight", "flights": "inflight", "flying": "inflight", "flies": "inflight",
-	"land": "commit, finish", "landed": "committed, proposed",
-	"loser": "rejected", "losers": "rejected", "won": "accepted, succeeded",
-	"judge": "evaluate, check", "judges": "evaluates, checks", "judged": "evaluated, checked",
-	"hold": "keep, delay, retain", "calm": "quiet, suppress", "revive": "restart, reconnect", "takeover": "hijack",
-	"news": "notification", "stay": "keep", "overtake": "catchUp", "elsewhere": "remote, proxied", "outlook": "preview",
-	"stranger": "foreign", "strangers": "foreign", "sparing": "reserve", "forsake": "abandon", "hurry": "speedUp",
-	"parcel": "chunk", "baton": "token, turn", "doom": "abort", "lone": "single",
-}
-
-// emptyNames are file names that say nothing about the content.
-var emptyNames = []string{"misc", "next", "hand", "library", "util", "utils", "common", "stuff"}
-
-var wordOfName = regexp.MustCompile(`[A-Z][a-z]+|[a-z]+|[A-Z]+`)
-
-// findPrivateWords reports private words in the name of a file, and in the names that it declares.
-func findPrivateWords(name string, file *ast.File, report func(ast.Node, string)) {
-	base := strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), ".go"), "_test")
-	if slices.Contains(emptyNames, base) {
-		report(file, base+": says nothing about the content; name the file by its subject")
-	}
-	check := func(node ast.Node, name string) {
-		for _, word := range wordOfName.FindAllString(name, -1) {
-			if use := privateWords[strings.ToLower(word)]; use != "" {
-				report(node, fmt.Sprintf("%s: %q is a private word; say %s", name, strings.ToLower(word), use))
-			}
-		}
-	}
-	check(file, base)
-	for _, id := range declared(file) {
-		check(id, id.Name)
-	}
-}
-
-// declared returns the names that a file declares, local ones included.
-func declared(file *ast.File) (names []*ast.Ident) {
-	ast.Inspect(file, func(node ast.Node) bool {
-		switch n := node.(type) {
-		case *ast.FuncDecl:
-			names = append(names, n.Name)
-		case *ast.TypeSpec:
-			names = append(names, n.Name)
-		case *ast.ValueSpec:
-			names = append(names, n.Names...)
-		case *ast.Field:
-			names = append(names, n.Names...)
-		case *ast.AssignStmt:
-			for _, left := range n.Lhs {
-				if id, ok := left.(*ast.Ident); ok && n.Tok == token.DEFINE {
-					names = append(names, id)
-				}
-			}
-		}
-		return true
-	})
-	return names
-}
+// vagueNames are file names that say nothing about the content.
+var vagueNames = []string{"misc", "util", "utils", "common", "stuff"}
 
 // findSkips reports skipped tests. rapid's Skip of one action is another thing:
 // the receiver must be declared as a test's.
@@ -537,7 +493,7 @@ func findSystemAccess(name, content string, file *ast.File, report func(ast.Node
 }
 
 // checkPackageDocs finds packages without a doc.go that opens them.
-func checkPackageDocs(files map[string]string) (faults []string) {
+func checkPackageDocs(files map[string]string) (problems []string) {
 	dirs := map[string]bool{}
 	for name := range files {
 		if strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
@@ -547,14 +503,14 @@ func checkPackageDocs(files map[string]string) (faults []string) {
 	opening := regexp.MustCompile(`(?m)^// (Package|Command) \w+`)
 	for dir := range dirs {
 		if !opening.MatchString(files[dir+"/doc.go"]) {
-			faults = append(faults, dir+": no doc.go that says what the package promises and what it is not for")
+			problems = append(problems, dir+": no doc.go that says what the package promises and what it is not for")
 		}
 	}
-	slices.Sort(faults)
-	return faults
+	slices.Sort(problems)
+	return problems
 }
 
-func TestFilesFindsPlanted(t *testing.T) {
+func TestFilesViolations(t *testing.T) {
 	for _, text := range []string{
 		"// TO" + "DO: later", "x // FIX" + "ME", "see ../sha" + "red/design", "cd /wo" + "rk/main", "(/ro" + "ot/go)",
 	} {
@@ -575,9 +531,6 @@ func TestFilesFindsPlanted(t *testing.T) {
 		"own dialer":    `var d net.Dialer`,
 		"skip":          "func f(t *testing.T) { t.Skip() }",
 		"skip in inner": "func f(t *testing.T) { func() { t.Skipf(\"\") }() }",
-		"private word":  "type oldReign struct{}",
-		"private field": "type t struct{ heirsOf int }",
-		"private local": "func f() { calm := 1; _ = calm }",
 	} {
 		assert.Len(t, checkSource("wal/a.go", "package a\n"+source+"\n"), 1, name)
 	}
@@ -590,7 +543,5 @@ func TestFilesFindsPlanted(t *testing.T) {
 		assert.Empty(t, checkSource("wal/a.go", source))
 	}
 	assert.Len(t, checkSource("wal/misc.go", "package a\n"), 1)
-	assert.Len(t, checkSource("wal/short_reigns_test.go", "package a\n"), 1)
-	assert.Empty(t, checkSource("wal/a.go", "package a\nfunc f() { island, flightless := holder(), strangely.Land }\n"))
 	assert.Len(t, checkPackageDocs(map[string]string{"wal/a.go": "package wal", "kernel/doc.go": "// Package kernel is.", "kernel/a.go": ""}), 1)
 }

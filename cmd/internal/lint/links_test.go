@@ -1,4 +1,4 @@
-package holdfast_test
+package lint
 
 import (
 	"fmt"
@@ -24,12 +24,12 @@ var (
 
 // checkLinks finds broken relative links in Markdown files, and references to missing pages in
 // non-test Go files, the Makefile and deploy/.
-func checkLinks(tree fs.FS, files map[string]string) (faults []string) {
+func checkLinks(tree fs.FS, files map[string]string) (problems []string) {
 	check := func(name, target, anchor string) {
 		if _, err := fs.Stat(tree, target); err != nil {
-			faults = append(faults, fmt.Sprintf("%s: %s does not exist", name, target))
+			problems = append(problems, fmt.Sprintf("%s: %s does not exist", name, target))
 		} else if anchor != "" && !slices.Contains(anchorsOf(files[target]), anchor) {
-			faults = append(faults, fmt.Sprintf("%s: %s has no heading for #%s", name, target, anchor))
+			problems = append(problems, fmt.Sprintf("%s: %s has no heading for #%s", name, target, anchor))
 		}
 	}
 	for name, content := range files {
@@ -51,8 +51,8 @@ func checkLinks(tree fs.FS, files map[string]string) (faults []string) {
 			}
 		}
 	}
-	slices.Sort(faults)
-	return slices.Compact(faults)
+	slices.Sort(problems)
+	return slices.Compact(problems)
 }
 
 // anchorsOf returns the anchors that GitHub generates for the headings of a page.
@@ -68,7 +68,7 @@ func anchorsOf(markdown string) (anchors []string) {
 	return anchors
 }
 
-func TestLinksFindsPlanted(t *testing.T) {
+func TestLinksViolations(t *testing.T) {
 	check := func(name, content string) []string {
 		return checkLinks(fstest.MapFS{"docs/a.md": {}, name: {}}, map[string]string{
 			"docs/a.md": "# Keys: `/v2/keys`\n## Limits\n## Limits\n```sh\n# comment\n```\n",

@@ -1,4 +1,4 @@
-package holdfast_test
+package lint
 
 import (
 	"regexp"
@@ -24,7 +24,7 @@ var onePlace = []struct {
 }
 
 // checkPlaces finds code of the tools that does what another folder is for.
-func checkPlaces(name, content string) (faults []string) {
+func checkPlaces(name, content string) (problems []string) {
 	tools := []string{"jepsen/", "sim/", "cmd/holdfast-", "cmd/internal/"}
 	if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") ||
 		!slices.ContainsFunc(tools, func(folder string) bool { return strings.HasPrefix(name, folder) }) {
@@ -32,23 +32,23 @@ func checkPlaces(name, content string) (faults []string) {
 	}
 	for _, p := range onePlace {
 		if !strings.HasPrefix(name, p.folder) && p.found.MatchString(content) {
-			faults = append(faults, name+": "+p.what+"; use "+p.folder)
+			problems = append(problems, name+": "+p.what+"; use "+p.folder)
 		}
 	}
-	return faults
+	return problems
 }
 
-// TestPlaces applies the rule to this tree, and to a planted fault of each kind.
+// TestPlaces applies the rule to this tree, and to a violation of each kind.
 func TestPlaces(t *testing.T) {
 	for name, content := range readTree(t) {
 		assert.Empty(t, checkPlaces(name, content))
 	}
-	for _, planted := range []string{
+	for _, sample := range []string{
 		`os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))`, `get(m.OpsURL + "/metrics")`, "b.WriteString(`<svg viewBox`)", `import "text/tabwriter"`,
 		`"| a | b |\n| --- | --- |\n"`, `ExitErrHandler: nil`, `errors.New("is not empty; specify an empty or new directory")`,
 	} {
-		assert.Len(t, checkPlaces("jepsen/a/a.go", planted), 1, planted)
-		assert.Len(t, checkPlaces("cmd/holdfast-sim/a.go", planted), 1, planted)
-		assert.Empty(t, checkPlaces("httpd/a.go", planted))
+		assert.Len(t, checkPlaces("jepsen/a/a.go", sample), 1, sample)
+		assert.Len(t, checkPlaces("cmd/holdfast-sim/a.go", sample), 1, sample)
+		assert.Empty(t, checkPlaces("httpd/a.go", sample))
 	}
 }

@@ -1,4 +1,4 @@
-package holdfast_test
+package lint
 
 import (
 	"go/ast"
@@ -15,7 +15,7 @@ import (
 
 // checkLeaks finds packages that start goroutines, but whose tests do not notice a leaked one.
 // It ignores files that are only for WebAssembly, because no test runs them here.
-func checkLeaks(files map[string]string) (faults []string) {
+func checkLeaks(files map[string]string) (problems []string) {
 	watched := regexp.MustCompile(`\bgoleak\.(VerifyTestMain|Find)\(`)
 	starts, watches := map[string]string{}, map[string]bool{}
 	for name, content := range files {
@@ -31,11 +31,11 @@ func checkLeaks(files map[string]string) (faults []string) {
 	}
 	for dir, at := range starts {
 		if !watches[dir] {
-			faults = append(faults, at+": starts a goroutine, and no test looks for one left behind; give the package a TestMain with goleak.VerifyTestMain")
+			problems = append(problems, at+": starts a goroutine, and no test looks for one left behind; give the package a TestMain with goleak.VerifyTestMain")
 		}
 	}
-	slices.Sort(faults)
-	return faults
+	slices.Sort(problems)
+	return problems
 }
 
 // findStart returns the first position where a file starts a goroutine, itself or through a
@@ -63,7 +63,7 @@ func findStart(name, content string) (at string) {
 	return at
 }
 
-func TestLeaksFindsPlanted(t *testing.T) {
+func TestLeaksViolations(t *testing.T) {
 	const checked = "package a\nfunc TestMain(m *testing.M) { goleak.VerifyTestMain(m) }\n"
 	for _, body := range []string{"go f()", "time.AfterFunc(1, f)", "context.AfterFunc(ctx, f)", "group.Go(f)"} {
 		source := "package a\nfunc F() { " + body + " }\n"

@@ -1,4 +1,4 @@
-package holdfast_test
+package lint
 
 import (
 	"os"
@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCredentialsFindsPlanted shows that the gate notices a password, a token and a hash in the output of tests.
-func TestCredentialsFindsPlanted(t *testing.T) {
+// TestCredentialsViolations shows that the gate notices a password, a token and a hash in the output of tests.
+func TestCredentialsViolations(t *testing.T) {
 	search := func(line string) (string, error) {
 		file := filepath.Join(t.TempDir(), "log")
 		require.NoError(t, os.WriteFile(file, []byte("=== RUN   TestA\n"+line+"\n"), 0o644))

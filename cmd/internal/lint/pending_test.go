@@ -1,0 +1,30 @@
+package lint
+
+import (
+	"slices"
+	"strings"
+)
+
+// pending lists the prefixes of known violations that are being fixed. Delete this file, and the
+// calls of withoutPending, when none is left.
+var pending = []string{
+	"holdfast/httpd", // imports node/replica
+	"cmd/holdfast.optionParser:",
+	"cmd/holdfast/internal/client.Client:",
+	"httpd.Server:",
+	"jepsen.Operation:",
+	"jepsen.session:",
+	"kernel.State:",
+	"node/cluster.Agent:",
+	"node/cluster.Member:",
+	"node/replica.Replica:",
+	"sim.nemesis:",
+	"sim.world:",
+	"transport/raftrpc.Transport:",
+}
+
+func withoutPending(problems []string) []string {
+	return slices.DeleteFunc(problems, func(problem string) bool {
+		return slices.ContainsFunc(pending, func(prefix string) bool { return strings.HasPrefix(problem, prefix) })
+	})
+}
