@@ -18,7 +18,7 @@ RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jep
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/...
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults etcd35 etcd36 release clean
+.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd36 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -44,9 +44,13 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 
 # With the flags of BUILD, also for what tests build: no package is compiled twice. Compiling takes most of the time,
 # and less if compiler and linker collect less garbage.
+TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS)
+
+# With the tag "gate", the module jepsen/external is tested concurrently.
 test: ## run the tests (a few minutes)
-	CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath" \
-	  $(GO) test -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS) $(WAITING) ./...
+	$(if $(findstring gate,$(TAGS)),$(TESTENV) $(GO) -C jepsen/external test $(TESTFLAGS) ./...,true) & external=$$!; \
+	  $(TESTENV) $(GO) test $(TESTFLAGS) $(WAITING) ./...; status=$$?; wait $$external && exit $$status
 
 check: lint cross race sim ## run all checks required for a change (about 30 minutes)
 	$(MAKE) test TAGS=gate
@@ -57,6 +61,8 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 	$(GO) vet -tags gate,faults ./...
 	GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
 	$(GO) tool staticcheck -tags gate,faults ./...
+	$(GO) -C jepsen/external vet -tags gate,patroni ./...
+	staticcheck=$$($(GO) tool -n staticcheck) && cd jepsen/external && $$staticcheck -tags gate,patroni ./...
 	$(GO) test -count=1 ./cmd/internal/lint
 
 # Without optimization, which takes half of the time and finds no errors.
@@ -87,16 +93,20 @@ bench: build ## benchmark against etcd (about 15 minutes)
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	CGO_ENABLED=0 $(GO) build -trimpath -tags faults -o bin/holdfast-faults ./cmd/holdfast
 
+patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
+	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./patroni $(TESTARGS)
+
 # Modules of their own: nothing of etcd enters Holdfast's go.mod.
 etcd35 etcd36: ## build etcd 3.5 or 3.6 from source, for holdfast-bench
 	@mkdir -p bin
-	cd jepsen/versus/$@ && CGO_ENABLED=0 $(GO) build -trimpath -o ../../../bin/$@ .
+	cd jepsen/external/$@ && CGO_ENABLED=0 $(GO) build -trimpath -o ../../../bin/$@ .
 
 release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check
 	bin/holdfast-sim sweep --preset release --resume bin/release-$$(git rev-parse --short HEAD).ledger
 	bin/holdfast-jepsen all
-	bin/holdfast-jepsen patroni --secured
+	$(MAKE) patroni
+	$(MAKE) patroni TESTARGS=-secured
 	bin/holdfast-bench floors
 	bin/holdfast-bench returning
 	bin/holdfast-bench steady

@@ -19,15 +19,14 @@ import (
 	"holdfast/jepsen/diskfault"
 	"holdfast/jepsen/hostile"
 	"holdfast/jepsen/limits"
-	"holdfast/jepsen/patroni"
 	"holdfast/jepsen/powercut"
 	"holdfast/jepsen/soak"
 )
 
-// linuxCommands returns the commands that break disks, measure the resources of processes, or need Debian's packages.
+// linuxCommands returns the commands that break disks or measure the resources of processes.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
-		powercutCommand(), diskFaultsCommand(), hostileCommand(), limitsCommand(), soakCommand(), patroniCommand(),
+		powercutCommand(), diskFaultsCommand(), hostileCommand(), limitsCommand(), soakCommand(),
 	}
 }
 
@@ -253,31 +252,6 @@ lost, or the members' histories diverge. See docs/testing.md.`,
 				err = errors.Join(err, writeTable(name, rep.WritePicture))
 			}
 			return errors.Join(err, rep.Err())
-		},
-	}.Command()
-}
-
-func patroniCommand() *cli.Command {
-	return experiment.Experiment{
-		Name:  "patroni",
-		Usage: "kill members while Patroni uses them, and check that its primary is not demoted",
-		Description: `Starts three members and three PostgreSQL servers managed by Patroni, which uses the v2 API
-and its default timeouts. Repeatedly restarts one member just as the next is killed. Prints
-the log of each Patroni instance.
-Requires the Debian packages patroni and postgresql.`,
-		Flags: []cli.Flag{
-			program.Int("returns", 3, 1, patroni.MaxReturns, "`NUMBER` of member restarts"),
-			program.Duration("away", 75*time.Second, time.Second, patroni.MaxAway, "`DURATION` for which each member stays down"),
-			&cli.BoolFlag{Name: "secured", Usage: "use TLS for all connections, and a user that can write only Patroni's keys", Local: true},
-		},
-		Do: func(ctx context.Context, r *experiment.Run) error {
-			report, err := patroni.Run(ctx, patroni.Config{
-				Program: r.Program, Dir: r.Dir, Returns: r.Int("returns"), Away: r.Duration("away"), Secured: r.Bool("secured"), Progress: r.Progress,
-			})
-			if report == nil {
-				return err
-			}
-			return errors.Join(err, report.Write(r.Out), report.Err())
 		},
 	}.Command()
 }

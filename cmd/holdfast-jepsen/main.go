@@ -28,7 +28,7 @@ func allCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "all",
 		Usage:       "run all other commands with their default settings (about three hours)",
-		Description: "Continues after a failure and lists the failed commands at the end. Requires root and the\npackages that the patroni command needs.",
+		Description: "Continues after a failure and lists the failed commands at the end. Requires root.",
 		Action: func(ctx context.Context, cmd *cli.Command) (all error) {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
 				return err

@@ -37,7 +37,6 @@ func TestCalledWrongly(t *testing.T) {
 		{[]string{"mistakes", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any scenario"},
 		{[]string{"backups", "--keys", "1"}, program.ExitUsage, "must be between 400"},
 		{[]string{"limits", "--only", "none"}, program.ExitUsage, `"none" is not one of replays, silent, descriptors`},
-		{[]string{"patroni", "--returns", "0"}, program.ExitUsage, "must be between 1"},
 		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {
 		var out, errs bytes.Buffer

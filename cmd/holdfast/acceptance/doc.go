@@ -1,9 +1,8 @@
-// Package acceptance tests a running store with existing etcd clients: etcdctl with
-// ETCDCTL_API=2, and go.etcd.io/etcd/client/v2. The holdfast command line runs through
-// the same scripts. Each test runs against the real etcd first, which shows that the
-// test is right, and then against Holdfast.
+// Package acceptance tests running Holdfast processes from the outside.
 //
-// Consul's Go client makes all calls that Holdfast supports.
+// The scripts in testdata run with both etcdctl (ETCDCTL_API=2) and the holdfast command. Each
+// script first runs against a real etcd, which shows that the script is correct, and then against
+// Holdfast. Tests with other projects' Go clients are in the module jepsen/external.
 //
 // TestDocs runs the shell examples of the README and the guides.
 //

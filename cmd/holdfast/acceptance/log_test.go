@@ -3,11 +3,13 @@
 package acceptance_test
 
 import (
+	"net/http"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/process"
@@ -41,11 +43,24 @@ func TestNormalOperationWithoutWarnings(t *testing.T) {
 		require.NoError(t, m.WaitReady(t.Context()))
 	}
 	members = append(members, c.Members...)
-	first := startNode(t, program, t.TempDir(), "a", "--server", "--bootstrap")
-	for name, args := range map[string][]string{"idle": {"--server"}, "second": {"--server", "--join", first.peer}, "client": {"--client", "--join", first.peer}} {
-		members = append(members, startNode(t, program, t.TempDir(), name, args...).Member)
+	start := func(name string, flags ...string) *process.Member {
+		m, err := process.New(program, t.TempDir(), name)
+		require.NoError(t, err)
+		m.Extra = flags
+		require.NoError(t, m.Start())
+		t.Cleanup(func() { assert.NoError(t, m.Kill()) })
+		require.Eventually(t, func() bool {
+			_, status, _ := process.Fetch(t.Context(), m.ClientURL+"/v1/agent/self")
+			return status == http.StatusOK
+		}, 2*timeout, 10*time.Millisecond)
+		members = append(members, m)
+		return m
 	}
-	for _, m := range append(members, first.Member) {
+	first := strings.TrimPrefix(start("a", "--server", "--bootstrap").PeerURL, "http://")
+	start("idle", "--server")
+	start("second", "--server", "--join", first)
+	start("client", "--client", "--join", first)
+	for _, m := range members {
 		require.NotEmpty(t, logged(t, m, "[INFO]"))
 		require.Empty(t, logged(t, m, "[WARN]", "[ERROR]"), m.Name)
 	}

@@ -24,15 +24,15 @@ import (
 // timeout limits how long a test waits for a condition.
 const timeout = 10 * time.Second
 
-// eachServer runs a test against a new single member of etcd and of Holdfast. binDir has the
+// eachServer runs a test against a new cluster of etcd and of Holdfast. binDir has the
 // holdfast program.
-func eachServer(t *testing.T, test func(t *testing.T, endpoint, binDir string)) {
+func eachServer(t *testing.T, members int, test func(t *testing.T, endpoint, binDir string)) {
 	binDir := t.TempDir()
 	holdfast, err := process.BuildHoldfast(binDir)
 	require.NoError(t, err)
 	for _, program := range []process.Program{process.TestEtcd(t), holdfast} {
 		t.Run("on "+program.Title, func(t *testing.T) {
-			member := process.TestCluster(t, program, 1).Members[0]
+			member := process.TestCluster(t, program, members).Members[0]
 			test(t, member.ClientURL, binDir)
 		})
 	}
@@ -43,7 +43,30 @@ func eachServer(t *testing.T, test func(t *testing.T, endpoint, binDir string)) 
 func TestScripts(t *testing.T) {
 	_, err := exec.LookPath("etcdctl")
 	require.NoError(t, err, "etcdctl: not found in PATH; install it with: apt-get install etcd-client")
-	eachServer(t, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata", endpoint, binDir) })
+	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata", endpoint, binDir) })
+}
+
+// TestAccessCommands runs the commands for users, roles and authentication. They concern the whole store, so each
+// client has it for itself.
+func TestAccessCommands(t *testing.T) {
+	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata/access", endpoint, binDir) })
+}
+
+// TestMemberCommands needs three members, because a single etcd loses its quorum when a member is added.
+func TestMemberCommands(t *testing.T) {
+	eachServer(t, 3, func(t *testing.T, endpoint, binDir string) {
+		// etcd rejects new members until all members have been connected for five seconds.
+		var added []byte
+		require.Eventually(t, func() bool {
+			var err error
+			added, err = exec.Command(filepath.Join(binDir, "holdfast"), "--endpoints", endpoint, "member", "add", "probe", "http://probe:19999").Output()
+			return err == nil
+		}, 3*timeout, 100*time.Millisecond)
+		id := regexp.MustCompile(`with ID (\w+)`).FindStringSubmatch(string(added))
+		require.Len(t, id, 2, string(added))
+		require.NoError(t, process.Command(t.Context(), filepath.Join(binDir, "holdfast"), "", "", "--endpoints", endpoint, "member", "remove", id[1]))
+		runScripts(t, "testdata/members", endpoint, binDir)
+	})
 }
 
 func runScripts(t *testing.T, dir, endpoint, binDir string) {

@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"net/http"
@@ -19,7 +17,7 @@ import (
 func TestAntflyClient(t *testing.T) {
 	dir, backups := t.TempDir(), t.TempDir()
 	ctx, location := t.Context(), "file://"+backups+"/2026-05-04"
-	m, err := process.StartSingle(ctx, process.TestProgram(t), dir, "--backup-dirs", backups)
+	m, err := process.StartSingle(ctx, holdfast, dir, "--backup-dirs", backups)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, m.Stop()) })
 	transport := &http.Transport{}

@@ -14,12 +14,6 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// Limits for a run.
-const (
-	MaxReturns = 1000
-	MaxAway    = time.Hour
-)
-
 const (
 	members = 3
 	// startTime limits the start of the stores, setUpTime that of three PostgreSQL, two of which

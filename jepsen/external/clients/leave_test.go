@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"encoding/json"
@@ -15,14 +13,12 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen/process"
 )
 
 // TestLeaveUnderLoad lets each of four servers leave and come back, while a client writes through a client
 // agent. No write fails, and none is lost.
 func TestLeaveUnderLoad(t *testing.T) {
-	program, dir := process.TestProgram(t), t.TempDir()
+	program, dir := holdfast, t.TempDir()
 	first := startNode(t, program, dir, "a", "--server", "--bootstrap")
 	servers := []*consulNode{first}
 	for _, name := range []string{"b", "c", "d"} {

@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"context"
@@ -12,15 +10,9 @@ import (
 	"go.etcd.io/etcd/client/v2"
 )
 
-// TestAccessCommands runs the commands for users, roles and authentication. They concern the whole store, so each
-// client has it for itself.
-func TestAccessCommands(t *testing.T) {
-	eachServer(t, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata/access", endpoint, binDir) })
-}
-
 // TestClientV2Access makes every call of AuthAPI, AuthUserAPI and AuthRoleAPI.
 func TestClientV2Access(t *testing.T) {
-	eachServer(t, func(t *testing.T, endpoint, _ string) {
+	eachServer(t, 1, func(t *testing.T, endpoint string) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		as := func(name, password string) client.Client {

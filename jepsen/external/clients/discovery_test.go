@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"context"
@@ -16,7 +14,7 @@ import (
 
 // Members of both programs find each other through a service of either.
 func TestDiscovery(t *testing.T) {
-	programs := []process.Program{process.TestEtcd(t), process.TestProgram(t)}
+	programs := []process.Program{process.TestEtcd(t), holdfast}
 	for _, service := range programs {
 		for _, program := range programs {
 			t.Run(fmt.Sprintf("%s through %s", program.Title, service.Title), func(t *testing.T) {

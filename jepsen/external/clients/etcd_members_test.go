@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"context"
@@ -10,23 +8,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/client/v2"
-
-	"holdfast/jepsen/process"
 )
 
-// The members of a cluster of three are changed with etcd's Go client, and with the scripts in
-// testdata/members. A single etcd has no quorum once a member is added.
+// TestMemberChanges needs three members, because a single etcd loses its quorum when a member is added.
 func TestMemberChanges(t *testing.T) {
-	binDir := t.TempDir()
-	holdfast, err := process.BuildHoldfast(binDir)
-	require.NoError(t, err)
-	for _, program := range []process.Program{process.TestEtcd(t), holdfast} {
-		t.Run("on "+program.Title, func(t *testing.T) {
-			endpoint := process.TestCluster(t, program, 3).Members[0].ClientURL
-			changeWithGoClient(t, endpoint)
-			runScripts(t, "testdata/members", endpoint, binDir)
-		})
-	}
+	eachServer(t, 3, changeWithGoClient)
 }
 
 func changeWithGoClient(t *testing.T, endpoint string) {

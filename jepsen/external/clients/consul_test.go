@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"context"
@@ -40,7 +38,7 @@ const consulTime = 20 * time.Second
 
 // TestConsulClient makes every call of Consul's Go client that Holdfast supports.
 func TestConsulClient(t *testing.T) {
-	program, dir := process.TestProgram(t), t.TempDir()
+	program, dir := holdfast, t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")
 	b, c := startNode(t, program, dir, "b", "--server"), startNode(t, program, dir, "c", "--server")
 

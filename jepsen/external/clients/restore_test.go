@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"encoding/json"
@@ -16,14 +14,13 @@ import (
 	etcdclient "go.etcd.io/etcd/client/v2"
 
 	"holdfast/jepsen/process"
-	"holdfast/node/backup"
 )
 
 // TestRestoreAcrossLeaders kills the leader while a follower restores a table. The restore goes on with the
 // next leader, and readers see the old table or the new one.
 func TestRestoreAcrossLeaders(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
-	cluster := process.TestCluster(t, process.TestProgram(t), 3, "--backup-dirs", dir, "--election-timeout", "2000") // the roles must stay on a busy machine
+	cluster := process.TestCluster(t, holdfast, 3, "--backup-dirs", dir, "--election-timeout", "2000") // the roles must stay on a busy machine
 	follower, err := cluster.Follower(ctx)
 	require.NoError(t, err)
 	transport := &http.Transport{}
@@ -47,12 +44,12 @@ func TestRestoreAcrossLeaders(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	_, err = c.ClusterRestore(ctx, "b", "file://"+dir, nil, backup.Overwrite)
+	_, err = c.ClusterRestore(ctx, "b", "file://"+dir, nil, "overwrite")
 	require.NoError(t, err)
 	leader, err := cluster.Leader(ctx)
 	require.NoError(t, err)
 	require.NoError(t, leader.Kill())
-	var p backup.RestoreProgress
+	var p struct{ Status, Error string }
 	require.Eventually(t, func() bool {
 		if found, err := keys.Get(ctx, "/table", nil); err == nil {
 			assert.Contains(t, []int{count / 2, count}, len(found.Node.Nodes))
@@ -62,9 +59,9 @@ func TestRestoreAcrossLeaders(t *testing.T) {
 			return false
 		}
 		defer resp.Body.Close()
-		return json.NewDecoder(resp.Body).Decode(&p) == nil && p.Status != backup.Running
+		return json.NewDecoder(resp.Body).Decode(&p) == nil && p.Status != "running"
 	}, time.Minute, 20*time.Millisecond)
-	assert.Equal(t, backup.Completed, p.Status, "%+v", p)
+	assert.Equal(t, "completed", p.Status, "%+v", p)
 	found, err := keys.Get(ctx, "/table", &etcdclient.GetOptions{Quorum: true})
 	require.NoError(t, err)
 	assert.Len(t, found.Node.Nodes, count)

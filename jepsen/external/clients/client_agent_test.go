@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"bufio"
@@ -13,14 +11,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen/process"
 )
 
 // TestClientAgent kills one server after the other. The clients of a client agent read and watch as if
 // nothing had happened: no event is missing, and none comes twice.
 func TestClientAgent(t *testing.T) {
-	program, dir := process.TestProgram(t), t.TempDir()
+	program, dir := holdfast, t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")
 	servers := []*consulNode{a}
 	for _, name := range []string{"b", "c"} {

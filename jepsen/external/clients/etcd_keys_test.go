@@ -1,6 +1,4 @@
-//go:build gate
-
-package acceptance_test
+package clients
 
 import (
 	"context"
@@ -15,7 +13,7 @@ import (
 
 // TestClientV2 uses etcd's own Go client for every operation on keys.
 func TestClientV2(t *testing.T) {
-	eachServer(t, func(t *testing.T, endpoint, _ string) {
+	eachServer(t, 1, func(t *testing.T, endpoint string) {
 		c, err := client.New(client.Config{Endpoints: []string{endpoint}, HeaderTimeoutPerRequest: timeout})
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

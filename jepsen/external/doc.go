@@ -1,0 +1,7 @@
+// Package external is the root of a separate module that tests Holdfast with other projects'
+// software, so that their dependencies stay out of Holdfast's go.mod.
+//
+// Package clients runs the Go clients of etcd, Consul and Antfly, and package patroni runs a
+// PostgreSQL cluster. The directories etcd35 and etcd36 build etcd for benchmarks. Each is a module
+// too, because one module cannot require two versions of etcd.
+package external

@@ -1,0 +1,44 @@
+//go:build linux && patroni
+
+package patroni
+
+import (
+	"flag"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/jepsen/process"
+)
+
+var (
+	bin     = flag.String("bin", "", "absolute path of the store's executable (default: build holdfast)")
+	returns = flag.Int("returns", 3, "number of member restarts")
+	away    = flag.Duration("away", 75*time.Second, "how long each member stays down")
+	secured = flag.Bool("secured", false, "use TLS for all connections, and a user that can write only Patroni's keys")
+)
+
+// TestPrimarySurvives restarts one member just as the next is killed, and checks that Patroni keeps its primary.
+func TestPrimarySurvives(t *testing.T) {
+	require.Positive(t, *returns, "-returns")
+	require.GreaterOrEqual(t, *away, time.Second, "-away")
+	t.Chdir("../../..") // the daemon is built in its own module
+	if *bin == "" {
+		*bin = process.TestProgram(t).Path
+	}
+	program, err := process.FromPath(*bin)
+	require.NoError(t, err)
+	// PostgreSQL's account cannot reach t.TempDir.
+	dir, err := os.MkdirTemp("", "holdfast-patroni-")
+	require.NoError(t, err)
+	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
+	report, err := Run(t.Context(), Config{Program: program, Dir: dir, Returns: *returns, Away: *away, Secured: *secured, Progress: t.Output()})
+	if report != nil {
+		require.NoError(t, report.Write(t.Output()))
+	}
+	require.NoError(t, err)
+	require.NoError(t, report.Err())
+	require.NoError(t, os.RemoveAll(dir))
+}
