@@ -5,18 +5,10 @@ import (
 	"path"
 	"strings"
 
-	"github.com/tetratelabs/wazero/experimental/sys"
-
 	"holdfast/sim/disk"
-	"holdfast/sim/patch"
-)
 
-// noSpace makes a guest see disk.NoSpace as ENOSPC, so that code which tells a full disk from a broken one runs as in production.
-var noSpace = []patch.Edit{{
-	Module: patch.GOROOT, File: "syscall/tables_wasip1.go",
-	Old: "	case EAGAIN:\n",
-	New: "	case ERANGE:\n		return ENOSPC\n	case EAGAIN:\n",
-}}
+	"github.com/tetratelabs/wazero/experimental/sys"
+)
 
 // isSegment reports whether a file is a segment of a log. Its name is its first index, in 20 digits.
 func isSegment(file string) bool {

@@ -2,9 +2,11 @@ package sim
 
 import (
 	"strings"
+	"time"
 
 	"holdfast/sim/disk"
 
+	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
@@ -176,4 +178,30 @@ func (m *machine) checkTrigger(op disk.Op, path string) {
 		m.cond.downUntil = m.w.now + a.down
 		m.killAfter(a.calls, a.die)
 	}
+}
+
+// syncMicros returns how long the next fsync of the process lasts, in microseconds.
+func syncMicros(p *process, _ api.Memory, _ []uint64) int32 {
+	p.slept++
+	if p.m.cond.hungUntil > p.local && p.local-p.storing < int64(time.Millisecond) {
+		p.watchHang()
+	}
+	took := (p.m.syncNanos(p.local) + int64(time.Microsecond) - 1) / int64(time.Microsecond)
+	p.step(opSyncTime, uint64(took), 0, 0, nil)
+	return int32(took)
+}
+
+// replacedWithin is how long a cluster may keep a leader whose disk hangs while it stores entries. It is some election
+// timeouts long, of the longest that a run draws.
+const replacedWithin = 3 * time.Second
+
+// watchHang looks, after a while, whether another member leads instead of this one, whose disk hangs. Other faults may
+// prevent an election.
+func (p *process) watchHang() {
+	m, w, since, storing := p.m, p.m.w, p.m.w.now, p.storing
+	w.at(since+int64(replacedWithin), func() {
+		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.now && w.onlyHung(m, since) {
+			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.name, replacedWithin)
+		}
+	})
 }

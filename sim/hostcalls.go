@@ -225,3 +225,10 @@ func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
 	}
 	return c
 }
+
+// covered is the host function that an instrumented guest calls. It is not a step, so it does not change when faults strike.
+func (e *Engine) covered(_ context.Context, mod api.Module, stack []uint64) {
+	if block, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1])); ok && !e.world.covered[string(block)] {
+		e.world.covered[string(block)] = true
+	}
+}

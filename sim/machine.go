@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/limits"
 	"holdfast/sim/patch"
@@ -30,9 +31,9 @@ type machine struct {
 	// priorities is the schedule for the goroutines of its processes.
 	priorities Priorities
 	// late reports that goroutines of its processes are sometimes delayed, see late in
-	// build_late.go.
+	// package build.
 	late bool
-	// paysForWork reports that long work of its processes takes time, see working in build_work.go.
+	// paysForWork reports that long work of its processes takes time, see working in package build.
 	paysForWork bool
 	// limits is the value of limits.Variable for its processes; empty: the store's own limits.
 	limits string
@@ -133,13 +134,13 @@ func (p *process) config() wazero.ModuleConfig {
 	// Collections are a tenth of what a run costs, and their number changes nothing that a member promises.
 	c := wazero.NewModuleConfig().WithEnv("GOGC", "400")
 	if p.m.priorities != (Priorities{}) {
-		c = c.WithEnv(priorityVariable, p.m.priorities.variable())
+		c = c.WithEnv(build.PrioritiesEnv, p.m.priorities.variable())
 	}
 	if p.m.late {
 		who := life(p.m.index, p.m.incarnation)
-		c = c.WithEnv(lateVariable, p.m.w.draws.lateness(who))
+		c = c.WithEnv(build.DelayEnv, p.m.w.draws.lateness(who))
 		if text := p.m.w.draws.interrupts(who); text != "" {
-			c = c.WithEnv(interruptVariable, text)
+			c = c.WithEnv(build.InterruptsEnv, text)
 		}
 	}
 	if id := p.m.w.plan.Mutant; id != "" {
@@ -149,7 +150,7 @@ func (p *process) config() wazero.ModuleConfig {
 		c = c.WithEnv(limits.Variable, p.m.limits)
 	}
 	if p.m.paysForWork {
-		c = c.WithEnv(workVariable, p.m.w.draws.workPrices(life(p.m.index, p.m.incarnation)))
+		c = c.WithEnv(build.WorkEnv, p.m.w.draws.workPrices(life(p.m.index, p.m.incarnation)))
 	}
 	return c.WithName("").
 		WithArgs(append([]string{p.m.name}, p.m.args...)...).

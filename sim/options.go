@@ -37,7 +37,7 @@ type Options struct {
 	Seed     uint64
 	Nodes    int           // members, MinNodes to MaxNodes
 	Duration time.Duration // virtual time during which clients work
-	Module   []byte        // the guest, built by BuildGuest
+	Module   []byte        // the guest, built by build.Guest
 	// Before is the guest of an earlier version, for a run in which members are upgraded (see
 	// Plan.Upgrades); nil: none.
 	Before []byte
@@ -47,7 +47,7 @@ type Options struct {
 	Faults    []string
 	// Formation is one of FormationModes, which then decides the number of nodes; empty: the cluster is static.
 	Formation string
-	// Mutant is the ID of the mutant that members run, if Module was built with Build.Mutants; empty: none.
+	// Mutant is the ID of the mutant that members run, if Module was built with build.Options.Mutants; empty: none.
 	Mutant string
 	// Schedule is ScheduleUniform or SchedulePriority; empty: drawn from the seed.
 	Schedule string

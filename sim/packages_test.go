@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/sim/build"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -26,7 +28,7 @@ func imported(t *testing.T, program string, env ...string) []string {
 
 // The guide lists exactly the packages of the daemon that the guest does not import.
 func TestGuideListsUnsimulatedPackages(t *testing.T) {
-	guest := imported(t, GuestPackage, "GOOS=wasip1", "GOARCH=wasm")
+	guest := imported(t, build.GuestPackage, "GOOS=wasip1", "GOARCH=wasm")
 	missing := slices.DeleteFunc(imported(t, "holdfast/cmd/holdfast"), func(p string) bool { return slices.Contains(guest, p) })
 	guide, err := os.ReadFile("../docs/simulator.md")
 	require.NoError(t, err)

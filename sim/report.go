@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"holdfast/jepsen"
+	"holdfast/sim/build"
 )
 
 // Verdict is the result of a run.
@@ -60,7 +61,7 @@ type Report struct {
 	CheckTimeouts int
 	Stats         Stats
 	Probes        map[string]int // how often each of Probes and MixedProbes was reached
-	Covered       Coverage       // the blocks that ran, if the guest is instrumented
+	Covered       build.Coverage // the blocks that ran, if the guest is instrumented
 	VirtualNanos  int64          // virtual time at the end
 	// Operations of the clients, by outcome.
 	OK, Failed, Unknown int

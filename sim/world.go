@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/sim/build"
 )
 
 // applyWatch is called for each log entry that no member had applied before, while a fault lasts.
@@ -72,7 +73,7 @@ type world struct {
 	stopped    bool // it was stopped at the requested step
 	toys       bool // the members are toys of a test
 	counts     Counts
-	covered    Coverage
+	covered    build.Coverage
 	probes     map[string]int // how often each probe was reached
 
 	// leak, if set, is added to the clocks of a machine. It is the planted fault of the determinism
@@ -105,7 +106,7 @@ func (c *Counts) fault(kind string) {
 
 // newWorld creates a world without machines. It uses the engine of the options or makes its own.
 func newWorld(ctx context.Context, o *Options, plan Plan, t *trace) (*world, error) {
-	w := &world{covered: Coverage{}, onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, ctx: ctx, draws: draws(o.Seed), plan: plan, trace: t, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording}
+	w := &world{covered: build.Coverage{}, onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, ctx: ctx, draws: draws(o.Seed), plan: plan, trace: t, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording}
 	w.engine, w.owned = o.Engine, o.Engine == nil
 	if w.owned {
 		var err error

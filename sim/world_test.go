@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/sim/build"
 	"holdfast/sim/disk"
 
 	"github.com/stretchr/testify/assert"
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 		defer os.RemoveAll(dir)
 		cacheDir = filepath.Join(dir, "cache")
 		path := filepath.Join(dir, "toy.wasm")
-		err = BuildGuest(context.Background(), Build{Package: "holdfast/sim/internal/toy", Out: path})
+		err = build.Guest(context.Background(), build.Options{Package: "holdfast/sim/internal/toy", Out: path})
 		if err == nil {
 			toy, err = os.ReadFile(path)
 		}

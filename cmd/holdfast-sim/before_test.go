@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
@@ -58,35 +57,4 @@ func TestReplayOfMixedVersions(t *testing.T) {
 	}
 	code, _, stderr := call(t, "replay", "--module", module, "--before", module, "--other-module", "--cache", cache, "--quiet", mixed)
 	assert.Equal(t, 12, code, stderr)
-}
-
-// A worker keeps both of its modules. Another earlier version needs another worker.
-func TestWorkersOfMixedVersions(t *testing.T) {
-	t.Setenv(asCommand, "1")
-	ws := &workers{}
-	defer ws.close()
-	s := scenario{seed: 1, nodes: 3, duration: 8 * time.Second, module: noGuest(t), before: otherGuest(t), cache: t.TempDir(), wall: time.Minute}
-	var pids []int
-	for _, before := range []string{s.before, s.before, ""} {
-		s.before = before
-		o := ws.play(t.Context(), s)
-		require.NoError(t, o.err)
-		assert.Equal(t, 12, o.code)
-		assert.Equal(t, before != "", o.report.Before != "")
-		assert.Equal(t, before != "", strings.Contains(string(o.log), `"before":"`))
-		require.Len(t, ws.idle, 1)
-		pids = append(pids, ws.idle[0].cmd.Process.Pid)
-	}
-	assert.Equal(t, pids[0], pids[1])
-	assert.NotEqual(t, pids[1], pids[2])
-}
-
-// The command that a sweep of mixed versions prints repeats the run.
-func TestReplayCommandOfMixedVersions(t *testing.T) {
-	s := scenario{module: defaultModule}
-	assert.Equal(t, "holdfast-sim replay a.log", replayCommand("a.log", s))
-	s.module, s.before = "m.wasm", "b.wasm"
-	assert.Equal(t, "holdfast-sim replay --module m.wasm --before b.wasm a.log", replayCommand("a.log", s))
-	s.decisions = "a.log"
-	assert.Equal(t, []string{"--module", "m.wasm", "--other-module", "--before", "b.wasm", "a.log"}, s.args())
 }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
+	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
 )
@@ -25,18 +26,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		}
 		c.Action = func(ctx context.Context, c *cli.Command) (err error) {
 			code, err = act(ctx, c, stdout, stderr)
-			if errors.As(err, new(usageError)) || errors.Is(err, sim.ErrOptions) || errors.Is(err, sim.ErrDecisions) {
+			if errors.As(err, new(sweep.UsageError)) || errors.Is(err, sim.ErrOptions) || errors.Is(err, sim.ErrDecisions) {
 				return program.Usage(c, "%v", err)
 			}
 			return err
 		}
 		return c
 	}
-	worker := sub("worker", "read command lines from standard input, one JSON value per line, and run them", work)
+	worker := sub("worker", "read scenarios from standard input, one JSON value per line, and run them", work)
 	worker.Hidden = true // used by sweep, mutants and bench
 	replay := sub("replay", "replay a decision log, which may have been edited", replayLog, replayFlags(), moduleFlags(), beforeFlags(), outputFlags())
 	shrunk := sub("shrink", "reduce the decision log of a failed run to a minimal reproduction", shrinkLog, replayFlags(), shrinkFlags(), moduleFlags(), beforeFlags())
-	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", proveShrinking, shrunkFlags(), moduleFlags())
+	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", verifyShrinking, shrunkFlags(), moduleFlags())
 	replay.ArgsUsage, shrunk.ArgsUsage, prove.ArgsUsage = "FILE", "FILE", "DIRECTORY"
 	report := sub("report", "replay a decision log and write a text summary and an HTML report", reportLog, reportFlags(), replayFlags(), moduleFlags(), beforeFlags())
 	report.ArgsUsage = "FILE"
@@ -50,7 +51,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		Commands: []*cli.Command{
 			sub("run", "run one seed; the verdict is reported in the last line and the exit status", runOnce,
 				seedFlags(), scenarioFlags(3, defaultDuration), moduleFlags(), beforeFlags(), outputFlags()),
-			sub("smoke", "run one seed twice and check that the runs are identical", runTwice,
+			sub("smoke", "run one seed twice and check that the runs are identical", runOnce,
 				seedFlags(), scenarioFlags(3, defaultDuration), moduleFlags(), beforeFlags(), quietFlags()),
 			sub("sweep", "run many seeds in parallel and print a summary", sweepSeeds,
 				manyFlags(), sweepFlags(), scenarioFlags(0, sweepDuration), moduleFlags(), beforeFlags()),
@@ -60,9 +61,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			prove,
 			report,
 			diff,
-			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch", proveDeterminism,
+			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch", checkDeterminism,
 				manyFlags(), scenarioFlags(0, determinismDuration), moduleFlags(), beforeFlags()),
-			sub("mutants", "build the guest with each mutant (an injected bug) and check that the simulator detects it", huntMutants,
+			sub("mutants", "build the guest with each mutant (an injected bug) and check that the simulator detects it", testMutants,
 				mutantFlags(), scenarioFlags(0, mutantDuration), moduleFlags()),
 			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure, moduleFlags(), benchFlags()),
 			worker,
@@ -82,7 +83,7 @@ func create(name string) (io.Writer, func() error, error) {
 	}
 	f, err := os.Create(name)
 	if err != nil {
-		return nil, nil, usagef("output file: %w; specify a writable file", err)
+		return nil, nil, sweep.Usagef("output file: %w; specify a writable file", err)
 	}
 	return f, f.Close, nil
 }

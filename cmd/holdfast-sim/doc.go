@@ -33,6 +33,6 @@
 // mutant is not caught, or if a seed that was used for one fails without it. Bench exits with 1 if
 // the simulator is too slow.
 //
-// This package only has flags, processes and totals. Package sim defines runs, and package jepsen
-// checks them.
+// This package only parses flags. Package sim defines runs, package sim/sweep runs many of them, and
+// package jepsen checks them.
 package main

@@ -8,14 +8,16 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
+	"holdfast/sim/build"
 	"holdfast/sim/mutant"
+	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
 )
 
 func guestFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "out", Value: defaultModule, Usage: "write the module to `FILE`"},
+		&cli.StringFlag{Name: "out", Value: sweep.DefaultModule, Usage: "write the module to `FILE`"},
 		&cli.StringFlag{Name: "overlay", Usage: "overlay `FILE` for go build, to inject a bug into Holdfast's source"},
 		&cli.StringFlag{Name: "modfile", Usage: "alternate go.mod `FILE`, to inject a bug into a dependency"},
 		&cli.BoolFlag{Name: "mutants", Usage: "include all mutants, so that a run can select one with --mutant"},
@@ -25,8 +27,8 @@ func guestFlags() []cli.Flag {
 }
 
 func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
-	b := sim.Build{
-		Package: sim.GuestPackage, Out: c.String("out"), Overlay: c.String("overlay"), Modfile: c.String("modfile"),
+	b := build.Options{
+		Package: build.GuestPackage, Out: c.String("out"), Overlay: c.String("overlay"), Modfile: c.String("modfile"),
 		PlainScheduler: c.Bool("plain-scheduler"),
 	}
 	if _, err := program.Arguments(c, 0, 0); err != nil {
@@ -36,9 +38,9 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, 
 		b.Mutants = mutant.Edits(mutant.All())
 	}
 	if c.IsSet("cover") {
-		b.Coverage = sim.Coverage{}
+		b.Coverage = build.Coverage{}
 	}
-	err := sim.BuildGuest(ctx, b)
+	err := build.Guest(ctx, b)
 	if err == nil && b.Coverage != nil {
 		err = b.Coverage.WriteFile(c.String("cover"))
 	}

@@ -5,9 +5,13 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/sim"
+	"holdfast/sim/sweep"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -109,7 +113,36 @@ func TestModuleThatIsNoGuest(t *testing.T) {
 // The help lists all values of the flags.
 func TestHelpListsNames(t *testing.T) {
 	_, stdout, _ := call(t, "run", "--help")
-	for _, name := range []string{"register", "power-cut", "clock-step", none} {
+	for _, name := range []string{"register", "power-cut", "clock-step", sweep.None} {
 		assert.Contains(t, stdout, name)
 	}
+}
+
+// otherGuest writes another module than noGuest.
+func otherGuest(t *testing.T) string {
+	t.Helper()
+	name := filepath.Join(t.TempDir(), "other.wasm")
+	require.NoError(t, os.WriteFile(name, []byte("\x00asm\x01\x00\x00\x00\x00\x03\x01x\x00"), 0o600))
+	return name
+}
+
+// writeRun writes the decision log of a failed run with the faults of a seed. It returns its name
+// and the log.
+func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
+	t.Helper()
+	bytesOf, err := os.ReadFile(module)
+	require.NoError(t, err)
+	o := sim.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}
+	d := &sim.Decisions{Seed: o.Seed, Module: sim.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
+	d.Faults = sim.Schedule(o, &d.Plan)
+	var b bytes.Buffer
+	require.NoError(t, d.Write(&b))
+	name := filepath.Join(t.TempDir(), "M00.log")
+	require.NoError(t, os.WriteFile(name, b.Bytes(), 0o600))
+	return name, d
+}
+
+func lastLine(text string) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return lines[len(lines)-1]
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/sim/sweep"
+
 	"github.com/urfave/cli/v3"
 )
 
@@ -25,7 +27,7 @@ var presets = []preset{
 		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 	}},
 	{"corpus", "600 candidate seeds for the corpus command", map[string]string{
-		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger", "formation": none,
+		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger", "formation": sweep.None,
 	}},
 }
 
@@ -59,5 +61,5 @@ func applyPreset(c *cli.Command) error {
 		}
 		return nil
 	}
-	return usagef("preset: unknown value %q; valid values: %s", name, strings.Join(known, " "))
+	return sweep.Usagef("preset: unknown value %q; valid values: %s", name, strings.Join(known, " "))
 }

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"os"
 
 	"holdfast/sim"
+	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
 )
@@ -16,17 +17,14 @@ func replayFlags() []cli.Flag {
 }
 
 func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
-	d, err := readLog(c)
+	s, o, err := readReplay(c)
 	if err != nil {
 		return 0, err
 	}
-	s, o, err := replayed(c, d)
-	if err != nil {
-		return 0, err
-	}
+	d := o.Decisions
 	same := sim.ModuleHash(o.Module) == d.Module && (!d.Mixed() || sim.ModuleHash(o.Before) == d.Before)
 	if d.Untouched {
-		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n", orUnknown(d.Commit), d.Hash, d.Verdict)
+		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n", cmp.Or(d.Commit, "unknown"), d.Hash, d.Verdict)
 	} else {
 		fmt.Fprintln(stdout, "log edited since it was recorded: this run may differ from the original")
 	}
@@ -34,63 +32,48 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
 		return 0, err
 	}
-	compareHashes(stdout, d, rep, same && c.Uint64("until-step") == 0 && whole(rep))
+	compareHashes(stdout, d, rep, same && c.Uint64("until-step") == 0 && sweep.Complete(rep))
 	fmt.Fprintln(stdout, rep.Line())
 	return rep.Verdict.ExitCode(), nil
 }
 
-// replayed reads the flags of a command that plays a log. It uses the log's module unless another
-// one is requested.
-func replayed(c *cli.Command, d *sim.Decisions) (scenario, sim.Options, error) {
-	s := scenario{seed: d.Seed, nodes: d.Plan.Nodes, module: c.String("module"), before: c.String("before"), cache: c.String("cache"), wall: c.Duration("wall")}
-	if s.wall <= 0 {
-		return s, sim.Options{}, usagef("wall: invalid value %v; must be greater than zero", s.wall)
+// readReplay reads the arguments of a command that replays one decision log.
+func readReplay(c *cli.Command) (s sweep.Scenario, o sim.Options, err error) {
+	switch n := c.Args().Len(); {
+	case n == 0:
+		return s, o, sweep.Usagef("log: missing argument; specify a file written by run --log")
+	case n > 1:
+		return s, o, sweep.Usagef("unexpected argument %q; %s takes a single FILE", c.Args().Get(1), c.Name)
 	}
-	o, err := s.options()
+	if s, err = readModules(c); err == nil {
+		o, err = loadReplay(&s, c.Args().First(), c.Bool("other-module"))
+	}
+	return s, o, err
+}
+
+// loadReplay returns the options that replay a decision log with the modules of s. Unless anyModule is set, they must be the
+// modules with which the log was recorded.
+func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, error) {
+	d, err := sweep.ReadLog(file)
 	if err != nil {
-		return s, o, err
+		return sim.Options{}, err
 	}
+	s.Seed, s.Nodes = d.Seed, d.Plan.Nodes
+	o, err := s.Options()
 	o.Decisions = d
-	return s, o, sameModules(c, d, &o)
-}
-
-func readLog(c *cli.Command) (*sim.Decisions, error) {
-	switch c.Args().Len() {
-	case 0:
-		return nil, usagef("log: missing argument; specify a file written by run --log")
-	case 1:
-	default:
-		return nil, usagef("unexpected argument %q; %s takes a single FILE", c.Args().Get(1), c.Name)
+	switch {
+	case err != nil:
+	case !anyModule && sim.ModuleHash(o.Module) != d.Module:
+		err = sweep.Usagef("module: %s has hash %s, but %s was recorded with %s; specify the matching module with --module, or use --other-module to replay anyway",
+			s.Module, sim.ModuleHash(o.Module), file, d.Module)
+	case !d.Mixed():
+	case o.Before == nil:
+		err = sweep.Usagef("before: the log includes members of an earlier version (module %s); specify that module with --before", cmp.Or(d.Before, "unknown"))
+	case !anyModule && sim.ModuleHash(o.Before) != d.Before:
+		err = sweep.Usagef("before: %s has hash %s, but the log was recorded with %s; specify the matching module, or use --other-module to replay anyway",
+			s.Before, sim.ModuleHash(o.Before), cmp.Or(d.Before, "unknown"))
 	}
-	return openLog(c.Args().First())
-}
-
-func openLog(name string) (*sim.Decisions, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, usagef("log: %w; specify a file written by run --log", err)
-	}
-	defer f.Close()
-	d, err := sim.ReadDecisions(f)
-	if err != nil {
-		return nil, usagef("log: %s: %w", f.Name(), err)
-	}
-	return d, nil
-}
-
-// sameModules returns an error if the modules are not those of the log, unless that was requested.
-func sameModules(c *cli.Command, d *sim.Decisions, o *sim.Options) error {
-	if hash := sim.ModuleHash(o.Module); hash != d.Module && !c.Bool("other-module") {
-		return usagef("module: %s has hash %s, but the log was recorded with %s; specify the matching module with --module, or use --other-module to replay anyway",
-			c.String("module"), hash, d.Module)
-	}
-	return sameBefore(c, d, o.Before)
-}
-
-// whole reports whether a run was complete. It also is if checkers did not end in time, because
-// they do not change its hash.
-func whole(rep *sim.Report) bool {
-	return rep.Verdict != sim.VerdictTimeout || rep.Fired == sim.FiredLimit
+	return o, err
 }
 
 // compareHashes prints whether this was the recorded run. That is unknown for an edited log,
@@ -104,11 +87,4 @@ func compareHashes(w io.Writer, d *sim.Decisions, rep *sim.Report, comparable bo
 	default:
 		fmt.Fprintf(w, "hash: does not match the recorded 0x%016x\n", d.Hash)
 	}
-}
-
-func orUnknown(text string) string {
-	if text == "" {
-		return "unknown"
-	}
-	return text
 }

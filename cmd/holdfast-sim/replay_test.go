@@ -66,18 +66,6 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 	assert.Equal(t, before, after)
 }
 
-// Hashes are compared for all complete runs, even if a checker was late.
-func TestWhole(t *testing.T) {
-	for want, reps := range map[bool][]sim.Report{
-		true:  {{Verdict: sim.VerdictOK}, {Verdict: sim.VerdictSafety}, {Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit}},
-		false: {{Verdict: sim.VerdictTimeout}},
-	} {
-		for _, rep := range reps {
-			assert.Equal(t, want, whole(&rep), "%+v", rep)
-		}
-	}
-}
-
 // Flags may follow the file. The output describes the log and says whether this is the recorded
 // run.
 func TestReplayTellsWhatTheLogIs(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holdfast/cmd/internal/program"
 	"holdfast/sim"
 	"holdfast/sim/report"
+	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
 )
@@ -29,11 +29,7 @@ func reportFlags() []cli.Flag {
 
 // reportLog plays a decision log and writes the report of the run.
 func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
-	d, err := readLog(c)
-	if err != nil {
-		return 0, err
-	}
-	s, o, err := replayed(c, d)
+	s, o, err := readReplay(c)
 	if err != nil {
 		return 0, err
 	}
@@ -42,9 +38,9 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, e
 		page = strings.TrimSuffix(c.Args().First(), filepath.Ext(c.Args().First())) + ".html"
 	}
 	if page == c.Args().First() {
-		return 0, usagef("out: %s would overwrite the log; specify a different file", page)
+		return 0, sweep.Usagef("out: %s would overwrite the log; specify a different file", page)
 	}
-	o.Recording, o.Commit = &sim.Recording{}, program.Revision()
+	o.Recording = &sim.Recording{}
 	rep, err := recorded(ctx, c, o)
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
 		return 0, err
@@ -69,7 +65,7 @@ func recorded(ctx context.Context, c *cli.Command, o sim.Options) (*sim.Report, 
 		return nil, err
 	}
 	o.History = history
-	rep, err := withinWall(ctx, c, o)
+	rep, err := sweep.Simulate(ctx, o, c.Duration("wall"))
 	if err = errors.Join(err, closeFile()); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/sim"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -65,8 +64,7 @@ func TestReportAndDiffBadUsage(t *testing.T) {
 		"use --other-module to replay":      {"diff", "--module", module, log, other},
 		"no such file":                      {"diff", log, log + "s"},
 		"wall: invalid value -1s":           {"diff", "--wall=-1s", log, log},
-		`mutant: unknown ID "M00"`:          {"guest", "--mutant", "M00"},
-		"uses its own overlay":              {"guest", "--mutant", "M01", "--plain-scheduler"},
+		`mutant: unknown ID "M00"`:          {"run", "--mutant", "M00"},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
@@ -120,26 +118,4 @@ func TestDiffPlays(t *testing.T) {
 	assert.Regexp(t, `(?m)^A > 3 0 m1 [0-9a-f]+ exit 0 `, stdout)
 	assert.Regexp(t, `(?m)^B > 3 0 m1 [0-9a-f]+ exit 1 `, stdout)
 	assert.Contains(t, stdout, "the timelines diverge at 0.000000 s\nboth     0.000000  m1    start       incarnation 1\n")
-}
-
-// The window reassembles lines that arrive in pieces, and keeps only those that are requested.
-func TestStepWindow(t *testing.T) {
-	w := &stepWindow{from: 2, to: 3}
-	for _, piece := range []string{"1 a", "\n2 ", "b\n3 c\n4", " d\n5 e\n"} {
-		n, err := w.Write([]byte(piece))
-		require.NoError(t, err)
-		assert.Equal(t, len(piece), n)
-	}
-	assert.Equal(t, []stepLine{{2, "2 b"}, {3, "3 c"}}, w.lines)
-}
-
-// Equal timelines, and one that is longer than the other.
-func TestShowEvents(t *testing.T) {
-	acts := []sim.Act{{At: 1e9, Who: "m1", What: "start", Detail: "incarnation 1"}, {At: 2e9, Who: "m1", What: "leader", Detail: "term 2"}}
-	var b strings.Builder
-	showEvents(acts, acts, &b)
-	assert.Contains(t, b.String(), "the timelines are identical")
-	b.Reset()
-	showEvents(acts[:1], acts, &b)
-	assert.Equal(t, "the timelines diverge at 2.000000 s\nboth     1.000000  m1    start       incarnation 1\nA  > end of timeline\nB  >     2.000000  m1    leader      term 2\n", b.String())
 }

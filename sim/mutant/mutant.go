@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/sim"
+	"holdfast/sim/build"
 	"holdfast/sim/patch"
 )
 
@@ -48,7 +48,7 @@ func ByID(id string) (Mutant, bool) {
 	return all[i], true
 }
 
-// Edits returns the edits of some mutants by ID, for [sim.Build.Mutants] or [patch.Sources.Variants].
+// Edits returns the edits of some mutants by ID, for [build.Options.Mutants] or [patch.Sources.Variants].
 func Edits(list []Mutant) map[string][]patch.Edit {
 	edits := map[string][]patch.Edit{}
 	for _, m := range list {
@@ -60,5 +60,5 @@ func Edits(list []Mutant) map[string][]patch.Edit {
 // Build builds a guest that contains some mutants, and writes it to the file out. [sim.Options.Mutant] selects one for a
 // run. The working directory must be inside the module.
 func Build(ctx context.Context, list []Mutant, out string) error {
-	return sim.BuildGuest(ctx, sim.Build{Package: sim.GuestPackage, Out: out, Mutants: Edits(list)})
+	return build.Guest(ctx, build.Options{Package: build.GuestPackage, Out: out, Mutants: Edits(list)})
 }

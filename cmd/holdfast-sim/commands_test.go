@@ -1,0 +1,226 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/cmd/internal/program"
+	"holdfast/sim"
+	"holdfast/sim/sweep"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/urfave/cli/v3"
+)
+
+func TestAgainstBadUsage(t *testing.T) {
+	wasm, empty := noGuest(t), t.TempDir()
+	half := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(half, "holdfast-sim"), nil, 0o600))
+	for want, args := range map[string][]string{
+		"add --against": {"bench", "--module", wasm, "--floor", "2"},
+		"against: " + filepath.Join(empty, "holdfast-sim") + ": no such": {"bench", "--module", wasm, "--against", empty},
+		"against: " + filepath.Join(half, "guest.wasm") + ": no such":    {"bench", "--module", wasm, "--against", half},
+		"idle-floor: invalid ratio -1":                                   {"bench", "--module", wasm, "--against", half, "--idle-floor=-1"},
+		"floor: invalid ratio -1":                                        {"bench", "--module", wasm, "--against", half, "--floor=-1"},
+	} {
+		code, _, stderr := call(t, args...)
+		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
+		assert.Contains(t, stderr, want)
+	}
+}
+
+// A run that failed also writes a report, with its error and without a successful verdict.
+func TestReportOfAFailedRun(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "report.json")
+	err := writeReport(name, sweep.Scenario{Seed: 7, Nodes: 3}, sim.Options{}, nil, sim.ErrUntested)
+	require.ErrorIs(t, err, sim.ErrUntested)
+	text, err := os.ReadFile(name)
+	require.NoError(t, err)
+	var got sweep.Result
+	require.NoError(t, json.Unmarshal(text, &got))
+	assert.EqualValues(t, "failed", got.Verdict)
+	assert.Equal(t, sim.ErrUntested.Error(), got.Detail)
+
+	require.ErrorContains(t, writeReport(filepath.Join(name, "below"), sweep.Scenario{}, sim.Options{}, &sim.Report{}, nil), "write report")
+	require.NoError(t, writeReport("", sweep.Scenario{}, sim.Options{}, nil, nil))
+}
+
+// The command run reads the flags from args as the same scenario.
+func TestArgsRoundTrip(t *testing.T) {
+	for _, want := range []sweep.Scenario{
+		{Seed: 1, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule},
+		{Seed: 1 << 63, Nodes: 7, Duration: 8 * time.Second, Module: "m.wasm", Workloads: []string{"register", "ttl"}, Faults: []string{}, OpsPerSecond: 50},
+		{Seed: 2, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule, Before: "before.wasm"},
+		{Seed: 0, Nodes: 5, Duration: 90 * time.Second, Module: "a b.wasm", Workloads: []string{}, Faults: []string{"kill"}},
+	} {
+		var got sweep.Scenario
+		c := &cli.Command{
+			Name: "run", Flags: append(append(seedFlags(), scenarioFlags(3, defaultDuration)...), append(moduleFlags(), beforeFlags()...)...),
+			Action: func(_ context.Context, c *cli.Command) (err error) {
+				if got, err = readScenario(c); err == nil {
+					got.Seed, err = readSeed(c, "seed")
+				}
+				return err
+			},
+		}
+		require.NoError(t, c.Run(t.Context(), append([]string{"run"}, want.Args()...)))
+		want.Timeout, want.Commit = 10*time.Minute, program.Revision()
+		assert.Equal(t, want, got)
+	}
+}
+
+// If the guest always crashes its log shrinks to nothing, and the result can be played.
+func TestShrinkEndToEnd(t *testing.T) {
+	t.Setenv(asCommand, "1")
+	module := noGuest(t)
+	log, _ := writeRun(t, module)
+	out := filepath.Join(t.TempDir(), "small.log")
+	code, stdout, stderr := call(t, "shrink", "--module", module, "--cache", t.TempDir(), "--out", out, log)
+	require.Zero(t, code, stderr)
+	assert.Contains(t, stdout, "5 members, 20s: verdict=crash fired=crash\n")
+	assert.Contains(t, stdout, "0 faults, 1 clients (")
+	assert.Contains(t, stdout, ", 1 operations per second, 3 members, 5.6s\n")
+	assert.Contains(t, stdout, "the log cannot be reduced further\n")
+	assert.Contains(t, stdout, "holdfast-sim replay --module "+module+" "+out+"\n")
+	code, stdout, _ = call(t, "replay", "--module", module, out)
+	assert.Equal(t, sim.VerdictCrash.ExitCode(), code)
+	assert.Contains(t, stdout, "log unmodified")
+	assert.Contains(t, stdout, "hash: matches the recording")
+}
+
+func TestShrinkBadUsage(t *testing.T) {
+	module := noGuest(t)
+	log, _ := writeRun(t, module)
+	for want, args := range map[string][]string{
+		"log: missing argument":       {},
+		"shrink takes a single FILE":  {log, log},
+		"budget: invalid value 0s":    {"--budget", "0s", log},
+		"out: open":                   {"--out", filepath.Join(t.TempDir(), "none", "small.log"), log},
+		"wall: invalid value -1s":     {"--wall", "-1s", log},
+		"jobs: invalid value 0":       {"--jobs", "0", log},
+		"module: open":                {"--passes", "nowhere.wasm", log},
+		"specify the matching module": {"--module", otherGuest(t), log},
+		"log: open nowhere.log":       {"nowhere.log"},
+		"directory: got 0 arguments":  nil,
+		"contains no mutant logs":     nil,
+	} {
+		all := append([]string{"shrink", "--module", module}, args...)
+		switch {
+		case strings.HasPrefix(want, "directory"):
+			all = []string{"shrunk"}
+		case args == nil:
+			all = []string{"shrunk", t.TempDir()}
+		}
+		code, _, stderr := call(t, all...)
+		assert.Equal(t, program.ExitUsage, code, "%s: %s", want, stderr)
+		assert.Contains(t, stderr, want)
+	}
+}
+
+// The command shrunk takes the same flags as shrink and refuses the same values.
+func TestShrunkBadUsage(t *testing.T) {
+	module := noGuest(t)
+	log, _ := writeRun(t, module)
+	for want, args := range map[string][]string{"budget: invalid value 0s": {"--budget", "0s"}, "jobs: invalid value 0": {"--jobs", "0"}, "wall: invalid value 0s": {"--wall", "0s"}, "mutants.wasm": nil} {
+		code, _, stderr := call(t, append([]string{"shrunk", "--module", module}, append(args, filepath.Dir(log))...)...)
+		assert.Equal(t, program.ExitUsage, code, stderr)
+		assert.Contains(t, stderr, want)
+	}
+}
+
+// A sweep with real processes: their reports, logs and exit statuses are read.
+func TestSweepInProcesses(t *testing.T) {
+	t.Setenv(asCommand, "1")
+	keep := t.TempDir()
+	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--duration", "8s", "--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
+	assert.Equal(t, 12, code, stderr)
+	assert.Contains(t, stdout, "seed=0x10 verdict=crash fired=crash\n")
+	assert.Contains(t, stdout, "seed=0x11 verdict=crash fired=crash\n")
+	assert.Contains(t, lastLine(stdout), "sweep from=0x10 seeds=2 green=0 red=2 undecided=0 module=")
+	said, err := os.ReadFile(filepath.Join(keep, "0x11-4n.out"))
+	require.NoError(t, err)
+	assert.Contains(t, string(said), "verdict=crash")
+
+	log := filepath.Join(keep, "0x10-3n.log")
+	_, err = os.Stat(log)
+	require.NoError(t, err)
+}
+
+func TestWorkerRejectsInvalidInput(t *testing.T) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.Command(self, "worker")
+	cmd.Env = append(os.Environ(), asCommand+"=1")
+	cmd.Stdin = strings.NewReader("run --seed 1\n")
+	out, err := cmd.CombinedOutput()
+	var ended *exec.ExitError
+	require.ErrorAs(t, err, &ended)
+	assert.Equal(t, program.ExitUsage, ended.ExitCode())
+	assert.Contains(t, string(out), "task: ")
+}
+
+// The command reads the ledger of a sweep and refuses seeds that cannot be played without flags.
+func TestWriteCorpus(t *testing.T) {
+	dir := t.TempDir()
+	ledgerOf := func(name, flags string, probes []string) string {
+		head := fmt.Sprintf(`{"module":"cafe","flags":%q}`, flags)
+		result := sweep.Result{Seed: 0x1f, Nodes: 3, Verdict: sim.VerdictOK, VirtualNanos: 25e9, Probes: map[string]int{}}
+		for _, p := range probes {
+			result.Probes[p] = 1
+		}
+		line, err := json.Marshal(map[string]any{"report": result})
+		require.NoError(t, err)
+		file := filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(file, []byte(head+"\n"+string(line)+"\n"), 0o600))
+		return file
+	}
+	whole := ledgerOf("whole", "--nodes 0 --duration 30s --module m.wasm", sim.Probes())
+	code, stdout, stderr := call(t, "corpus", whole)
+	assert.Zero(t, code, stderr)
+	assert.Contains(t, stdout, "seeds for module cafe.\n")
+	assert.Equal(t, "seed=0x1f nodes=3 duration=30s: "+strings.Join(sim.Probes(), "; "), lastLine(stdout))
+
+	part := ledgerOf("part", "--nodes 0 --duration 30s", sim.Probes()[1:])
+	out := filepath.Join(dir, "out")
+	code, _, stderr = call(t, "corpus", "--out", out, part)
+	assert.Equal(t, program.ExitFailed, code)
+	assert.Contains(t, stderr, "missing: probe \""+sim.Probes()[0]+"\" was not reached by any of 1 seeds; add ")
+	assert.NoFileExists(t, out)
+
+	for want, args := range map[string][]string{
+		"ledger: missing argument":                  {},
+		"ledger: open":                              {filepath.Join(dir, "none")},
+		"override choices that the seeds must make": {ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes())},
+		"line 1: flags \"hello\"":                   {ledgerOf("odd", "hello", sim.Probes())},
+		"line 1: invalid character":                 {noLedger(t)},
+		"but the other ledgers with cafe":           {whole, otherModule(t)},
+	} {
+		code, _, stderr := call(t, append([]string{"corpus"}, args...)...)
+		assert.Equal(t, program.ExitUsage, code, stderr)
+		assert.Contains(t, stderr, want)
+	}
+	code, _, stderr = call(t, "sweep", "--corpus", "--faults", "kill", "--module", noGuest(t))
+	assert.Equal(t, program.ExitUsage, code)
+	assert.Contains(t, stderr, "corpus: corpus seeds reach")
+}
+
+func noLedger(t *testing.T) string { return textFile(t, "hello\n") }
+
+func otherModule(t *testing.T) string {
+	return textFile(t, `{"module":"beef","flags":"--nodes 0 --duration 20s"}`+"\n")
+}
+
+func textFile(t *testing.T, text string) string {
+	t.Helper()
+	name := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	return name
+}

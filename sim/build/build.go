@@ -1,0 +1,109 @@
+package build
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	gobuild "go/build"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/sim/interrupt"
+	"holdfast/sim/limits/rewrite"
+	"holdfast/sim/patch"
+)
+
+// GuestPackage is the production guest. It runs as a member or as the process of the clients.
+const GuestPackage = "holdfast/sim/guest"
+
+// ErrFailed is wrapped by the errors of Guest.
+var ErrFailed = errors.New("build guest")
+
+// Options describes how to build a guest module.
+type Options struct {
+	Package string // GuestPackage, or the package of a test
+	Out     string // the file to write
+	Overlay string // a file for go build -overlay, with faults planted in our sources; empty: none
+	Modfile string // another go.mod, with faults planted in dependencies; empty: none
+	Dir     string // the directory to build in; empty: the working directory
+	// Edits are changes to our sources or those of dependencies. They are applied on top of Overlay
+	// and Modfile.
+	Edits []patch.Edit
+	// Mutants are further edits by ID. The guest contains all of them, and Options.Mutant selects one.
+	Mutants map[string][]patch.Edit
+	// Coverage, if not nil, makes the guest report the blocks that it runs. Guest adds all blocks to it.
+	Coverage Coverage
+	// PlainScheduler keeps the scheduler of the Go runtime as it is. Goroutines then run in the
+	// order in which they became ready, whatever the seed. The default is the changed scheduler,
+	// see scheduler.
+	PlainScheduler bool
+}
+
+// rewrite instruments a source file of the production guest: see Coverage, and the packages rewrite and interrupt.
+func (b *Options) rewrite(folder, file, source string) (_ string, err error) {
+	if b.Coverage != nil && folder != interrupt.Raft && inGuest(file, source) {
+		if source, err = b.Coverage.instrument(folder+"/"+file, source); err != nil {
+			return "", err
+		}
+	}
+	if source, err = rewrite.File(folder, source); err != nil {
+		return "", err
+	}
+	return interrupt.File(folder, source)
+}
+
+// inGuest reports whether the build constraints of a file include it in the guest.
+func inGuest(file, source string) bool {
+	target := gobuild.Context{GOOS: "wasip1", GOARCH: "wasm", OpenFile: func(string) (io.ReadCloser, error) {
+		return io.NopCloser(strings.NewReader(source)), nil
+	}}
+	matches, err := target.MatchFile("", file)
+	return matches && err == nil
+}
+
+// Guest compiles a guest with the go command. The bytes of the module depend only on the
+// sources and the Go version, not on the directory, the git history or the environment, so that
+// another clone can repeat a run.
+func Guest(ctx context.Context, b Options) error {
+	out, err := filepath.Abs(b.Out)
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrFailed, b.Out, err)
+	}
+	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
+		return fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	edits, sources := b.Edits, patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
+	if !b.PlainScheduler {
+		if b.Package == GuestPackage {
+			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
+			sources.Rewrite = b.rewrite
+			sources.Folders, sources.Modules = slices.Concat(rewrite.Folders(), interrupt.Folders()), []string{interrupt.Raft}
+			slices.Sort(sources.Folders)
+			sources.Folders = slices.Compact(sources.Folders)
+		} else {
+			edits = slices.Concat(scheduler, edits)
+		}
+	}
+	dir, err := os.MkdirTemp("", "holdfast-guest")
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	defer os.RemoveAll(dir)
+	flags, err := patch.Write(ctx, dir, sources, edits)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	cmd := flags.Build(ctx, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, b.Package)
+	cmd.Dir = b.Dir
+	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=")
+	var said bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &said, &said
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%w: %s: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(said.Bytes()))
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package build
+
+import "holdfast/sim/patch"
+
+// interrupts lets a goroutine lose its turn between two statements, at the points that package interrupt has put into the
+// sources. A process has the points that the variable interruptVariable names: "salt/points/times" means one in so many
+// points, chosen by their number and the salt, and there the others get a turn one time in so many.
+// Sometimes the goroutine sleeps, as if its thread had lost the processor, and what arrives from outside overtakes it.
+var interrupts = []patch.Edit{
+	{
+		Module: patch.GOROOT, File: "runtime/time_nofake.go",
+		Old: "	return nanotime1()\n",
+		New: "	interruptNow = nanotime1()\n	return interruptNow\n",
+	},
+	{
+		Module: patch.GOROOT, File: "runtime/proc.go",
+		Old: `	readLateness(gogetenv("` + DelayEnv + `"))
+`,
+		New: `	readLateness(gogetenv("` + DelayEnv + `"))
+	readInterrupts(gogetenv("` + InterruptsEnv + `"))
+`,
+	},
+	{
+		Module: patch.GOROOT, File: "runtime/proc.go",
+		Old: `// lateOneIn says that`,
+		New: `var interruptSalt, interruptPoints, interruptTimes, interruptSleeps uint32
+
+// Interrupt is called where other goroutines can see what the running one has done by half. It is inlined.
+func Interrupt(point uint32) {
+	if interruptPoints != 0 {
+		interrupt(point)
+	}
+}
+
+func interrupt(point uint32) {
+	x := (point ^ interruptSalt) * 0x85ebca6b
+	x = (x ^ x>>13) * 0xc2b2ae35
+	if (x^x>>16)%interruptPoints != 0 {
+		return
+	}
+	if next := &interruptNext[point%uint32(len(interruptNext))]; *next <= interruptNow && cheaprandn(interruptSleeps) == 0 {
+		lasts := int64(cheaprandn(1 << (18 + cheaprandn(8))))
+		*next = interruptNow + lasts*int64(max(16, 512/interruptPoints))
+		timeSleep(lasts)
+	} else if cheaprandn(interruptTimes) == 0 {
+		Gosched()
+	}
+}
+
+// interruptNext has the time from which a goroutine may sleep at a point again. So each point gets the same small share
+// of the time: those that are passed often neither take all of it, nor keep the process from its work.
+var interruptNext [4096]int64
+
+// interruptNow is the last reading of the clock. Another one would be a host call.
+var interruptNow int64
+
+// readInterrupts reads "salt/points/times".
+func readInterrupts(text string) {
+	if text == "" {
+		return
+	}
+	salt, rest, _ := stringslite.Cut(text, "/")
+	points, times, _ := stringslite.Cut(rest, "/")
+	for _, one := range []struct {
+		text string
+		into *uint32
+	}{{salt, &interruptSalt}, {points, &interruptPoints}, {times, &interruptTimes}} {
+		n, err := strconv.ParseInt(one.text, 10, 32)
+		if err != nil || n < 1 {
+			throw("bad interrupts")
+		}
+		*one.into = uint32(n)
+	}
+	interruptSleeps = max(2, 8/interruptPoints)
+}
+
+// lateOneIn says that`,
+	},
+}
+
+// InterruptsEnv is the environment variable with the interrupts of a process.
+const InterruptsEnv = "HOLDFAST_INTERRUPTS"

@@ -1,0 +1,113 @@
+package build
+
+import (
+	"slices"
+
+	"holdfast/sim/patch"
+)
+
+// scheduler is the list of all changes to the runtime of the guest: which goroutine runs next,
+// which ones are delayed, what work costs, and how much finding the next one costs.
+var scheduler = slices.Concat(shuffled, ranked, late, interrupts, working, oneThread())
+
+// shuffled lets the seed decide which goroutine runs next. A wasm process has one thread, and Go's
+// goroutines switch only where they block. Then they run in the order in which they became ready,
+// whatever the seed. Two changes make the order random. The random numbers are those of the
+// runtime, which gets its seed from random_get, hence from the simulator.
+//
+//   - A goroutine that becomes ready changes places with one of those already waiting, drawn
+//     evenly, itself included.
+//   - Sometimes a goroutine gives up its turn where a thread of a real process could lose the
+//     processor: when it reads the clock, and before and after an fsync, for which other threads of
+//     a real process do not wait.
+var shuffled = []patch.Edit{
+	{
+		Module: patch.GOROOT, File: "runtime/proc.go",
+		Old: `	if t-h < uint32(len(pp.runq)) {
+		pp.runq[t%uint32(len(pp.runq))].set(gp)
+		atomic.StoreRel(&pp.runqtail, t+1) // store-release, makes the item available for consumption
+		return
+	}
+`,
+		New: `	if t-h < uint32(len(pp.runq)) {
+		if ranks.strict {
+			ranks.joined(gp)
+			pp.runq[t%uint32(len(pp.runq))].set(gp)
+		} else {
+			at := h + cheaprandn(t-h+1)
+			pp.runq[t%uint32(len(pp.runq))] = pp.runq[at%uint32(len(pp.runq))]
+			pp.runq[at%uint32(len(pp.runq))].set(gp)
+		}
+		atomic.StoreRel(&pp.runqtail, t+1) // store-release, makes the item available for consumption
+		return
+	}
+`,
+	},
+	{
+		Module: patch.GOROOT, File: "runtime/proc.go",
+		Old: `func Gosched() {
+	checkTimeouts()
+	mcall(gosched_m)
+}
+`,
+		New: `func Gosched() {
+	checkTimeouts()
+	mcall(gosched_m)
+}
+
+// GiveWay lets other goroutines run, one time in n. It does nothing where
+// that is not allowed: on a system stack, or under a lock of the runtime.
+// The caller has read the clock or waited, so recently is no longer valid.
+func GiveWay(n uint32) {
+	recently = 0
+	mp := getg().m
+	if getg() != mp.curg || mp.locks != 0 || mp.mallocing != 0 || mp.preemptoff != "" {
+		return
+	}
+	if ranks.strict {
+		if ranks.count(mp.curg) {
+			mcall(gopreempt_m)
+		}
+		return
+	}
+	if cheaprandn(n) == 0 {
+		mcall(gosched_m)
+	}
+}
+`,
+	},
+	{
+		Module: patch.GOROOT, File: "time/time.go",
+		Old: `func Now() Time {
+	sec, nsec, mono := runtimeNow()
+`,
+		New: `func Now() Time {
+	runtime.GiveWay(16)
+	sec, nsec, mono := runtimeNow()
+`,
+	},
+	{Module: patch.GOROOT, File: "time/time.go", Old: "import (\n", New: "import (\n\t\"runtime\"\n"},
+	{
+		Module: patch.GOROOT, File: "internal/poll/fd_fsync_posix.go",
+		Old: `	return ignoringEINTR(func() error {
+		return syscall.Fsync(fd.Sysfd)
+	})
+`,
+		New: `	runtime.GiveWay(2)
+	defer runtime.GiveWay(2)
+	return ignoringEINTR(func() error {
+		return syscall.Fsync(fd.Sysfd)
+	})
+`,
+	},
+	{
+		Module: patch.GOROOT, File: "internal/poll/fd_fsync_posix.go",
+		Old: `import "syscall"
+`,
+		New: `import (
+	"runtime"
+	"syscall"
+)
+`,
+	},
+}

@@ -1,0 +1,73 @@
+//go:build gate
+
+package build
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// pays prints the microseconds that a hundred items and the writing of a kilobyte took, and whether another goroutine ran meanwhile.
+const pays = `package main
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+)
+
+func main() {
+	others := 0
+	go func() {
+		for {
+			time.Sleep(100 * time.Microsecond)
+			others++
+		}
+	}()
+	began := time.Now()
+	for range 100 {
+		runtime.WorkedOnItem()
+	}
+	walked := time.Since(began)
+	file, err := os.Create("/f")
+	if err != nil {
+		panic(err)
+	}
+	began = time.Now()
+	if _, err := file.Write(make([]byte, 1000)); err != nil {
+		panic(err)
+	}
+	fmt.Println(walked.Microseconds(), time.Since(began).Microseconds(), others > 0)
+}
+`
+
+// Work takes at least as long as its price says, and others run meanwhile. Without prices it is free,
+// except for a few readings of the clock, which take a millisecond each here.
+func TestWorkTakesTime(t *testing.T) {
+	run := buildSaying(t, pays, false)
+	const few = 5_000
+	for _, c := range []struct {
+		prices        string
+		walked, wrote int // at least, in microseconds
+		others        string
+	}{
+		{"", 0, 0, "false"},
+		{"0/1000000", 100_000, 0, "true"},
+		{"1000000/0", 0, 1_000_000, "true"},
+	} {
+		said := run(1, WorkEnv, c.prices)
+		for i, least := range []int{c.walked, c.wrote} {
+			took, err := strconv.Atoi(said[i])
+			require.NoError(t, err)
+			assert.GreaterOrEqual(t, took, least, "%s: %v", c.prices, said)
+			if least == 0 {
+				assert.LessOrEqual(t, took, few, "%s: %v", c.prices, said)
+			}
+		}
+		assert.Equal(t, c.others, said[2], c.prices)
+	}
+}

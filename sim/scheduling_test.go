@@ -1,0 +1,67 @@
+//go:build gate
+
+package sim
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Half of the runs have interrupts, and each of their processes has others.
+func TestInterruptsAreDrawn(t *testing.T) {
+	off, drawn := 0, map[string]bool{}
+	for seed := range 100 {
+		if text := draws(seed).interrupts(life(1, 1)); text == "" {
+			off++
+		}
+		drawn[draws(seed).interrupts(life(1, 1))] = true
+	}
+	assert.InDelta(t, 50, off, 20)
+	require.Len(t, drawn, 100-off+1)
+}
+
+// Each process of a member has its own rate of delays, of every order of magnitude.
+func TestLatenessIsDrawnForEachLife(t *testing.T) {
+	drawn := map[string]bool{}
+	for incarnation := range 200 {
+		drawn[draws(7).lateness(life(1, incarnation))] = true
+	}
+	assert.Len(t, drawn, leastLate-mostLate)
+	for share := range drawn {
+		n, err := strconv.Atoi(share)
+		require.NoError(t, err)
+		assert.True(t, n >= 1<<mostLate && n < 1<<leastLate, share)
+	}
+}
+
+// A log with Punctual set is another run, and a replay of it is deterministic.
+func TestReplayPunctual(t *testing.T) {
+	play := func(punctual bool) (*Report, *Decisions, string) {
+		var log bytes.Buffer
+		o := toyOptions(6, "good")
+		o.Decisions.Plan.Punctual, o.Log = punctual, &log
+		head := strings.Join(o.Decisions.Plan.Lines(), "\n")
+		rep, err := Run(t.Context(), o)
+		require.NoError(t, err)
+		require.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
+		d, err := ReadDecisions(&log)
+		require.NoError(t, err)
+		assert.Equal(t, punctual, d.Plan.Punctual)
+		return rep, d, head
+	}
+	late, _, head := play(false)
+	assert.NotContains(t, head, "no delayed wake-ups")
+	punctual, log, head := play(true)
+	assert.Contains(t, head, ", no delayed wake-ups")
+	assert.NotEqual(t, late.Hash, punctual.Hash)
+	o := toyOptions(6, "good")
+	o.Decisions = log
+	again, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	assert.Equal(t, punctual.Line(), again.Line())
+}

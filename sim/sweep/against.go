@@ -1,0 +1,106 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// againstRounds is how often each simulator plays, each time other seeds. The turns are short, so that a time in which
+// the machine is slow meets both.
+const againstRounds = 12
+
+// simulator is a holdfast-sim of any version, and its guest.
+type simulator struct{ program, module string }
+
+// comparison is a type of run that two builds play in turns. Each seed draws for itself what it costs, so a
+// few would not tell.
+type comparison struct {
+	name  string
+	seeds int // in each round
+	args  []string
+}
+
+var comparisons = []comparison{
+	{"loaded: 50 operations per virtual second, faults", 6, []string{"--duration", "20s", "--ops", "50"}},
+	{"idle", 2, []string{"--duration", "10m", "--workload", "none", "--faults", "none"}},
+}
+
+// sweepOf plays seeds with a simulator, and returns its virtual seconds per CPU second.
+type sweepOf func(ctx context.Context, s simulator, from uint64, c comparison) (float64, error)
+
+// speedLine matches the line that sweep prints about its speed, in every version.
+var speedLine = regexp.MustCompile(`(?m)^virtual s per CPU s +([0-9.]+)$`)
+
+// callSweep returns a sweepOf for programs of any version. What the seeds find does not matter here.
+func callSweep(cache string) sweepOf {
+	return func(ctx context.Context, s simulator, from uint64, c comparison) (float64, error) {
+		args := append([]string{"sweep", "--module", s.module, "--nodes", "3", "--from", strconv.FormatUint(from, 10), "--seeds", strconv.Itoa(c.seeds)}, c.args...)
+		if cache != "" {
+			args = append(args, "--cache", cache)
+		}
+		out, err := exec.CommandContext(ctx, s.program, args...).CombinedOutput()
+		line := speedLine.FindSubmatch(out)
+		if line == nil {
+			return 0, fmt.Errorf("%s %s: %w\n%s", s.program, strings.Join(args, " "), cmp.Or(err, errNoSpeed), out)
+		}
+		return strconv.ParseFloat(string(line[1]), 64)
+	}
+}
+
+var errNoSpeed = errors.New("the output does not report a speed")
+
+// compareSpeed makes both simulators play in turns and returns the exit status: exitFailed if a ratio of their
+// mean speeds is below its floor. There is one for each comparison.
+func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, floors []float64, stdout io.Writer) (int, error) {
+	code := 0
+	for i, c := range comparisons {
+		floor := floors[i]
+		var sum [2]float64
+		for round := range uint64(againstRounds) {
+			for i, s := range []simulator{own, other} {
+				speed, err := play(ctx, s, benchFrom+round<<8, c)
+				if err != nil {
+					return 0, err
+				}
+				sum[i] += speed
+			}
+		}
+		ratio, word := sum[0]/sum[1], "ok"
+		if !(ratio >= floor) {
+			word, code = "too slow", exitFailed
+		}
+		fmt.Fprintf(stdout, "%-48s mean %.1f, baseline %.1f: x%.2f; expected at least x%g: %s\n", c.name,
+			sum[0]/againstRounds, sum[1]/againstRounds, ratio, floor, word)
+	}
+	return code, nil
+}
+
+// BenchAgainst compares this program with the holdfast-sim and guest.wasm in dir. It returns the exit status: 1 if the ratio of
+// their speeds is below minLoaded under load, or below minIdle for an idle cluster.
+func BenchAgainst(ctx context.Context, s Scenario, dir string, minLoaded, minIdle float64, stdout io.Writer) (int, error) {
+	other := simulator{filepath.Join(dir, "holdfast-sim"), filepath.Join(dir, "guest.wasm")}
+	for _, file := range []string{other.program, other.module} {
+		if _, err := os.Stat(file); err != nil {
+			return 0, Usagef("against: %s: %v; run make guest in the baseline build and specify its bin directory", file, errors.Unwrap(err))
+		}
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return 0, fmt.Errorf("against: locate the current executable: %w", err)
+	}
+	module, err := s.hashes()
+	if err != nil {
+		return 0, err
+	}
+	fmt.Fprintf(stdout, "module=%s commit=%s: alternating with baseline %s, 3 members; virtual seconds per CPU second\n", module, s.Commit, other.program)
+	return compareSpeed(ctx, callSweep(s.CacheDir), simulator{self, s.Module}, other, []float64{minLoaded, minIdle}, stdout)
+}

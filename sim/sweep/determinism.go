@@ -1,0 +1,66 @@
+package sweep
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"holdfast/sim"
+)
+
+// Determinism runs each seed twice and stops at the first mismatch. It returns the exit status. Steps are compared even if a
+// checker timed out.
+func Determinism(ctx context.Context, r Range, stdout io.Writer) (int, error) {
+	module, err := r.Scenario.hashes()
+	if err != nil {
+		return 0, err
+	}
+	ws := &workerPool{}
+	defer ws.close()
+	if err := warm(ctx, ws.run, r.Scenario); err != nil {
+		return 0, err
+	}
+	r.Scenario.Twice = true
+	return sameTwice(ctx, r, module, ws.run, stdout)
+}
+
+func sameTwice(ctx context.Context, r Range, module string, play runner, stdout io.Writer) (int, error) {
+	next, equal, undecided, bad := uint64(0), 0, 0, (*outcome)(nil)
+	each(ctx, r.Jobs,
+		func() (Scenario, bool) {
+			if next == r.Seeds || bad != nil {
+				return Scenario{}, false
+			}
+			next++
+			return r.Scenario.with(r.From + next - 1), true
+		},
+		func(s Scenario) outcome { return play(ctx, s) },
+		func(o outcome) {
+			if ctx.Err() != nil { // it was stopped half-way
+				return
+			}
+			if o.verdict() == sim.VerdictOK || o.undecided() {
+				equal++
+				note := ""
+				if n := o.report.CheckTimeouts; n > 0 {
+					undecided++
+					note = fmt.Sprintf(", checkers that timed out: %d", n)
+				}
+				fmt.Fprintf(stdout, "seed=0x%x nodes=%d steps=%d hash=0x%016x twice%s\n", o.scenario.Seed, o.scenario.Nodes, o.report.Counts.Steps, uint64(o.report.Hash), note)
+				return
+			}
+			fmt.Fprintf(stdout, "seed=0x%x nodes=%d verdict=%s\n%s\n", o.scenario.Seed, o.scenario.Nodes, o.verdict(), indent(o.detail()))
+			if bad == nil || o.scenario.Seed < bad.scenario.Seed {
+				bad = &o
+			}
+		}, func() {})
+	if err := context.Cause(ctx); err != nil {
+		return 0, fmt.Errorf("after %d deterministic seeds: %w", equal, err)
+	}
+	verdict := sim.VerdictOK
+	if bad != nil {
+		verdict = bad.verdict()
+	}
+	fmt.Fprintf(stdout, "determinism from=0x%x seeds=%d equal=%d undecided=%d module=%s verdict=%s\n", r.From, r.Seeds, equal, undecided, module, verdict)
+	return verdict.ExitCode(), nil
+}

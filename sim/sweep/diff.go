@@ -1,0 +1,144 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/sim"
+)
+
+// Replay is one of the two decision logs that [Diff] compares.
+type Replay struct {
+	File    string        // for messages
+	Options sim.Options   // Decisions is required; with a Module, the log is replayed
+	Timeout time.Duration // real-time limit of a replay
+	name    string
+}
+
+// Diff prints the differences of two decision logs and, with modules, the first difference of
+// their runs. A difference is not a failure.
+func Diff(ctx context.Context, a, b *Replay, stdout io.Writer) error {
+	a.name, b.name = "A", "B"
+	for _, s := range []*Replay{a, b} {
+		d := s.Options.Decisions
+		fmt.Fprintf(stdout, "%s  %s: seed=0x%x module=%s commit=%s nodes=%d faults=%d%s\n", s.name, s.File, d.Seed, recordedModules(d), cmp.Or(d.Commit, "unknown"),
+			d.Plan.Nodes, len(d.Faults), recordedEnd(d))
+	}
+	changes := decisionChanges(a.Options.Decisions, b.Options.Decisions)
+	for _, line := range changes {
+		fmt.Fprintln(stdout, line)
+	}
+	if len(changes) == 0 {
+		fmt.Fprintln(stdout, "the decisions are identical")
+	}
+	if a.Options.Module == nil {
+		return nil
+	}
+	return compareRuns(ctx, a, b, stdout)
+}
+
+func recordedModules(d *sim.Decisions) string {
+	if d.Before != "" {
+		return d.Module + " before=" + d.Before
+	}
+	return d.Module
+}
+
+func recordedEnd(d *sim.Decisions) string {
+	if !d.Untouched {
+		return " (edited)"
+	}
+	return fmt.Sprintf(" hash=0x%016x verdict=%s", d.Hash, d.Verdict)
+}
+
+// decisionChanges lists the differences of two logs: the seed, the fields of the plan, the faults.
+func decisionChanges(a, b *sim.Decisions) []string {
+	var out []string
+	if a.Seed != b.Seed {
+		out = append(out, fmt.Sprintf("seed: 0x%x in A, 0x%x in B", a.Seed, b.Seed))
+	}
+	out = append(out, fieldChanges("plan", a.Plan, b.Plan)...)
+	of := func(d *sim.Decisions, id int) *sim.Fault {
+		if i := slices.IndexFunc(d.Faults, func(f sim.Fault) bool { return f.ID == id }); i >= 0 {
+			return &d.Faults[i]
+		}
+		return nil
+	}
+	for i := range a.Faults {
+		f := &a.Faults[i]
+		switch g := of(b, f.ID); {
+		case g == nil:
+			out = append(out, "only in A: "+faultLine(f))
+		default:
+			out = append(out, fieldChanges(fmt.Sprintf("fault #%d (%s)", f.ID, f.Kind), f, g)...)
+		}
+	}
+	for i := range b.Faults {
+		if of(a, b.Faults[i].ID) == nil {
+			out = append(out, "only in B: "+faultLine(&b.Faults[i]))
+		}
+	}
+	return out
+}
+
+func faultLine(f *sim.Fault) string {
+	text := fmt.Sprintf("%s %s at %.6f s, %s", f.Kind, f.Member, float64(f.At)/1e9, f)
+	if f.Other != "" {
+		text += ", peer " + f.Other
+	}
+	return text
+}
+
+// fieldChanges lists the fields in which two values of one type differ, by their names in a log.
+func fieldChanges(what string, a, b any) []string {
+	left, right := map[string]string{}, map[string]string{}
+	flatten("", a, left)
+	flatten("", b, right)
+	all := maps.Clone(left)
+	maps.Copy(all, right)
+	var out []string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if left[name] != right[name] {
+			out = append(out, fmt.Sprintf("%s: %s: %s in A, %s in B", what, name, cmp.Or(left[name], "nothing"), cmp.Or(right[name], "nothing")))
+		}
+	}
+	return out
+}
+
+// flatten lists the fields of a value as a log has them. Nested ones have a path with dots. Numbers
+// are kept as they are written.
+func flatten(path string, v any, to map[string]string) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // plans and faults are numbers and names
+	}
+	dec := json.NewDecoder(strings.NewReader(string(text)))
+	dec.UseNumber()
+	var tree any
+	if err := dec.Decode(&tree); err != nil {
+		panic(err) // it was just written
+	}
+	var walk func(path string, v any)
+	walk = func(path string, v any) {
+		switch x := v.(type) {
+		case map[string]any:
+			for k, one := range x {
+				walk(strings.TrimPrefix(path+"."+k, "."), one)
+			}
+		case []any:
+			for i, one := range x {
+				walk(fmt.Sprintf("%s.%d", path, i), one)
+			}
+		default:
+			to[path] = fmt.Sprint(x)
+		}
+	}
+	walk(path, tree)
+}

@@ -1,0 +1,227 @@
+package sweep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"holdfast/sim"
+	"holdfast/sim/mutant"
+)
+
+// MutantOptions configures a test of the simulator with mutants.
+type MutantOptions struct {
+	Scenario  Scenario        // for every run; its module is the one without mutants
+	Campaign  mutant.Campaign // the first seed and the CPU budget
+	Campaigns int             // per mutant
+	MaxMissed int             // number of mutants that may survive
+	Jobs      int             // number of worker processes
+	Dir       string          // keeps the module and the decision logs; empty: discard them
+}
+
+// mutantTest is one or more campaigns against several mutants.
+type mutantTest struct {
+	MutantOptions
+	keep   bool
+	play   runner
+	build  func(ctx context.Context, list []mutant.Mutant, out string) error
+	stdout io.Writer
+	bar    *progress
+	runs   atomic.Int64 // number of finished runs
+}
+
+// mutantResult is the result for one mutant.
+type mutantResult struct {
+	row mutant.Row
+	red *outcome // the first failed run, nil if there was none
+	err error
+}
+
+// Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were caught and
+// the same seeds pass without a mutant.
+func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer) (_ bool, err error) {
+	if _, err := readModule(o.Scenario.Module); err != nil {
+		return false, err
+	}
+	ws := &workerPool{}
+	defer ws.close()
+	h := &mutantTest{MutantOptions: o, keep: o.Dir != "", play: ws.run, build: mutant.Build, stdout: stdout, bar: newProgress(stderr)}
+	defer h.bar.clear()
+	if !h.keep {
+		if h.Dir, err = os.MkdirTemp("", "holdfast-mutants"); err != nil {
+			return false, fmt.Errorf("create module directory: %w", err)
+		}
+		defer os.RemoveAll(h.Dir)
+	} else if err := os.MkdirAll(h.Dir, 0o755); err != nil {
+		return false, Usagef("keep: %w; specify a directory that can be created", err)
+	}
+	return h.run(ctx, list, page)
+}
+
+// mutantsModule is the name of the guest with all mutants, in [MutantOptions.Dir].
+const mutantsModule = "mutants.wasm"
+
+// first returns the first seed of a campaign.
+func (h *mutantTest) first(campaign int) uint64 {
+	return h.Campaign.First + uint64(campaign)*mutant.Apart
+}
+
+// run plays seeds against every mutant, and then plays all these seeds with the clean module. It
+// fills the page, and reports whether enough mutants were caught and the clean module had no
+// failure.
+func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
+	s := h.Scenario
+	s.Module, s.CacheDir = filepath.Join(h.Dir, mutantsModule), filepath.Join(h.Dir, "compiled")
+	defer os.RemoveAll(s.CacheDir) // it is large
+	if err := h.build(ctx, list, s.Module); err != nil {
+		return false, err
+	}
+	if err := warm(ctx, h.play, s); err != nil {
+		return false, err
+	}
+	var failed error
+	each(ctx, h.Jobs, within(list),
+		func(m mutant.Mutant) mutantResult { return h.testMutant(ctx, s, m) },
+		func(q mutantResult) {
+			if q.err != nil {
+				failed = errors.Join(failed, q.err)
+				return
+			}
+			page.Rows = append(page.Rows, q.row)
+			failed = errors.Join(failed, h.printResult(&q))
+		},
+		func() {
+			h.bar.show(fmt.Sprintf("%d of %d mutants tested, %d caught, %d runs", len(page.Rows), len(list), page.Caught(), h.runs.Load()))
+		})
+	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
+	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
+		return false, err
+	}
+	if err := warm(ctx, h.play, h.Scenario); err != nil {
+		return false, err
+	}
+	var err error
+	page.Clean, err = h.clean(ctx, h.spent(page))
+	// As in a sweep, more than one undecided seed in a hundred is too many.
+	return err == nil && page.Missed() <= h.MaxMissed && !page.Clean.Caught && 100*page.Clean.Undecided <= page.Clean.Seeds, err
+}
+
+// spent lists the seeds that were played against any mutant.
+func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
+	for i := range h.Campaigns {
+		most := 0 // for the mutant that took most
+		for _, row := range page.Rows {
+			most = max(most, row.Scores[i].Seeds)
+		}
+		for n := range uint64(most) {
+			seeds = append(seeds, h.first(i)+n)
+		}
+	}
+	return seeds
+}
+
+// testMutant runs seeds with one mutant, in each campaign until it is caught or the budget is spent.
+func (h *mutantTest) testMutant(ctx context.Context, s Scenario, m mutant.Mutant) mutantResult {
+	q := mutantResult{row: mutant.Row{Mutant: m}}
+	s.Mutant = m.ID
+	var last outcome
+	campaign := h.Campaign
+	campaign.Play = func(ctx context.Context, _ string, seed uint64) (mutant.Outcome, error) {
+		last = h.play(ctx, s.with(seed))
+		h.runs.Add(1)
+		return outcomeOf(&last)
+	}
+	for i := range h.Campaigns {
+		campaign.First = h.first(i)
+		var score mutant.Score
+		if score, q.err = campaign.Hunt(ctx, m.ID); q.err != nil {
+			return q
+		}
+		q.row.Scores = append(q.row.Scores, score)
+		if score.Caught && q.red == nil {
+			red := last
+			q.red = &red
+		}
+	}
+	return q
+}
+
+// tell prints the result for a mutant, and keeps the log of the first run that caught it if that
+// was requested.
+func (h *mutantTest) printResult(q *mutantResult) error {
+	h.bar.clear()
+	for i := range q.row.Scores {
+		s := &q.row.Scores[i]
+		result := "survived"
+		if s.Caught {
+			result = fmt.Sprintf("caught by seed=0x%x verdict=%s fired=%s", s.Seed, s.Outcome.Verdict, s.Outcome.Checker)
+		}
+		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n", q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
+	}
+	if !h.keep || q.red == nil {
+		return nil
+	}
+	name := filepath.Join(h.Dir, q.row.ID+".log")
+	if err := os.WriteFile(name, q.red.log, 0o644); err != nil {
+		return fmt.Errorf("save the run that caught %s: %w", q.row.ID, err)
+	}
+	_, err := fmt.Fprintf(h.stdout, "  %s\n", replayCommand(name, q.red.scenario))
+	return err
+}
+
+// outcomeOf converts the result of a child process. A run with a report but without a verdict is
+// undecided. One without a report is an error.
+func outcomeOf(o *outcome) (mutant.Outcome, error) {
+	if o.report == nil {
+		return mutant.Outcome{}, o.err
+	}
+	first, _, _ := strings.Cut(o.detail(), "\n")
+	return mutant.Outcome{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
+}
+
+// clean plays the seeds that were used for mutants with the module without a fault.
+func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, error) {
+	var score mutant.Score
+	var failed error
+	next := within(seeds)
+	each(ctx, h.Jobs,
+		func() (Scenario, bool) {
+			seed, more := next()
+			return h.Scenario.with(seed), more && failed == nil
+		},
+		func(s Scenario) outcome { return h.play(ctx, s) },
+		func(o outcome) {
+			out, err := outcomeOf(&o)
+			if err != nil {
+				failed = errors.Join(failed, fmt.Errorf("clean module: %w", err))
+				return
+			}
+			score.Seeds++
+			score.CPU += out.CPU
+			switch {
+			case out.Red():
+				if !score.Caught || o.scenario.Seed < score.Seed {
+					score.Caught, score.Seed, score.Outcome = true, o.scenario.Seed, out
+				}
+			case out.Verdict != sim.VerdictOK:
+				score.Undecided++
+			default:
+				return
+			}
+			h.bar.clear()
+			fmt.Fprintf(h.stdout, "clean module: seed=0x%x verdict=%s fired=%s\n%s\n  holdfast-sim run %s\n", o.scenario.Seed, out.Verdict, out.Checker,
+				indent(o.detail()), strings.Join(o.scenario.Args(), " "))
+		},
+		func() { h.bar.show(fmt.Sprintf("clean module: %d of %d seeds", score.Seeds, len(seeds))) })
+	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
+		return score, err
+	}
+	fmt.Fprintf(h.stdout, "clean module: %d seeds, %.1f CPU s\n", score.Seeds, score.CPU.Seconds())
+	return score, nil
+}

@@ -1,0 +1,179 @@
+package sweep
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/sim"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReportSurvivesTheWay(t *testing.T) {
+	sent := green(0xffffffffffffffff).report
+	sent.Hash = 0x8000000000000001
+	text, err := json.Marshal(sent)
+	require.NoError(t, err)
+	assert.Contains(t, string(text), `"hash":"0x8000000000000001"`)
+	var got Result
+	require.NoError(t, json.Unmarshal(text, &got))
+	assert.Equal(t, *sent, got)
+	require.Error(t, json.Unmarshal([]byte(`{"seed":"xyz"}`), &got))
+}
+
+func TestTailKeepsTheLast(t *testing.T) {
+	w := &tailWriter{max: 8}
+	for _, text := range []string{"abc", "defghij", "", "klmnopqrstuvwxyz", "!"} {
+		n, err := w.Write([]byte(text))
+		require.NoError(t, err)
+		assert.Equal(t, len(text), n)
+	}
+	assert.Equal(t, "tuvwxyz!", string(w.kept))
+}
+
+func TestEachBoundsJobs(t *testing.T) {
+	running, most := make(chan struct{}, 2), 0
+	next, done := 0, 0
+	each(t.Context(), 2,
+		func() (int, bool) { next++; return next, next <= 20 },
+		func(job int) int {
+			select {
+			case running <- struct{}{}:
+			default:
+				return -1 // more than two at a time
+			}
+			<-running
+			return job
+		},
+		func(r int) {
+			done++
+			most = min(most, r)
+		}, func() {})
+	assert.Equal(t, 20, done)
+	assert.Zero(t, most)
+}
+
+// If the second run of a seed differs the test stops and names the step.
+func TestDeterminism(t *testing.T) {
+	different := outcome{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
+	for bad, want := range map[uint64]int{0: 0, 3: 13} {
+		var out bytes.Buffer
+		code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 5, Jobs: 1}, "cafe", func(_ context.Context, s Scenario) outcome {
+			o := green(s.Seed)
+			if s.Seed == bad {
+				o = different
+			}
+			o.scenario = s
+			return o
+		}, &out)
+		require.NoError(t, err)
+		assert.Equal(t, want, code)
+		assert.Equal(t, bad != 0, strings.Contains(out.String(), "step 77"))
+		assert.Equal(t, bad != 0, !strings.Contains(out.String(), "equal=5"))
+	}
+}
+
+// A seed with a late checker is compared and counted.
+func TestDeterminismWithoutAChecker(t *testing.T) {
+	var out bytes.Buffer
+	code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe", func(_ context.Context, s Scenario) outcome {
+		o := green(s.Seed)
+		o.scenario = s
+		if s.Seed == 2 {
+			o.report.CheckTimeouts, o.report.Verdict, o.report.Fired = 1, sim.VerdictTimeout, sim.FiredLimit
+		}
+		return o
+	}, &out)
+	require.NoError(t, err)
+	assert.Zero(t, code)
+	assert.Contains(t, out.String(), " twice, checkers that timed out: 1\n")
+	assert.Equal(t, "determinism from=0x1 seeds=3 equal=3 undecided=1 module=cafe verdict=ok", lastLine(out.String()))
+}
+
+// Two runs are compared unless one of them failed. A late checker is not a failure, but remains the
+// verdict of equal runs.
+func TestSmokeWithoutAChecker(t *testing.T) {
+	ok := sim.Report{Verdict: sim.VerdictOK}
+	late := sim.Report{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit, CheckTimeouts: 1}
+	given := sim.Report{Verdict: sim.VerdictTimeout}
+	bad := sim.Report{Verdict: sim.VerdictSafety, Fired: "order", CheckTimeouts: 1}
+	different := sim.Report{Verdict: sim.VerdictNondeterminism}
+	for _, c := range []struct {
+		name          string
+		first, second sim.Report
+		runs          int
+		want          sim.Verdict
+		timeouts      int
+	}{
+		{"green", ok, ok, 2, sim.VerdictOK, 0},
+		{"late twice", late, late, 2, sim.VerdictTimeout, 1},
+		{"late at first", late, ok, 2, sim.VerdictTimeout, 1},
+		{"late the second time", ok, late, 2, sim.VerdictTimeout, 1},
+		{"late, and different", late, different, 2, sim.VerdictNondeterminism, 1},
+		{"out of real time", given, ok, 1, sim.VerdictTimeout, 0},
+		{"out of real time later", late, given, 2, sim.VerdictTimeout, 1},
+		{"a finding", bad, ok, 1, sim.VerdictSafety, 1},
+		{"a finding later", late, bad, 2, sim.VerdictSafety, 1},
+	} {
+		runs := 0
+		play := func(rep sim.Report) func(sim.Options) (*sim.Report, error) {
+			return func(o sim.Options) (*sim.Report, error) {
+				assert.Equal(t, runs == 0, o.Record, c.name)
+				assert.Equal(t, runs == 0, o.Decisions == nil, "%s: the second run is the log of the first", c.name)
+				if runs++; o.Log == nil {
+					return &rep, nil
+				}
+				return &rep, (&sim.Decisions{Plan: sim.Derive(o)}).Write(o.Log)
+			}
+		}
+		var out bytes.Buffer
+		rep, err := compareWithReplay(sim.Options{Nodes: 3, Duration: 10 * time.Second}, &out, play(c.first), play(c.second))
+		require.NoError(t, err)
+		assert.Equal(t, c.want, rep.Verdict, c.name)
+		assert.Equal(t, c.runs, runs, c.name)
+		assert.Equal(t, c.timeouts, rep.CheckTimeouts, c.name)
+	}
+}
+
+func TestBench(t *testing.T) {
+	fast := func(_ context.Context, s Scenario) outcome { return green(s.Seed) } // 12 virtual s per CPU s
+	var out bytes.Buffer
+	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than what is played
+	code, err := bench(t.Context(), fast, &out, []load{{"work", long, 8}})
+	require.NoError(t, err)
+	assert.Zero(t, code)
+	assert.Contains(t, out.String(), "mean 12.0, min 12.0, median 12.0, max 12.0; expected at least 8: ok\n")
+
+	code, err = bench(t.Context(), fast, &out, []load{{"idle", long, 60}, {"work", long, 8}})
+	require.NoError(t, err)
+	assert.Equal(t, exitFailed, code)
+	assert.Contains(t, out.String(), "expected at least 60: too slow\n")
+
+	code, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome { return red(s.Seed, sim.VerdictSafety) },
+		&out, []load{{"work", long, 8}})
+	require.NoError(t, err)
+	assert.Equal(t, exitFailed, code, "fast, but not what was to be measured")
+
+	_, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome {
+		return outcome{err: errors.New("killed")}
+	}, &out, []load{{"work", long, 8}})
+	require.ErrorContains(t, err, "killed")
+}
+
+// Hashes are compared for all complete runs, even if a checker was late.
+func TestWhole(t *testing.T) {
+	for want, reps := range map[bool][]sim.Report{
+		true:  {{Verdict: sim.VerdictOK}, {Verdict: sim.VerdictSafety}, {Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit}},
+		false: {{Verdict: sim.VerdictTimeout}},
+	} {
+		for _, rep := range reps {
+			assert.Equal(t, want, Complete(&rep), "%+v", rep)
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package sweep
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"runtime"
+	"strings"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/sim"
+)
+
+// RunOnce runs a simulation within a real-time limit, and prints its plan and its counters.
+func RunOnce(ctx context.Context, o sim.Options, wall time.Duration, stdout io.Writer) (*sim.Report, error) {
+	printHead(stdout, &o)
+	rep, err := Simulate(ctx, o, wall)
+	if err == nil {
+		printEnd(stdout, rep)
+	}
+	return rep, err
+}
+
+// Simulate runs a simulation within a real-time limit. It restricts the program to one thread meanwhile: simulated
+// processes run one at a time, and switching between threads would cost a sixth of the time.
+func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Report, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, wall, sim.ErrWallTime)
+	defer cancel()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	return sim.Run(ctx, o)
+}
+
+// printHead prints everything that was decided before the run.
+func printHead(w io.Writer, o *sim.Options) {
+	seed, plan, faults := o.Seed, sim.Plan{}, []sim.Fault(nil)
+	if d := o.Decisions; d != nil {
+		seed, plan, faults = d.Seed, d.Plan, d.Faults
+	} else {
+		plan = sim.Derive(*o)
+		faults = sim.Schedule(*o, &plan)
+	}
+	modules := sim.ModuleHash(o.Module)
+	if len(plan.Upgrades) > 0 {
+		modules += " before=" + sim.ModuleHash(o.Before)
+	}
+	fmt.Fprintf(w, "seed=0x%x module=%s commit=%s nodes=%d duration=%v\n",
+		seed, modules, o.Commit, plan.Nodes, time.Duration(plan.EndNanos))
+	for _, line := range plan.Lines() {
+		fmt.Fprintln(w, line)
+	}
+	scheduled := map[string]int{} // read by key only
+	for i := range faults {
+		scheduled[faults[i].Kind]++
+	}
+	fmt.Fprintf(w, "faults scheduled=%d%s\n", len(faults), perKind(scheduled))
+}
+
+// perKind lists the number of faults of each kind in the order of the catalogue, each after a
+// space.
+func perKind(counts map[string]int) string {
+	var b strings.Builder
+	for _, kind := range sim.FaultKinds() {
+		if n := counts[kind]; n > 0 {
+			fmt.Fprintf(&b, " %s=%d", kind, n)
+		}
+	}
+	return b.String()
+}
+
+func printEnd(w io.Writer, rep *sim.Report) {
+	n, s := &rep.Counts, &rep.Stats
+	fmt.Fprintf(w, "virtual=%.3fs steps=%d turns=%d starts=%d kills=%d stops=%d power-cuts=%d partitions=%d leaders=%d disk-errors=%d refusals=%d held-up=%d\n",
+		float64(rep.VirtualNanos)/1e9, n.Steps, n.Turns, n.Starts, n.Kills, n.Stops, n.PowerCuts, n.Partitions, n.Leaders, n.DiskErrors, n.Refusals, n.HeldUp)
+	fmt.Fprintf(w, "faults struck=%d%s\n", sum(n.Faults), perKind(n.Faults))
+	fmt.Fprintf(w, "leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d returns=%d useless=%v\n",
+		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries, s.Returns, s.Useless)
+	fmt.Fprintf(w, "operations ok=%d failed=%d unknown=%d\n", rep.OK, rep.Failed, rep.Unknown)
+	fmt.Fprintf(w, "checks=%d timeouts=%d%s\n", len(rep.Checks), rep.CheckTimeouts, perCheck(rep.Checks))
+	if rep.Fired != "" {
+		fmt.Fprintf(w, "fired=%s\n", rep.Fired)
+	}
+	if rep.Detail != "" {
+		fmt.Fprintln(w, rep.Detail)
+	}
+}
+
+func perCheck(checks []jepsen.Result) string {
+	var b strings.Builder
+	for i := range checks {
+		fmt.Fprintf(&b, " %s=%v", checks[i].Checker, checks[i].Verdict)
+	}
+	return b.String()
+}
+
+func sum(counts map[string]int) int {
+	all := 0
+	for _, n := range counts {
+		all += n
+	}
+	return all
+}
+
+// RunTwice is like [RunOnce], but replays the run from its decision log and compares the steps.
+func RunTwice(ctx context.Context, o sim.Options, wall time.Duration, stdout io.Writer) (*sim.Report, error) {
+	return compareWithReplay(o, stdout,
+		func(o sim.Options) (*sim.Report, error) { return RunOnce(ctx, o, wall, stdout) },
+		func(o sim.Options) (*sim.Report, error) { return Simulate(ctx, o, wall) })
+}
+
+// compareWithReplay plays a run, then plays it again from its decision log, and compares the second time with
+// the first. So a log that lacks a decision is found too. It returns the second report, or the first
+// one if that run failed. If a checker does not end in real time this says nothing about the steps,
+// which are compared. So the run is repeated anyway, and keeps its verdict.
+func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Options) (*sim.Report, error)) (*sim.Report, error) {
+	var log bytes.Buffer
+	o.Record = true
+	if o.Log != nil {
+		o.Log = io.MultiWriter(o.Log, &log)
+	} else {
+		o.Log = &log
+	}
+	first, err := play(o)
+	if err != nil || !canCompare(first) {
+		return first, err
+	}
+	fmt.Fprintln(stdout, "second run, compared with the first")
+	o.Record, o.Against, o.Log = false, first.Trace, nil
+	if o.Decisions, err = sim.ReadDecisions(&log); err != nil {
+		return first, fmt.Errorf("read the log of the first run: %w", err)
+	}
+	again, err := replay(o)
+	if err != nil {
+		return again, err
+	}
+	printEnd(stdout, again)
+	if again.CheckTimeouts = max(again.CheckTimeouts, first.CheckTimeouts); again.Verdict == sim.VerdictOK {
+		again.Verdict, again.Fired = first.Verdict, first.Fired
+	}
+	return again, nil
+}
+
+// canCompare reports whether a run can be compared with another one: it was complete and without
+// findings.
+func canCompare(rep *sim.Report) bool {
+	return rep.Verdict == sim.VerdictOK || rep.Verdict == sim.VerdictTimeout && Complete(rep)
+}
+
+// Complete reports whether a run was complete. It also is if checkers did not end in time, because
+// they do not change its hash.
+func Complete(rep *sim.Report) bool {
+	return rep.Verdict != sim.VerdictTimeout || rep.Fired == sim.FiredLimit
+}

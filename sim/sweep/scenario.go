@@ -1,0 +1,168 @@
+package sweep
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/sim"
+)
+
+// DefaultModule is the file to which make guest writes the module.
+const DefaultModule = "bin/guest.wasm"
+
+// None is the value of --workload and --faults for the empty list.
+const None = "none"
+
+// AnyFormation is the value of --formation with which consecutive seeds cycle through all modes.
+const AnyFormation = "any"
+
+// Scenario has the options that decide a run, in a form that can be passed to another process or
+// shown to the user.
+type Scenario struct {
+	Seed     uint64
+	Nodes    int // 0: the seed decides
+	Duration time.Duration
+	// Nil: drawn from the seed.
+	Workloads, Faults []string
+	Formation         string        // a mode, AnyFormation or None; empty: none
+	Mutant            string        // an ID; empty: none
+	Schedule          string        // empty: drawn from the seed
+	OpsPerSecond      int64         // operations a virtual second, 0: drawn
+	Pace              time.Duration // between two faults, 0: drawn
+	Module            string
+	Before            string        // module of an earlier version; empty: none
+	CacheDir          string        // for compiled modules; empty: the user's cache directory
+	Timeout           time.Duration // real-time limit
+	Commit            string        // of the simulator
+	// Decisions is the text of a decision log to replay. It overrides the fields that determine the plan.
+	Decisions []byte
+	// UntilStep stops the run at that step, without a decision log; 0 means never.
+	UntilStep uint64
+	// Twice repeats the run from its decision log and compares the steps.
+	Twice bool
+	// probes has the probes for which the seed is in the corpus; nil: it is not.
+	probes []string
+}
+
+// with returns the scenario with another seed, and with the number of members that the seed
+// decides, unless it was given. If no flag constrains the run, every eighth seed draws a formation.
+func (s Scenario) with(seed uint64) Scenario {
+	s.Seed = seed
+	if seed%8 == 4 && s.Formation == "" && s.Nodes == 0 && s.Workloads == nil && s.Faults == nil && s.Pace == 0 && s.Before == "" {
+		s.Formation = AnyFormation
+	}
+	s.Nodes = cmp.Or(s.Nodes, clusterSizes[seed%uint64(len(clusterSizes))])
+	return s
+}
+
+// clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each size.
+var clusterSizes = [...]int{3, 3, 5, 3, 4, 3, 3, 5, 3, 3, 5, 3, 7}
+
+func formationMode(n uint64) string {
+	modes := sim.FormationModes()
+	return modes[n%uint64(len(modes))]
+}
+
+// Args returns the flags with which holdfast-sim run repeats the scenario.
+func (s Scenario) Args() []string {
+	return append([]string{"--seed", fmt.Sprintf("0x%x", s.Seed)}, s.Flags()...)
+}
+
+// Flags returns the flags that are the same for every seed.
+func (s Scenario) Flags() []string {
+	args := []string{"--nodes", strconv.Itoa(s.Nodes), "--duration", s.Duration.String()}
+	list := func(flag string, names []string) {
+		switch {
+		case names == nil:
+		case len(names) == 0:
+			args = append(args, flag, None)
+		default:
+			args = append(args, flag, strings.Join(names, ","))
+		}
+	}
+	list("--workload", s.Workloads)
+	list("--faults", s.Faults)
+	if s.Formation != "" {
+		args = append(args, "--formation", s.Formation)
+	}
+	if s.Mutant != "" {
+		args = append(args, "--mutant", s.Mutant)
+	}
+	if s.Schedule != "" {
+		args = append(args, "--schedule", s.Schedule)
+	}
+	if s.OpsPerSecond != 0 {
+		args = append(args, "--ops", strconv.FormatInt(s.OpsPerSecond, 10))
+	}
+	if s.Pace != 0 {
+		args = append(args, "--pace", s.Pace.String())
+	}
+	if s.Module != DefaultModule {
+		args = append(args, "--module", s.Module)
+	}
+	return s.withBefore(args...)
+}
+
+// withBefore adds the flag of the earlier version, if there is one.
+func (s Scenario) withBefore(args ...string) []string {
+	if s.Before != "" {
+		args = append(args, "--before", s.Before)
+	}
+	return args
+}
+
+// Options reads the modules and returns the simulator's options for the scenario.
+func (s Scenario) Options() (o sim.Options, err error) {
+	o = sim.Options{
+		Seed: s.Seed, Nodes: s.Nodes, Duration: s.Duration, Workloads: s.Workloads, Faults: s.Faults, OpsPerSecond: s.OpsPerSecond,
+		Mutant: s.Mutant, Schedule: s.Schedule, Pace: s.Pace, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep,
+	}
+	if s.Formation == AnyFormation {
+		o.Formation = formationMode(s.Seed)
+	} else if s.Formation != None {
+		o.Formation = s.Formation
+	}
+	if o.CacheDir == "" {
+		base, err := os.UserCacheDir()
+		if err != nil {
+			return o, Usagef("cache directory: %w; specify a directory with --cache", err)
+		}
+		o.CacheDir = filepath.Join(base, "holdfast-sim")
+	}
+	if o.Module, err = readModule(s.Module); err != nil {
+		return o, err
+	}
+	if s.Before != "" {
+		if o.Before, err = readModule(s.Before); err != nil {
+			return o, fmt.Errorf("before: %w", err)
+		}
+	}
+	if s.Decisions != nil {
+		o.Decisions, err = sim.ReadDecisions(bytes.NewReader(s.Decisions))
+	}
+	return o, err
+}
+
+// hashes returns the module hashes in the format of the last line of a run.
+func (s Scenario) hashes() (string, error) {
+	o, err := s.Options()
+	if o.Before != nil {
+		return sim.ModuleHash(o.Module) + " before=" + sim.ModuleHash(o.Before), err
+	}
+	return sim.ModuleHash(o.Module), err
+}
+
+// UsageError reports an invalid option or input file.
+type UsageError struct{ error }
+
+// Usagef formats a [UsageError].
+func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// exitFailed is the exit status for a failure that is not the verdict of a run.
+const exitFailed = 1

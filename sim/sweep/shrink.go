@@ -1,0 +1,171 @@
+package sweep
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"holdfast/sim"
+	"holdfast/sim/shrink"
+)
+
+// ShrunkSuffix is appended to the name of a log for the shrunk one.
+const ShrunkSuffix = ".shrunk"
+
+// ShrinkOptions configures the reduction of a decision log.
+type ShrinkOptions struct {
+	Log           string        // file name of the decision log
+	Scenario      Scenario      // the modules and the limits of every run
+	PassingModule string        // a module with which the run must succeed; empty: none
+	Budget        time.Duration // CPU time
+	Jobs          int           // number of worker processes
+}
+
+// shrinking is the state of shrinking one log.
+type shrinking struct {
+	ShrinkOptions
+	play  runner
+	clean runner // plays the runs that must succeed, with workers of its own, because a worker keeps its module
+	bar   *progress
+
+	first outcome // result of the original log
+	tried atomic.Int64
+	cpu   atomic.Int64 // nanoseconds
+}
+
+// Shrink reduces the decision log of a failed run to a minimal reproduction, and writes it to the file out.
+func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer) error {
+	return shrinkFile(ctx, o, out, stdout, stderr, func(_ *shrinking, small *outcome) error {
+		_, err := fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, o.Scenario),
+			small.report.Seed, small.report.Module, small.report.Hash, small.verdict(), small.fired())
+		return err
+	})
+}
+
+// shrinkFile shrinks a log to the file out, and passes the last run to done while the workers still exist.
+func shrinkFile(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *outcome) error) error {
+	d, err := ReadLog(o.Log)
+	if err != nil {
+		return err
+	}
+	o.Scenario.Seed, o.Scenario.Nodes = d.Seed, d.Plan.Nodes
+	for _, module := range []string{o.Scenario.Module, cmp.Or(o.PassingModule, o.Scenario.Module)} {
+		if _, err := readModule(module); err != nil {
+			return err
+		}
+	}
+	failing, passing := &workerPool{}, &workerPool{}
+	defer failing.close()
+	defer passing.close()
+	sh := &shrinking{ShrinkOptions: o, play: failing.run, clean: passing.run, bar: newProgress(stderr)}
+	small, err := sh.run(ctx, d, stdout)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(out, small.log, 0o644); err != nil {
+		return fmt.Errorf("write shrunk log: %w", err)
+	}
+	return done(sh, small)
+}
+
+// run shrinks the log and returns the result of the last run, with the log that this run has
+// written.
+func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer) (*outcome, error) {
+	var err error
+	if sh.first, err = sh.try(ctx, sh.Scenario.Module, d); err != nil {
+		return nil, err
+	}
+	fmt.Fprintf(stdout, "shrink %s: %s: verdict=%s fired=%s\n", sh.Log, sizes(d), sh.first.verdict(), sh.first.fired())
+	if !sh.red(&sh.first) {
+		return nil, fmt.Errorf("log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run", sh.Log, sh.first.verdict())
+	}
+	res, err := shrink.Shrinker{Test: sh.fails, Operations: sh.first.report.Operations, Jobs: sh.Jobs, Spent: func() bool { return sh.spent() >= sh.Budget }, Tell: sh.printResult}.Run(ctx, d)
+	sh.bar.clear()
+	if err != nil {
+		return nil, err
+	}
+	small, err := sh.try(ctx, sh.Scenario.Module, res.Decisions)
+	switch {
+	case err != nil:
+		return nil, err
+	case !sh.alike(&small) || len(small.log) == 0:
+		return nil, fmt.Errorf("log: %s: the shrunk log failed in %s, but its replay has verdict %s; check determinism with holdfast-sim smoke", sh.Log, sh.first.fired(), small.verdict())
+	}
+	end := "the log cannot be reduced further"
+	switch {
+	case !res.Minimal && res.Needed:
+		end = "budget exhausted; every fault is required, but further reduction may be possible"
+	case !res.Minimal:
+		end = "budget exhausted; further reduction may be possible"
+	}
+	fmt.Fprintf(stdout, "%s\n%d runs, %.1f CPU s; %s\n", sizes(res.Decisions), sh.tried.Load(), sh.spent().Seconds(), end)
+	return &small, nil
+}
+
+// fails is the test of the shrinker.
+func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcome, error) {
+	o, err := sh.try(ctx, sh.Scenario.Module, d)
+	if err != nil || !sh.alike(&o) {
+		return shrink.Outcome{}, err
+	}
+	played, err := sim.ReadDecisions(bytes.NewReader(o.log))
+	if err != nil {
+		return shrink.Outcome{}, fmt.Errorf("read the log of a failed run: %w", err)
+	}
+	came := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
+	if sh.PassingModule != "" {
+		o, err = sh.try(ctx, sh.PassingModule, d)
+		came.Fails = err == nil && o.verdict() == sim.VerdictOK
+	}
+	return came, err
+}
+
+// try replays a log with a module. It returns an error if the simulator could not finish the run.
+func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (outcome, error) {
+	s, play, candidate := sh.Scenario, sh.play, *d
+	candidate.Verdict, candidate.Untouched = "", false // the recorded result does not apply to another run or module
+	if module != s.Module {
+		play, candidate.Plan.Mutant = sh.clean, ""
+	}
+	var text bytes.Buffer
+	if err := candidate.Write(&text); err != nil {
+		return outcome{}, fmt.Errorf("write candidate log: %w", err)
+	}
+	s.Module, s.Decisions = module, text.Bytes()
+	o := play(ctx, s)
+	sh.tried.Add(1)
+	sh.cpu.Add(int64(o.cpu))
+	return o, cmp.Or(o.err, context.Cause(ctx))
+}
+
+func (sh *shrinking) spent() time.Duration { return time.Duration(sh.cpu.Load()) }
+
+func (sh *shrinking) red(o *outcome) bool {
+	return slices.Contains([]sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash}, o.verdict())
+}
+
+// alike reports whether a run failed in the same way as the first one.
+func (sh *shrinking) alike(o *outcome) bool {
+	return sh.red(o) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
+}
+
+func (sh *shrinking) printResult(p shrink.Progress) {
+	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s", sh.tried.Load(), sh.spent().Seconds(), sh.Budget.Seconds(), p.What, sizes(p.Smallest)))
+}
+
+// sizes describes how much there is in a log.
+func sizes(d *sim.Decisions) string {
+	work := make([]string, 0, len(d.Plan.Workloads))
+	for _, w := range d.Plan.Workloads {
+		work = append(work, fmt.Sprintf("%s×%d", w.Name, w.Clients))
+	}
+	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v", len(d.Faults), countClients(d), strings.Join(work, ","),
+		d.Plan.OpsPerSecond, d.Plan.Nodes, time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
+}

@@ -1,0 +1,148 @@
+package sweep
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"holdfast/sim"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// writeRun writes the decision log of a failed run with the faults of a seed. It returns its name
+// and the log.
+func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
+	t.Helper()
+	bytesOf, err := os.ReadFile(module)
+	require.NoError(t, err)
+	o := sim.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}
+	d := &sim.Decisions{Seed: o.Seed, Module: sim.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
+	d.Faults = sim.Schedule(o, &d.Plan)
+	var b bytes.Buffer
+	require.NoError(t, d.Write(&b))
+	name := filepath.Join(t.TempDir(), "M00.log")
+	require.NoError(t, os.WriteFile(name, b.Bytes(), 0o600))
+	return name, d
+}
+
+// otherGuest writes another module than noGuest.
+func otherGuest(t *testing.T) string {
+	t.Helper()
+	name := filepath.Join(t.TempDir(), "other.wasm")
+	require.NoError(t, os.WriteFile(name, []byte("\x00asm\x01\x00\x00\x00\x00\x03\x01x\x00"), 0o600))
+	return name
+}
+
+// shrinkingOf returns a shrinking with fake runs. Function fails returns their verdicts, and clean
+// those with the other module.
+func shrinkingOf(t *testing.T, log string, fails, clean func(d *sim.Decisions) sim.Verdict) *shrinking {
+	player := func(verdict func(*sim.Decisions) sim.Verdict) runner {
+		return func(_ context.Context, s Scenario) outcome {
+			d, err := sim.ReadDecisions(bytes.NewReader(s.Decisions))
+			require.NoError(t, err)
+			o := green(d.Seed)
+			if v := verdict(d); v != sim.VerdictOK {
+				o = red(d.Seed, v)
+			}
+			var b bytes.Buffer
+			d.Verdict, d.Hash = o.report.Verdict, uint64(o.report.Hash)
+			require.NoError(t, d.Write(&b))
+			o.scenario, o.log, o.cpu = s, b.Bytes(), time.Second
+			return o
+		}
+	}
+	return &shrinking{
+		ShrinkOptions: ShrinkOptions{Log: log, Scenario: Scenario{Module: "mutant.wasm"}, PassingModule: "clean.wasm", Budget: time.Hour, Jobs: 1},
+		play:          player(fails), clean: player(clean), bar: newProgress(&bytes.Buffer{}),
+	}
+}
+
+func count(d *sim.Decisions, kinds ...string) int {
+	n := 0
+	for i := range d.Faults {
+		for _, kind := range kinds {
+			if d.Faults[i].Kind == kind {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// A log is rejected if another checker fails, or if the other build fails as well. The result is
+// checked, and each limit that it exceeds is named.
+func TestShrinkKeepsToItsFailure(t *testing.T) {
+	module := noGuest(t)
+	log, d := writeRun(t, module)
+	d.Faults = []sim.Fault{
+		{ID: 1, Kind: "kill", At: 3e9, Member: "m1"}, {ID: 2, Kind: "pause", At: 4e9, For: 2e8, Member: "m2"},
+		{ID: 3, Kind: "reset", At: 5e9, Member: "m1", Other: "m2"}, {ID: 4, Kind: "hiccup", At: 6e9, For: 2e8, Member: "m1"},
+	}
+	fails := func(d *sim.Decisions) sim.Verdict {
+		switch {
+		case count(d, "kill") == 1 && count(d, "pause", "reset") > 0:
+			return sim.VerdictSafety
+		case count(d, "kill") == 1:
+			return sim.VerdictLiveness // it is not the same failure
+		}
+		return sim.VerdictOK
+	}
+	clean := func(d *sim.Decisions) sim.Verdict { // without the reset it fails as well
+		if count(d, "reset") == 0 {
+			return sim.VerdictCrash
+		}
+		return sim.VerdictOK
+	}
+	sh := shrinkingOf(t, log, fails, clean)
+	var out bytes.Buffer
+	small, err := sh.run(t.Context(), d, &out)
+	require.NoError(t, err)
+	left, err := sim.ReadDecisions(bytes.NewReader(small.log))
+	require.NoError(t, err)
+	assert.Equal(t, 1, count(left, "kill"))
+	assert.Equal(t, 1, count(left, "reset"))
+	assert.Len(t, left.Faults, 2)
+
+	p := &proof{}
+	require.NoError(t, sh.prove(t.Context(), small, p))
+	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.lacking, "without the reset another checker is red")
+
+	whole := red(d.Seed, sim.VerdictSafety)
+	var b bytes.Buffer
+	for i := range 7 {
+		d.Faults = append(d.Faults, sim.Fault{ID: 10 + i, Kind: "clock-step", At: 7e9, Member: "m1"})
+	}
+	require.NoError(t, d.Write(&b))
+	whole.log, whole.report.Hash = b.Bytes(), 5
+	sh.clean = sh.play
+	p = &proof{}
+	require.NoError(t, sh.prove(t.Context(), &whole, p))
+	require.GreaterOrEqual(t, len(p.lacking), 4)
+	for i, want := range []string{"11 faults; expected at most 6", "clients; expected at most 3", "the replay has verdict safety in order with hash", "the clean build has verdict safety"} {
+		assert.Contains(t, p.lacking[i], want)
+	}
+}
+
+// A successful run cannot be shrunk, and a failure that does not repeat is reported.
+func TestShrinkNeedsAFailure(t *testing.T) {
+	module := noGuest(t)
+	log, d := writeRun(t, module)
+	ok := func(*sim.Decisions) sim.Verdict { return sim.VerdictOK }
+	_, err := shrinkingOf(t, log, ok, ok).run(t.Context(), d, &bytes.Buffer{})
+	assert.ErrorContains(t, err, "has no failure to shrink, because its verdict is ok")
+
+	runs := 0
+	once := func(*sim.Decisions) sim.Verdict {
+		if runs++; runs > 1 {
+			return sim.VerdictOK
+		}
+		return sim.VerdictSafety
+	}
+	_, err = shrinkingOf(t, log, once, ok).run(t.Context(), d, &bytes.Buffer{})
+	assert.ErrorContains(t, err, "its replay has verdict ok")
+}

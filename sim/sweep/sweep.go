@@ -1,0 +1,268 @@
+package sweep
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"holdfast/sim"
+	"holdfast/sim/build"
+)
+
+// sweep is a range of seeds that are played.
+type sweep struct {
+	Options
+	module   string         // its hash, with that of the earlier version if there is one
+	corpus   []corpusSeed   // played before the range
+	ledger   *ledger        // nil: none is kept
+	coverage build.Coverage // nil: not measured
+	play     runner
+	stdout   io.Writer
+	bar      *progress
+
+	begun  time.Time
+	next   uint64 // index of the next seed; the corpus comes first
+	totals totals
+	first  *outcome // the first failing one that ended, and finally the one with the lowest seed
+	err    error    // error of the sweep itself
+}
+
+// Run runs a range of seeds and prints a summary. It returns the exit status: that of the lowest failing seed, or 1 if the
+// seeds tested too little.
+func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, err error) {
+	ws := &workerPool{}
+	defer ws.close()
+	sw := &sweep{Options: o, play: ws.run, stdout: stdout, bar: newProgress(stderr)}
+	if sw.module, err = o.Scenario.hashes(); err != nil {
+		return 0, err
+	}
+	if o.Corpus {
+		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 || s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" && s.Formation != None {
+			return 0, Usagef("corpus: corpus seeds reach their probes only with the options that they choose; omit either --corpus or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation, and --before")
+		}
+		if sw.corpus, err = readCorpus(corpusText); err != nil {
+			return 0, err
+		}
+	}
+	if name := o.Ledger; name != "" {
+		if sw.ledger, err = openLedger(name, sw.head(), sw.Scenario.Duration); err != nil {
+			return 0, err
+		}
+		defer func() { err = errors.Join(err, sw.ledger.close()) }()
+	}
+	if name := o.Profile; name != "" {
+		if sw.coverage, err = build.ReadCoverage(name); err != nil {
+			return 0, Usagef("cover: %w; create the profile and the module with guest --cover", err)
+		}
+		defer func() { err = errors.Join(err, sw.coverage.WriteFile(name)) }()
+	}
+	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d corpus=%d module=%s commit=%s duration=%v\n",
+		sw.From, sw.Seeds, len(sw.corpus), sw.module, sw.Scenario.Commit, sw.Scenario.Duration)
+	if err := warm(ctx, sw.play, sw.Scenario); err != nil {
+		return 0, err
+	}
+	return sw.run(ctx)
+}
+
+// Range is a range of consecutive seeds.
+type Range struct {
+	Scenario    Scenario // for every seed
+	From, Seeds uint64
+	Jobs        int // number of worker processes
+}
+
+// Options configures a sweep.
+type Options struct {
+	Range
+	TimeLimit   time.Duration // real time after which no seed is started; 0: no limit
+	FailureDir  string        // directory for the files of failing seeds
+	StopAtFirst bool          // start no seed after the first failure
+	EveryProbe  bool          // fail unless every probe is reached
+	Corpus      bool          // run the corpus before the range
+	Ledger      string        // file that records passing seeds, so that a sweep can resume; empty: none
+	Profile     string        // coverage profile to update; empty: none
+}
+
+// run plays the seeds and returns the exit status, or an error of the sweep itself.
+func (sw *sweep) run(ctx context.Context) (int, error) {
+	sw.begun = time.Now()
+	each(ctx, sw.Jobs, sw.take,
+		func(s Scenario) outcome {
+			if o, done := sw.ledger.outcome(s); done {
+				return o
+			}
+			return sw.play(ctx, s)
+		},
+		func(o outcome) { sw.collect(ctx, &o) },
+		func() { sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first)) })
+	sw.bar.clear()
+	if sw.err != nil {
+		return 0, sw.err
+	}
+	return sw.conclude(context.Cause(ctx)), nil
+}
+
+// take returns the next scenario, if there is one.
+func (sw *sweep) take() (Scenario, bool) {
+	late := sw.TimeLimit > 0 && time.Since(sw.begun) >= sw.TimeLimit
+	if sw.next == sw.all() || late || sw.err != nil || sw.StopAtFirst && sw.first != nil {
+		return Scenario{}, false
+	}
+	n, before := sw.next, uint64(len(sw.corpus))
+	sw.next++
+	if n < before {
+		return sw.corpus[n].scenario(sw.Scenario), true
+	}
+	return sw.Scenario.with(sw.From + n - before), true
+}
+
+// all returns the number of seeds to play.
+func (sw *sweep) all() uint64 { return uint64(len(sw.corpus)) + sw.Seeds }
+
+func (sw *sweep) collect(ctx context.Context, o *outcome) {
+	if ctx.Err() != nil { // it was stopped half-way
+		return
+	}
+	sw.totals.add(o)
+	if sw.coverage != nil && o.report != nil {
+		maps.Copy(sw.coverage, o.report.Covered)
+	}
+	sw.printLost(o)
+	if sw.err == nil { // no line may follow an incomplete one
+		sw.err = sw.ledger.add(o)
+	}
+	switch {
+	case o.undecided():
+		sw.bar.clear()
+		sw.printResult(o)
+	case o.verdict() != sim.VerdictOK:
+		sw.fail(o)
+	}
+	sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first))
+}
+
+// fail prints a failing seed and keeps its files.
+func (sw *sweep) fail(o *outcome) {
+	if sw.first == nil || o.scenario.Seed < sw.first.scenario.Seed {
+		sw.first = o
+	}
+	kept, err := keepFailure(sw.FailureDir, o)
+	sw.err = errors.Join(sw.err, err)
+	sw.bar.clear()
+	sw.printResult(o)
+	if kept != "" {
+		fmt.Fprintf(sw.stdout, "  %s\n", replayCommand(kept, o.scenario))
+	}
+}
+
+// tell prints the result of a seed and the command that repeats it.
+func (sw *sweep) printResult(o *outcome) {
+	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n", o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
+	fmt.Fprintf(sw.stdout, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
+}
+
+func replayCommand(log string, s Scenario) string {
+	args := []string{"holdfast-sim", "replay"}
+	if s.Module != DefaultModule {
+		args = append(args, "--module", s.Module)
+	}
+	return strings.Join(append(s.withBefore(args...), log), " ")
+}
+
+func indent(text string) string {
+	return "  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ")
+}
+
+// keepFailure keeps the last output of a failing seed and its decision log. It returns the name of
+// the log, if there is one.
+func keepFailure(dir string, o *outcome) (string, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
+	}
+	base := filepath.Join(dir, fmt.Sprintf("0x%x-%dn", o.scenario.Seed, o.scenario.Nodes))
+	err := os.WriteFile(base+".out", append(bytes.TrimSpace(o.output), '\n'), 0o644)
+	name := ""
+	if len(o.log) > 0 {
+		name = base + ".log"
+		err = errors.Join(err, os.WriteFile(name, o.log, 0o644))
+	}
+	if err != nil {
+		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
+	}
+	return name, nil
+}
+
+// conclude prints the totals and the verdict and returns the exit status.
+func (sw *sweep) conclude(interrupted error) int {
+	t := &sw.totals
+	t.write(sw.stdout)
+	sw.coverage.WriteSummary(sw.stdout)
+	names := sim.Probes()
+	if sw.Scenario.Before != "" {
+		names = append(names, sim.MixedProbes()...)
+	}
+	t.probes.write(sw.stdout, append(names, sim.LimitProbes()...))
+	if n := uint64(t.played()); n < sw.all() {
+		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.all())
+	}
+	verdict, code := sim.VerdictOK, 0
+	lacking := sw.lacking()
+	for _, m := range lacking {
+		fmt.Fprintf(sw.stdout, "missing: %s\n", m)
+	}
+	switch {
+	case sw.first != nil:
+		verdict = sw.first.verdict()
+		code = verdict.ExitCode()
+	case interrupted != nil:
+		verdict, code = "interrupted", exitFailed
+	case len(lacking) > 0:
+		verdict, code = "untested", exitFailed
+	}
+	fmt.Fprintf(sw.stdout, "sweep from=0x%x seeds=%d green=%d red=%d undecided=%d module=%s verdict=%s\n",
+		sw.From, t.played(), t.passed, t.failing, t.undecided, sw.module, verdict)
+	return code
+}
+
+// lacking returns what the sweep lacks for a verdict: requested probes, and decided seeds.
+func (sw *sweep) lacking() []string {
+	t := &sw.totals
+	where := fmt.Sprintf("sweep: seeds from 0x%x:", sw.From)
+	switch {
+	case t.played() == 0:
+		return []string{where + " no run completed; increase --time and do not interrupt the sweep"}
+	case t.passed+t.failing == 0:
+		return []string{fmt.Sprintf("%s all %d runs were undecided: %s; use a shorter --duration or fewer --jobs so that the checkers can finish",
+			where, t.played(), missing(t.decided())[0])}
+	}
+	lacking := append(missing(t.decided()), sw.requirements()...)
+	if sw.EveryProbe {
+		lacking = append(lacking, t.probes.missing(append(sim.Probes(), sim.LimitProbes()...))...)
+	}
+	return lacking
+}
+
+// requirements returns the requirements that were not met. They are about what seeds draw. So there
+// are none if workloads or faults are given, or if there are few seeds.
+func (sw *sweep) requirements() []string {
+	switch {
+	case sw.Scenario.Workloads != nil || sw.Scenario.Faults != nil:
+		fmt.Fprintln(sw.stdout, "requirements: not checked, because --workload or --faults overrides the seeds' choices")
+	case sw.totals.played() < requiredFrom:
+		fmt.Fprintf(sw.stdout, "requirements: not checked for fewer than %d seeds\n", requiredFrom)
+	default:
+		lacking := missing(sw.totals.facts()...)
+		if sw.Scenario.Before != "" {
+			lacking = append(lacking, sw.totals.probes.missing(sim.MixedProbes())...)
+		}
+		return lacking
+	}
+	return nil
+}

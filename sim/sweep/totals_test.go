@@ -1,0 +1,136 @@
+package sweep
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"holdfast/sim"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// green returns the outcome of a seed in which everything rare happened.
+func green(seed uint64) outcome {
+	return outcome{
+		scenario: Scenario{Seed: seed, Nodes: 3, Duration: time.Minute, Module: "m.wasm"},
+		cpu:      5 * time.Second,
+		report: &Result{
+			Seed: Hex(seed), Verdict: sim.VerdictOK, OK: 80, Failed: 15, Unknown: 5, Checks: 9,
+			Stats:        sim.Stats{LeaderChanges: 3, Installs: 2, LossyPowerCuts: 1, WrappedWatches: 4, LateExpiries: 1},
+			Counts:       sim.Counts{Faults: map[string]int{"kill": 2, "rot": 1}},
+			VirtualNanos: int64(time.Minute),
+		},
+	}
+}
+
+// undecided returns the outcome of a seed on which a checker did not end in time.
+func undecided(seed uint64) outcome {
+	o := green(seed)
+	o.report.Verdict, o.report.Fired, o.report.CheckTimeouts = sim.VerdictTimeout, sim.FiredLimit, 1
+	o.report.Detail = "no verdict in time by: linearizable"
+	return o
+}
+
+// red returns the outcome of a seed that a checker failed.
+func red(seed uint64, verdict sim.Verdict) outcome {
+	o := green(seed)
+	o.report.Verdict, o.report.Fired, o.report.Detail = verdict, "order", "checker order:\n  lost"
+	return o
+}
+
+func TestTotalsAddUp(t *testing.T) {
+	var all totals
+	for _, o := range []outcome{
+		green(1), green(2), red(3, sim.VerdictSafety),
+		{cpu: time.Second, err: errors.New("killed")},
+		{report: &Result{Verdict: verdictFailed}},
+	} {
+		all.add(&o)
+	}
+	assert.Equal(t, 2, all.passed)
+	assert.Equal(t, 3, all.failing)
+	assert.Equal(t, 3*time.Minute, all.virtual)
+	assert.Equal(t, 16*time.Second, all.cpu)
+	assert.Equal(t, []int{3, 3, 3, 0}, all.leaderChanges)
+	assert.Equal(t, 3, all.installs)
+	assert.Equal(t, map[string]int{"kill": 6, "rot": 3}, all.faults)
+	assert.InDelta(t, 180.0/16, all.speed(), 1e-9)
+
+	var b bytes.Buffer
+	all.write(&b)
+	for _, want := range []string{"5 run, 2 passed, 3 failed", "240 ok (80.0 %)", "9, median 3.0 per seed", "75.0 %", "  kill "} {
+		assert.Contains(t, b.String(), want)
+	}
+	b.Reset()
+	(&totals{}).write(&b)
+	assert.NotContains(t, b.String(), "NaN", "of nothing too")
+}
+
+func TestMedianLeaderChanges(t *testing.T) {
+	for want, list := range map[float64][]int{0: nil, 3: {3}, 2.5: {4, 1, 3, 2}, 2: {9, 2, 0}} {
+		assert.InDelta(t, want, (&totals{leaderChanges: list}).medianLeaderChanges(), 0, "%v", list)
+	}
+}
+
+// Every requirement is checked separately, and its bound is inclusive.
+func TestRequirements(t *testing.T) {
+	enough := func() totals {
+		return totals{
+			passed: 20, ok: 60, failed: 20, unknown: 20, checks: 100, checkTimeouts: 1,
+			leaderChanges: []int{2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0},
+			installs:      2, lossyPowerCuts: 2, wrappedWatches: 2, lateExpiries: 2,
+		}
+	}
+	held := func(t *totals) []string { return missing(append(t.facts(), t.decided())...) }
+	all := enough()
+	assert.Empty(t, held(&all))
+	for want, spoil := range map[string]func(*totals){
+		"median leader changes per seed: 1.0; expected at least 2":                           func(t *totals) { t.leaderChanges[0] = 0 },
+		"seeds with a snapshot install: 5.0 %; expected at least 10 %":                       func(t *totals) { t.installs = 1 },
+		"seeds with a power cut that lost unsynced bytes: 5.0 %; expected at least 10 %":     func(t *totals) { t.lossyPowerCuts = 1 },
+		"seeds with an event history overflow during a watch: 0.0 %; expected at least 10 %": func(t *totals) { t.wrappedWatches = 0 },
+		"seeds with an expiration across a failover: 5.0 %; expected at least 10 %":          func(t *totals) { t.lateExpiries = 1 },
+		"operations ok: 59.0 %; expected at least 60 %":                                      func(t *totals) { t.ok, t.failed = 59, 21 },
+		"operations unknown: 21.0 %; expected at most 20 %":                                  func(t *totals) { t.unknown, t.failed = 21, 19 },
+		"seeds undecided: 4.8 %; expected at most 1 %":                                       func(t *totals) { t.undecided = 1 },
+	} {
+		all := enough()
+		spoil(&all)
+		assert.Equal(t, []string{want}, held(&all))
+	}
+}
+
+func TestProgressLine(t *testing.T) {
+	var all totals
+	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults", all.line(8, 0, nil))
+	first := red(0x1f, sim.VerdictSafety)
+	for _, o := range []outcome{green(1), green(2), first} {
+		all.add(&o)
+	}
+	assert.Equal(t, "[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 failed, first 0x1f safety",
+		all.line(8, 10*time.Second, &first))
+}
+
+// On a terminal one line is redrawn. Otherwise new lines are printed, but not too many.
+func TestProgressShown(t *testing.T) {
+	var b bytes.Buffer
+	p := newProgress(&b)
+	assert.False(t, p.terminal)
+	p.show("soon")
+	p.clear()
+	assert.Empty(t, b.String())
+	p.shown = p.shown.Add(-plainEvery)
+	p.show("later")
+	p.show("at once")
+	assert.Equal(t, "later\n", b.String())
+
+	b.Reset()
+	p = &progress{w: &b, terminal: true}
+	p.show("one")
+	p.show("two")
+	p.clear()
+	p.clear()
+	assert.Equal(t, clearLine+"one"+clearLine+"two"+clearLine, b.String())
+}

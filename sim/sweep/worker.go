@@ -1,0 +1,89 @@
+package sweep
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"holdfast/sim"
+)
+
+// response is a worker's result for one scenario.
+type response struct {
+	Report *Result       // nil if the run could not start
+	Error  string        // why it could not start
+	CPU    time.Duration // user and system
+	Output []byte
+	Log    []byte // the decision log
+	Last   bool   // the worker exits because a guest cannot be interrupted
+}
+
+// Serve implements the worker process: it reads scenarios as JSON lines and writes one response for each. It returns at the
+// end of the input. Programs that use this package must call it when their only argument is "worker".
+func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
+	cache := &engineCache{}
+	defer func() { err = errors.Join(err, cache.clear(ctx)) }()
+	in, out := json.NewDecoder(stdin), json.NewEncoder(stdout)
+	for {
+		var s Scenario
+		if err := in.Decode(&s); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return Usagef("task: %w; send one JSON value per line", err)
+		}
+		before := cpuTime()
+		r, err := cache.run(ctx, s)
+		if err != nil {
+			r.Error = err.Error()
+		}
+		r.CPU = cpuTime() - before
+		if err := out.Encode(r); err != nil {
+			return fmt.Errorf("write response: %w", err)
+		}
+		if r.Last {
+			return nil
+		}
+	}
+}
+
+// engineCache keeps the compiled modules of the last run, which the next run most likely uses too.
+type engineCache struct{ engine *sim.Engine }
+
+func (c *engineCache) run(ctx context.Context, s Scenario) (response, error) {
+	o, err := s.Options()
+	if err == nil && (c.engine == nil || !c.engine.Runs(&o)) {
+		if err = c.clear(ctx); err == nil {
+			c.engine, err = sim.NewEngine(ctx, &o)
+		}
+	}
+	if err != nil {
+		return response{}, err
+	}
+	var output, log bytes.Buffer
+	if o.Engine = c.engine; s.UntilStep == 0 {
+		o.Log = &log
+	}
+	simulate := RunOnce
+	if s.Twice {
+		simulate = RunTwice
+	}
+	rep, err := simulate(ctx, o, s.Timeout, &output)
+	if err != nil {
+		fmt.Fprintln(&output, err)
+	} else {
+		fmt.Fprintln(&output, rep.Line())
+	}
+	return response{Report: NewResult(s, o, rep, err), Output: output.Bytes(), Log: log.Bytes(), Last: c.engine.Lost()}, nil
+}
+
+func (c *engineCache) clear(ctx context.Context) error {
+	e := c.engine
+	if c.engine = nil; e == nil {
+		return nil
+	}
+	return e.Close(ctx)
+}
