@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

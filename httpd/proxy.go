@@ -17,6 +17,7 @@ import (
 	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/node/replica"
+	"holdfast/node/watch"
 	"holdfast/transport"
 )
 
@@ -342,7 +343,7 @@ func (s *Server) sendPastEvents(ctx *fasthttp.RequestCtx, x *requestState) {
 
 // eventReader reads events in JSON, one after the other.
 type eventReader struct {
-	events []*replica.SharedEvent
+	events []*watch.SharedEvent
 	rest   []byte // of the current event
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/replica"
+	"holdfast/node/watch"
 )
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.
@@ -79,7 +80,7 @@ func errorOf(err error) *kernel.Error {
 	}
 	for _, known := range []error{
 		replica.ErrUnknown, replica.ErrNoLeader, replica.ErrBusy, replica.ErrStopped,
-		replica.ErrNotReady, replica.ErrTooManyWatchers, replica.ErrTimeout,
+		replica.ErrNotReady, watch.ErrTooManyWatchers, replica.ErrTimeout,
 	} {
 		if errors.Is(err, known) {
 			return newError(codeRaftInternal, known.Error())

@@ -20,8 +20,8 @@ import (
 	"holdfast/httpd/redis"
 	"holdfast/node/backup"
 	"holdfast/node/keystore"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 	"holdfast/transport"
 	"holdfast/transport/fair"
 )

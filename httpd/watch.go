@@ -11,6 +11,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/replica"
+	"holdfast/node/watch"
 )
 
 // watch answers GET with wait=true. The head is sent at once, so that a client knows from which index
@@ -40,13 +41,13 @@ func (s *Server) newWatch(h *fasthttp.RequestHeader, x *requestState) (*clientWa
 }
 
 // beginWatch begins to watch what a request asks for, if it has the right.
-func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path string) (*replica.Watcher, error) {
+func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path string) (*watch.Watcher, error) {
 	q := &x.request
 	for range maxAccessTries {
 		a := s.replica.Access()
 		allowed, err := s.watchRight(a, h, x, path)
 		if err == nil {
-			var watcher *replica.Watcher
+			var watcher *watch.Watcher
 			if watcher, err = s.replica.Watch(q.watchedPath(), q.recursive, q.stream, kernel.StoreIndex(q.waitIndex), allowed); err == nil {
 				return watcher, nil
 			}
@@ -66,7 +67,7 @@ func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path str
 // goroutines that call Receive. mu makes sure that only one goroutine writes at a time.
 type clientWatch struct {
 	server   *Server
-	watcher  *replica.Watcher
+	watcher  *watch.Watcher
 	conn     *hijackedConn
 	origin   string // see BrowserPolicy.allowedOrigin
 	stream   bool
@@ -147,8 +148,8 @@ func (w *clientWatch) close() {
 // finished reports whether nothing more is written.
 func (w *clientWatch) finished() bool { return w.state >= watchDone }
 
-// Receive implements replica.Receiver. After a panic only this connection is closed.
-func (w *clientWatch) Receive(events []*replica.SharedEvent, ended, mayWait bool) (done bool) {
+// Receive implements watch.Receiver. After a panic only this connection is closed.
+func (w *clientWatch) Receive(events []*watch.SharedEvent, ended, mayWait bool) (done bool) {
 	if mayWait {
 		w.mu.Lock()
 	} else if !w.mu.TryLock() {
@@ -180,7 +181,7 @@ func (w *clientWatch) Receive(events []*replica.SharedEvent, ended, mayWait bool
 // send writes events and, if the watch has ended, the end of the body. If an earlier call could not
 // write everything, the rest is in unwritten. Then events are the same as before, or none, and must not
 // be encoded again.
-func (w *clientWatch) send(events []*replica.SharedEvent, ended, mayWait bool) (done bool, err error) {
+func (w *clientWatch) send(events []*watch.SharedEvent, ended, mayWait bool) (done bool, err error) {
 	if len(w.unwritten) > 0 {
 		if done, err := w.flush(mayWait); err != nil || !done || w.finished() || !ended {
 			return done, err
@@ -206,7 +207,7 @@ func (w *clientWatch) send(events []*replica.SharedEvent, ended, mayWait bool) (
 
 // encode puts events and the end of the body into unwritten. If they are large, it writes a part of
 // them.
-func (w *clientWatch) encode(events []*replica.SharedEvent, ended bool) error {
+func (w *clientWatch) encode(events []*watch.SharedEvent, ended bool) error {
 	if err := w.encodeEvents(events); errors.Is(err, errWatchEnded) {
 		ended = true
 	} else if err != nil {
@@ -223,7 +224,7 @@ func (w *clientWatch) encode(events []*replica.SharedEvent, ended bool) error {
 
 // needsSeveralWrites reports whether events are too large for one write, so that encodeEvents would
 // wait for the client. It encodes only as many events as fit into one write.
-func (w *clientWatch) needsSeveralWrites(events []*replica.SharedEvent) bool {
+func (w *clientWatch) needsSeveralWrites(events []*watch.SharedEvent) bool {
 	if !w.stream || w.isOneShared(events) {
 		return false
 	}
@@ -241,7 +242,7 @@ func (w *clientWatch) needsSeveralWrites(events []*replica.SharedEvent) bool {
 
 // isOneShared reports whether the next write is a single event, in the encoding that all watches
 // share.
-func (w *clientWatch) isOneShared(events []*replica.SharedEvent) bool {
+func (w *clientWatch) isOneShared(events []*watch.SharedEvent) bool {
 	return len(events) == 1 && w.chunked && w.out == nil
 }
 
@@ -273,7 +274,7 @@ var errWatchEnded = errors.New("watch ended")
 // encodeEvents appends events to w.out. Whenever w.out is large, it is written and emptied. There may
 // be many large events and many clients: besides the shared events, each watch needs little more memory
 // than one event. All events together have the same time limit as a large listing.
-func (w *clientWatch) encodeEvents(events []*replica.SharedEvent) error {
+func (w *clientWatch) encodeEvents(events []*watch.SharedEvent) error {
 	var until time.Time
 	for i, e := range events {
 		if w.out == nil {
@@ -298,7 +299,7 @@ func (w *clientWatch) encodeEvents(events []*replica.SharedEvent) error {
 }
 
 // encoded returns an event as this watch's body needs it.
-func (w *clientWatch) encoded(event *replica.SharedEvent) []byte {
+func (w *clientWatch) encoded(event *watch.SharedEvent) []byte {
 	e := chunkedEvent(event.Encoded(encodeChunked))
 	if w.chunked {
 		return e.chunk()

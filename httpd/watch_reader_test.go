@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/watch"
 )
 
 // requireNothingLeft waits until the server has no connections and no watches.
@@ -142,9 +142,9 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 		bytes, events int
 		tls           bool
 	}{
-		{"1.1", 1000, 3 * replica.MaxQueuedEvents / 2, false}, {"1.0", 1000, 3 * replica.MaxQueuedEvents / 2, false},
+		{"1.1", 1000, 3 * watch.MaxQueuedEvents / 2, false}, {"1.0", 1000, 3 * watch.MaxQueuedEvents / 2, false},
 		{"1.1", 300_000, 20, false}, {"1.0", 300_000, 20, false},
-		{"1.1", 1000, 3 * replica.MaxQueuedEvents / 2, true}, {"1.1", 300_000, 20, true},
+		{"1.1", 1000, 3 * watch.MaxQueuedEvents / 2, true}, {"1.1", 300_000, 20, true},
 	} {
 		t.Run(fmt.Sprint(row.version, " ", row.bytes, " ", row.tls), func(t *testing.T) {
 			over := plain
@@ -171,7 +171,7 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, value, parseEvent(t, line).Node.Value)
 			}
-			if row.events > replica.MaxQueuedEvents {
+			if row.events > watch.MaxQueuedEvents {
 				require.EqualValues(t, len(slow), f.replica.Metrics().WatchersLagged, "nothing more waits for the slow ones")
 			}
 			for _, c := range slow {
@@ -395,7 +395,7 @@ func TestPanicDuringDelivery(t *testing.T) {
 		}
 	}
 	f.server.mu.Unlock()
-	require.True(t, first.Receive([]*replica.SharedEvent{nil}, true, false))
+	require.True(t, first.Receive([]*watch.SharedEvent{nil}, true, false))
 	require.Contains(t, <-f.logged, "panic while serving a request")
 	require.True(t, c.closed())
 	require.Equal(t, 1, f.replica.Watchers())

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/watch"
 )
 
 type sentEvent struct {
@@ -198,10 +198,10 @@ func watchOn(bare net.Conn) *clientWatch {
 	return &clientWatch{server: server, stream: true, chunked: true, keepConn: true, conn: &hijackedConn{serverConn: &serverConn{Conn: bare, server: server}}}
 }
 
-func largeEvents(n int) []*replica.SharedEvent {
-	events := make([]*replica.SharedEvent, n)
+func largeEvents(n int) []*watch.SharedEvent {
+	events := make([]*watch.SharedEvent, n)
 	for i := range events {
-		events[i] = &replica.SharedEvent{Event: &kernel.Event{
+		events[i] = &watch.SharedEvent{Event: &kernel.Event{
 			Action: kernel.ActionSet, Node: &kernel.Node{Path: "/k", Value: strings.Repeat("v", 10_000)},
 		}}
 	}

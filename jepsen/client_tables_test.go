@@ -13,7 +13,7 @@ import (
 	"holdfast/httpd/agent"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

@@ -20,7 +20,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/jepsen"
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport/certs"
 )
 

@@ -16,8 +16,8 @@ import (
 	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 )
 
 const (

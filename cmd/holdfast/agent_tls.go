@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 )

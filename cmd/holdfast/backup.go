@@ -23,7 +23,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/backup"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 // progressInterval is how often the progress on a terminal changes.

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 // Values of --log-format.

@@ -10,7 +10,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/gossip"
 	"holdfast/cmd/internal/program"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

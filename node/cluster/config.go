@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 // Two of three members lose their disks and are created again with the same flags while the

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/kernel"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

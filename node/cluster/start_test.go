@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 	"holdfast/transport"
 )
 

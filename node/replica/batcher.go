@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // proposal is a command to be proposed.
@@ -131,10 +132,7 @@ func (b *batcher) checkOpen() error {
 func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
 func (b *batcher) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(b.wake)
 }
 
 // onSynced is called after each sync of this member's log.

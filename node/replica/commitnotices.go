@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // commitNotices lets a follower apply a committed entry early. Usually it learns of a commit with
@@ -49,10 +50,7 @@ func (c *commitNotices) onSynced(last uint64) {
 func (c *commitNotices) due() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
 
 func (c *commitNotices) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.wake)
 }
 
 // deliverCommitNotices gives notices to raft until the replica stops.

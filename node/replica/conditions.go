@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // conditions finds conditional commands that fail, before they are written to the log. When sixteen
@@ -145,10 +146,7 @@ func (b *batcher) confirmOrRefuse(list []proposal) {
 		return
 	}
 	b.appendTo(&b.conditions.unconfirmed, list)
-	select {
-	case b.conditions.wakeUnconfirmed <- struct{}{}:
-	default:
-	}
+	wait.Signal(b.conditions.wakeUnconfirmed)
 }
 
 // appendTo adds commands, which are counted already, to one of the batcher's lists. If the batcher

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

@@ -15,8 +15,6 @@ var (
 	// ErrNotReady says that this member does not serve clients yet, see checkServing. Its state may
 	// be older than what it has served before.
 	ErrNotReady = errors.New("member has not caught up with the leader since startup")
-	// ErrTooManyWatchers says that MaxWatchers watchers are waiting already.
-	ErrTooManyWatchers = errors.New("too many watchers")
 	// ErrUnreadable says that the leader cannot read the command, perhaps because it runs an older version.
 	// Nothing was proposed.
 	ErrUnreadable = errors.New("the leader cannot decode the command: the request was not processed; upgrade all members to the same version")

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/node/internal/wait"
 )
 
 // frameWriter sends frames from many goroutines. Frames that are queued during a write are sent
@@ -61,10 +63,7 @@ func (w *frameWriter) unsentBytes() uint64 {
 }
 
 func (w *frameWriter) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(w.wake)
 }
 
 func (w *frameWriter) close() {

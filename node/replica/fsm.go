@@ -109,12 +109,12 @@ func (f fsm) apply(logs []*raft.Log, out []any) int {
 	if swapped != nil {
 		var before []*kernel.Event
 		before, events = aroundSwap(events, swapped)
-		f.r.hub.publish(append(before, endWatchers))
+		f.r.hub.PublishReset(before)
 		f.r.reopenSession()
 	}
-	f.r.hub.publish(events)
+	f.r.hub.Publish(events)
 	if changed != access {
-		f.r.hub.accessChanged(changed)
+		f.r.hub.AccessChanged(changed)
 	}
 	for i, l := range logs {
 		if done, ok := out[i].(*appliedEntry); ok {
@@ -192,7 +192,7 @@ func (f fsm) Restore(source io.ReadCloser) error {
 	f.r.noticeJob(k.Job())
 	s.mu.Unlock()
 	f.r.hasTTLs.Store(deadlines)
-	f.r.hub.endAll(false)
+	f.r.hub.EndAll(false)
 	if !f.restoringOwnSnapshot.Swap(false) {
 		f.r.counters.snapshotsInstalled.Add(1)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/transport/raftrpc"
 )
 
@@ -49,10 +50,7 @@ func (r *Replica) submit(p proposal) error {
 		return ErrBusy
 	}
 	c.waiting = append(c.waiting, p)
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.wake)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -203,7 +204,11 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	conns, answers := r.peerServer.load()
 	out.ForwardConns = Gauge{conns, maxPeerConns, m.peerConnsRefused.Load()}
 	out.AnswerUnsent = Gauge{answers, maxUnsentBytes, m.answersBroken.Load()}
-	r.hub.load(out)
+	w := r.hub.Stats()
+	out.Watchers = Gauge{w.Watchers, watch.MaxWatchers, w.Rejected}
+	out.WatchersLagged, out.WatchQueueLimit = w.Lagged, watch.MaxQueuedEvents
+	out.OldestQueuedDistance = Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
+	out.EventQueue = Gauge{Now: w.Pending, Limit: w.PendingLimit}
 }
 
 // lastContact returns the time since raft heard from a leader: 0 on the leader, -1 if it never has.

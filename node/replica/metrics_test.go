@@ -72,23 +72,6 @@ func TestRefusalsAreCounted(t *testing.T) {
 	require.ErrorIs(t, err, ErrBusy)
 	require.EqualValues(t, 1, counts.forwardsRefused.Load())
 	require.Zero(t, counts.forwards.Load(), "it was not sent")
-
-	h := newHub(nil)
-	defer h.close()
-	h.count = MaxWatchers
-	require.ErrorIs(t, h.add(&Watcher{}, new(kernel.Access)), ErrTooManyWatchers)
-	w := &Watcher{hub: h, stream: true}
-	for range MaxQueuedEvents {
-		require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
-	}
-	require.Zero(t, h.lagged)
-	require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
-	require.True(t, w.readsHistory)
-	var m Metrics
-	h.load(&m)
-	require.Equal(t, Gauge{Now: MaxWatchers, Limit: MaxWatchers, Refused: 1}, m.Watchers)
-	require.EqualValues(t, 1, m.WatchersLagged)
-	h.count = 0
 }
 
 // A follower counts the requests that it forwards, the leader the commands of its entries.

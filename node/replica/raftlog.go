@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 // raftLog is what raft logs to. Much of what raft calls a warning is normal: elections, and members that

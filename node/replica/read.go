@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/watch"
 )
 
 // View is the kernel's state at one moment, with this member's raft term at that moment.
@@ -67,18 +68,21 @@ func (r *Replica) caughtUp() bool {
 	return !applied.before(*r.catchUpTo.Load())
 }
 
-// Local returns what this member has applied. It may be older than the leader's state, but it never
-// goes back in time. Only the first call after other members have answered for this one asks the
-// leader.
+// Local returns the applied state. It may be older than the leader's, but it never goes back in time. Only the first
+// call after requests were proxied to other members contacts the leader.
 func (r *Replica) Local() (View, error) {
-	err := r.checkServing()
-	if err == nil {
-		err = r.catchUpWithProxied()
-	}
-	if err != nil {
+	if err := r.checkLocalRead(); err != nil {
 		return View{}, err
 	}
 	return r.localView(), nil
+}
+
+// checkLocalRead returns nil if the applied state is at least as new as every response that clients have received.
+func (r *Replica) checkLocalRead() error {
+	if err := r.checkServing(); err != nil {
+		return err
+	}
+	return r.catchUpWithProxied()
 }
 
 // localView returns what this member has applied, whether or not it serves clients.
@@ -180,3 +184,32 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 		return fmt.Errorf("%w (%w)", ErrNoLeader, ctx.Err())
 	}
 }
+
+// Watch starts a watch: see [watch.Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
+// watch.ErrTooManyWatchers, or a *kernel.Error with code 401 if the events are no longer in the event history.
+func (r *Replica) Watch(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*watch.Watcher, error) {
+	if err := r.checkLocalRead(); err != nil {
+		return nil, err
+	}
+	return watchResult(r.hub.Watch(watch.Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}, false))
+}
+
+// WatchUnchecked continues a watch that another member has authorized, even if this member does not serve clients yet.
+// since must follow every event that the other member has already sent to the client.
+func (r *Replica) WatchUnchecked(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*watch.Watcher, error) {
+	return watchResult(r.hub.Watch(watch.Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}, true))
+}
+
+// watchResult translates the errors of package watch.
+func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
+	switch {
+	case errors.Is(err, watch.ErrClosed):
+		err = ErrStopped
+	case errors.Is(err, watch.ErrForbidden):
+		err = ErrForbidden
+	}
+	return w, err
+}
+
+// Watchers returns the number of waiting watchers.
+func (r *Replica) Watchers() int { return r.hub.Len() }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // readIndexerEnv is what a readIndexer needs from its replica.
@@ -115,10 +116,7 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	}
 	round.reads++
 	ri.mu.Unlock()
-	select {
-	case ri.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(ri.wake)
 	t := timers.Get().(*time.Timer)
 	t.Reset(timeout)
 	defer func() {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 // StoppedMember is the log, the snapshots and the vote of a member that does not run. It is used when the

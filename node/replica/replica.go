@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -25,7 +26,7 @@ type Replica struct {
 
 	state     *state
 	counters  *counters
-	hub       *hub
+	hub       *watch.Hub
 	log       *wal.Log
 	stable    *wal.Stable
 	snapshots *wal.Snapshots
@@ -98,18 +99,18 @@ func Open(cfg Config) (*Replica, error) {
 	r.hadLog.members.Store(&cfg.HadLog)
 	r.snapshotEntries.Store(cfg.SnapshotEntries)
 	r.state = newState(r.stop)
-	r.hub = newHub(r.readHistory)
+	r.hub = watch.NewHub(r.state, r.currentTerm)
 	r.leaderInfo.changed = make(chan struct{})
 	r.commitNotices.wake = make(chan struct{}, 1)
 	r.memberChanges.wake = make(chan struct{}, 1)
 	r.raftLog = newRaftLog(cfg.Log.Module("raft"))
 	if err := r.openStores(); err != nil {
-		r.hub.close()
+		r.hub.Close()
 		return nil, err
 	}
 	if err := r.start(); err != nil {
 		r.closeStores()
-		r.hub.close()
+		r.hub.Close()
 		return nil, err
 	}
 	return r, nil
@@ -285,7 +286,7 @@ func (r *Replica) Close() error {
 		if err := r.cfg.Mux.Close(); err != nil {
 			r.warnf("%v", err)
 		}
-		r.hub.endAll(true)
+		r.hub.EndAll(true)
 		r.batcher.close()
 		<-r.raftRestartsDone
 		r.transport.Retire() // ends the requests that raft has not taken yet
@@ -301,7 +302,7 @@ func (r *Replica) Close() error {
 		}
 		r.wg.Wait()
 		r.leaderInfo.wg.Wait()
-		r.hub.close()
+		r.hub.Close()
 		r.closeStores()
 	})
 	return nil

@@ -6,15 +6,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/wait"
 	"holdfast/wal"
 )
 
 // logEmptied is called when raft has emptied the log, as the last step of a snapshot's install.
 func (r *Replica) logEmptied() {
-	select {
-	case r.raftRestartRequests <- struct{}{}:
-	default:
-	}
+	wait.Signal(r.raftRestartRequests)
 }
 
 func (r *Replica) restartRaftWhenAsked() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // ErrOldMembers says that a member runs a version that cannot read the commands of a restore.
@@ -134,10 +135,7 @@ func stepError(op kernel.Op, refusal *kernel.Error, unknown bool) error {
 
 // reopenSession makes the leader open another clock session. On other members it has no effect.
 func (r *Replica) reopenSession() {
-	select {
-	case r.sessionEnded <- struct{}{}:
-	default:
-	}
+	wait.Signal(r.sessionEnded)
 }
 
 // superviseRestore runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore

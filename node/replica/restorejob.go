@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // takeOverTimeouts is for how many election timeouts the leader waits for a member that restores tables,
@@ -20,10 +21,7 @@ func (r *Replica) noticeJob(job *kernel.RestoreJob) {
 	if !job.Running() || job.Member != r.cfg.ID {
 		return
 	}
-	select {
-	case r.ownJob <- struct{}{}:
-	default:
-	}
+	wait.Signal(r.ownJob)
 }
 
 // takeOverJob makes this member, the leader, carry on the restore of a member that does not answer. A restore

@@ -148,3 +148,12 @@ func (r *hashRing) get(index kernel.LogIndex) (HistoryHash, bool) {
 	h := r.at[index%keptHashes]
 	return h, h.Index == index
 }
+
+// Acquire implements [watch.Store].
+func (s *state) Acquire() *kernel.State {
+	s.mu.Lock()
+	return s.kernel
+}
+
+// Release implements [watch.Store].
+func (s *state) Release() { s.mu.Unlock() }

@@ -21,8 +21,8 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
 	"holdfast/node/keystore"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )

@@ -22,7 +22,7 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the folders of the packages of a member that have locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/replica", "node/replica/logs", "node/cluster", "node/backup", "node/keystore", "wal",
+		"node/replica", "node/logs", "node/watch", "node/cluster", "node/backup", "node/keystore", "wal",
 		"transport", "transport/certs", "transport/fair", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials", "httpd/redis",
 	}
 }

@@ -19,7 +19,7 @@ var clients = []Mutant{
 		Fault: "a watch whose client stops reading blocks events for other watches",
 		Known: "synthetic: clients that stop reading",
 		Edits: []patch.Edit{{
-			File: "node/replica/watcher.go",
+			File: "node/watch/watcher.go",
 			Old:  "!c.to.Receive(c.events, c.ended, false)",
 			New:  "!c.to.Receive(c.events, c.ended, true)",
 		}},

@@ -9,7 +9,7 @@ var limits = []Mutant{
 		Fault: "a watch with a full queue drops an event and continues with the next one",
 		Known: "synthetic: rarely reached limits",
 		Edits: []patch.Edit{{
-			File: "node/replica/watcher.go",
+			File: "node/watch/watcher.go",
 			Old:  "		w.readHistoryFrom(shared.Index)\n		return true\n",
 			New:  "		w.readHistoryFrom(shared.Index + 1)\n		return true\n",
 		}},

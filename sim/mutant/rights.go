@@ -19,7 +19,7 @@ var rights = []Mutant{
 		Fault: "a watch continues after its permission is revoked",
 		Known: "synthetic: permission changes",
 		Edits: []patch.Edit{{
-			File: "node/replica/hub.go",
+			File: "node/watch/hub.go",
 			Old:  "if !w.isAllowed(a) {",
 			New:  "if w.allowed == nil && !w.isAllowed(a) {",
 		}},

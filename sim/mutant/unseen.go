@@ -1,6 +1,8 @@
 package mutant
 
-import "holdfast/sim/patch"
+import (
+	"holdfast/sim/patch"
+)
 
 // unseen are faults that no run showed before goroutines could be interrupted between two statements, clients sent every
 // request, every field and promise of an answer was checked, excuses had an end, and goroutines went on during an fsync.
@@ -10,12 +12,12 @@ var unseen = []Mutant{
 		Fault: "a watch is registered after releasing the lock under which it read its index",
 		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
-			File: "node/replica/watcher.go",
-			Old:  "	if err := r.hub.add(w, s.kernel.Access()); err != nil {\n",
-			New: `	access := s.kernel.Access()
-	s.mu.Unlock()
-	err := r.hub.add(w, access)
-	s.mu.Lock()
+			File: "node/watch/watcher.go",
+			Old:  "	if err := h.add(w, k.Access()); err != nil {\n",
+			New: `	access := k.Access()
+	h.store.Release()
+	err := h.add(w, access)
+	h.store.Acquire()
 	if err != nil {
 `,
 		}},

@@ -8,7 +8,7 @@ var watches = []Mutant{
 		Fault: "a stream loses an event that occurs while the previous one is still waiting to be sent",
 		Known: "synthetic; etcd#17529 lost events on starved streams",
 		Edits: []patch.Edit{{
-			File: "node/replica/watcher.go",
+			File: "node/watch/watcher.go",
 			Old:  "	w.hub.countQueued(shared)\n	w.queue = append(w.queue, shared)\n	w.ended = !w.stream\n",
 			New:  "	if len(w.queue) == 0 {\n		w.hub.countQueued(shared)\n		w.queue = append(w.queue, shared)\n		w.ended = !w.stream\n	}\n",
 		}},
@@ -29,7 +29,7 @@ var watches = []Mutant{
 		Known: "synthetic; etcd#15271 and etcd#20221 involve watches across snapshots",
 		Edits: []patch.Edit{{
 			File: "node/replica/fsm.go",
-			Old:  "	f.r.hasTTLs.Store(deadlines)\n	f.r.hub.endAll(false)\n",
+			Old:  "	f.r.hasTTLs.Store(deadlines)\n	f.r.hub.EndAll(false)\n",
 			New:  "	f.r.hasTTLs.Store(deadlines)\n",
 		}},
 	},
@@ -38,9 +38,9 @@ var watches = []Mutant{
 		Fault: "a watch starts one event too early, so it receives a duplicate of an event that is still being delivered",
 		Known: "synthetic; etcd#17247 was a duplicate event",
 		Edits: []patch.Edit{{
-			File: "node/replica/watcher.go",
-			Old:  "next: s.kernel.Index() + 1,\n",
-			New:  "next: s.kernel.Index(),\n",
+			File: "node/watch/watcher.go",
+			Old:  "next: k.Index() + 1,\n",
+			New:  "next: k.Index(),\n",
 		}},
 	},
 	{

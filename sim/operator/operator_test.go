@@ -10,7 +10,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/node/cluster"
-	"holdfast/node/replica/logs"
+	"holdfast/node/logs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -14,8 +14,8 @@ import (
 
 	"holdfast/node/archive"
 	"holdfast/node/backup"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/node/replica/logs"
 )
 
 const (

@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"time"
@@ -18,7 +18,7 @@ type tokenExpiry struct {
 }
 
 // expectExpiry sets the timer for the next token of a that expires. mu is held.
-func (h *hub) expectExpiry(a *kernel.Access) {
+func (h *Hub) expectExpiry(a *kernel.Access) {
 	e := &h.expiry
 	if e.access, e.next = a, 0; !a.Enabled || h.ended {
 		return // if the timer is still set, it finds nothing to do
@@ -37,7 +37,7 @@ func (h *hub) expectExpiry(a *kernel.Access) {
 }
 
 // expireTokens ends the watches whose token has expired.
-func (h *hub) expireTokens() {
+func (h *Hub) expireTokens() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if next := h.expiry.next; next != 0 && next <= uint64(time.Now().Unix()) {

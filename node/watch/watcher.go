@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"slices"
@@ -35,7 +35,7 @@ type Watcher struct {
 	// next is a store index. Events from there on come from the hub or, while readsHistory is set,
 	// from the event history. Guarded by the hub's lock.
 	next kernel.StoreIndex
-	hub  *hub
+	hub  *Hub
 	// allowed is that of Watch.
 	allowed func(*kernel.Access) bool
 
@@ -55,58 +55,50 @@ type Watcher struct {
 	begun        bool // Take or Deliver was called: from now on trimQueues may empty the queue
 }
 
-// Watch begins to watch path, from the store index since on. 0 stands for the next event. It returns
-// a *kernel.Error with code 401 if the events since then are no longer in the event history. A path with a
-// trailing slash watches only the directory: events that show a key of that name are skipped.
+// Request describes a watch.
+type Request struct {
+	// Path is the key or directory to watch. With a trailing slash, events for a key of that name are skipped.
+	Path      string
+	Recursive bool
+	// Stream is false for a long poll, which ends with its first event.
+	Stream bool
+	// Since is the store index of the first event, or 0 for the next event.
+	Since kernel.StoreIndex
+	// Allowed authorizes the watch while authentication is enabled. It is called at the start, after each change of
+	// users, roles or tokens, and when a token expires. It must not block. Nil denies access.
+	Allowed func(*kernel.Access) bool
+}
+
+// Watch starts a watch. It returns a *kernel.Error with code 401 if the requested events are no longer in the event
+// history, ErrForbidden, ErrTooManyWatchers or ErrClosed. A watch that loses its permission later ends without an error.
 //
-// While authentication is on, allowed decides: at the beginning, when the error is ErrForbidden, and after each
-// change of users, roles or tokens and when a token expires, when the watch ends without an error. nil allows nothing.
-// allowed must not block.
-func (r *Replica) Watch(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*Watcher, error) {
-	err := r.checkServing()
-	if err == nil {
-		err = r.catchUpWithProxied()
-	}
-	if err != nil {
-		return nil, err
-	}
-	return r.watch(path, recursive, stream, since, allowed, true)
-}
-
-// WatchUnchecked is Watch without the check that this member serves clients, and that the watch is allowed now:
-// another member has checked that. since must be after every event that the other member has already sent to the
-// client. Events come as this member applies them.
-func (r *Replica) WatchUnchecked(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*Watcher, error) {
-	return r.watch(path, recursive, stream, since, allowed, false)
-}
-
-func (r *Replica) watch(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool, check bool) (*Watcher, error) {
-	s := r.state
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// If authorized is set, another member has already authorized the delivery of past events.
+func (h *Hub) Watch(q Request, authorized bool) (*Watcher, error) {
+	k := h.store.Acquire()
+	defer h.store.Release()
 	w := &Watcher{
-		path: path, recursive: recursive, stream: stream, hub: r.hub, allowed: allowed,
-		Index: s.kernel.Index(), LogIndex: s.kernel.AppliedIndex(), Term: r.currentRaft().CurrentTerm(), next: s.kernel.Index() + 1,
+		path: q.Path, recursive: q.Recursive, stream: q.Stream, hub: h, allowed: q.Allowed,
+		Index: k.Index(), LogIndex: k.AppliedIndex(), Term: h.term(), next: k.Index() + 1,
 	}
-	if path != "/" {
-		w.path, w.dirOnly = strings.CutSuffix(path, "/")
+	if q.Path != "/" {
+		w.path, w.dirOnly = strings.CutSuffix(q.Path, "/")
 	}
-	if check && !w.isAllowed(s.kernel.Access()) {
+	if !authorized && !w.isAllowed(k.Access()) {
 		return nil, ErrForbidden
 	}
 	w.queue = w.first[:0]
-	if since != 0 {
-		w.next = since
+	if q.Since != 0 {
+		w.next = q.Since
 	}
 	if w.next <= w.Index {
-		if refused := w.readEvents(s.kernel, replayBytes); refused != nil {
-			return nil, refused
+		if err := w.readEvents(k, replayBytes); err != nil {
+			return nil, err
 		}
 	}
 	if w.ended {
 		return w, nil
 	}
-	if err := r.hub.add(w, s.kernel.Access()); err != nil {
+	if err := h.add(w, k.Access()); err != nil {
 		return nil, err
 	}
 	return w, nil
@@ -122,9 +114,6 @@ func (w *Watcher) matches(e *kernel.Event) bool {
 func (w *Watcher) isAllowed(a *kernel.Access) bool {
 	return !a.Enabled || w.allowed != nil && w.allowed(a)
 }
-
-// Watchers returns the number of waiting watchers.
-func (r *Replica) Watchers() int { return r.hub.len() }
 
 // push queues an event. If a delivery has to be started, push adds the watcher to the hub's
 // deliverable ones. It returns false if the watcher needs no further events. The hub's lock is

@@ -1,10 +1,10 @@
-package replica
+package watch
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,11 +15,9 @@ import (
 	"holdfast/kernel"
 )
 
-// raft never completes the futures of entries that are committed and not yet applied when it stops.
-// Each of them leaves a goroutine that waits for it, see await.
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
-}
+const limit = time.Minute
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // seen is a receiver that stores what it gets.
 type seen struct {
@@ -75,40 +73,28 @@ func collect(t *testing.T, w *Watcher, n int) []*SharedEvent {
 	return events
 }
 
-// Streams that begin anywhere in the event history, during writes, get every later event of their
-// path in order, once.
-func TestStreamsMissNothing(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	first := c.put(r, "/d/a", "0").Event.Index
-	const writes = 600
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for i := range writes {
-			if _, err := r.Propose(context.Background(), set("/d/a", fmt.Sprint(i))); err != nil {
-				t.Errorf("write: %v", err)
-			}
-		}
-	}()
-	for range 40 {
-		w, err := r.Watch("/d", true, true, first, nil)
-		require.NoError(t, err)
-		got := collect(t, w, writes/10)
-		w.Close()
-		for i, shared := range got {
-			require.Equal(t, first+kernel.StoreIndex(i), shared.Index)
-		}
+// gate is a receiver that blocks in each call until the test lets it return.
+type gate struct {
+	entered chan int
+	leave   chan struct{}
+	calls   int
+}
+
+func (g *gate) Receive(events []*SharedEvent, _, mayWait bool) bool {
+	if !mayWait {
+		return false
 	}
-	<-done
-	require.Zero(t, r.Watchers())
+	g.calls++
+	g.entered <- len(events)
+	<-g.leave
+	return true
 }
 
 // A slow receiver gets the next events together in one call. It does not delay other receivers. No
 // event is delivered after the end or after Close.
 func TestDelivery(t *testing.T) {
-	h := newHub(nil)
-	defer h.close()
+	h := NewHub(nil, nil)
+	defer h.Close()
 	slow, fast := &gate{entered: make(chan int), leave: make(chan struct{})}, new(seen)
 	var watchers []*Watcher
 	for _, to := range []Receiver{slow, fast} {
@@ -119,7 +105,7 @@ func TestDelivery(t *testing.T) {
 	}
 	publish := func(n int) {
 		for range n {
-			h.publish([]*kernel.Event{{Action: kernel.ActionSet, Index: 1, Node: &kernel.Node{Path: "/k"}}})
+			h.Publish([]*kernel.Event{{Action: kernel.ActionSet, Index: 1, Node: &kernel.Node{Path: "/k"}}})
 		}
 	}
 	has := func(n int) {
@@ -144,75 +130,81 @@ func TestDelivery(t *testing.T) {
 		return ended
 	}, limit, time.Millisecond)
 	publish(1)
-	h.close()
+	h.Close()
 	require.False(t, fast.twice)
 	events, _ := fast.look()
 	require.Len(t, events, 101)
 	require.Equal(t, 2, slow.calls, "what came before Close and was not handed out is not")
 }
 
-// gate is a receiver that blocks in each call until the test lets it return.
-type gate struct {
-	entered chan int
-	leave   chan struct{}
-	calls   int
-}
-
-func (g *gate) Receive(events []*SharedEvent, _, mayWait bool) bool {
-	if !mayWait {
-		return false
-	}
-	g.calls++
-	g.entered <- len(events)
-	<-g.leave
-	return true
-}
-
-// A long poll ends with its event, a refused watch returns its error, and all watches end when the
-// member stops.
-func TestWatchEnds(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	w, err := r.Watch("/a", false, false, 0, nil)
-	require.NoError(t, err)
-	c.put(r, "/a", "1")
-	c.put(r, "/a", "2")
-	got := collect(t, w, 1)
-	require.Len(t, got, 1)
-	require.Equal(t, "1", got[0].Node.Value)
-
-	for i := range kernel.DefaultHistoryEvents + 10 {
-		_, err := r.Propose(context.Background(), set("/b", fmt.Sprint(i)))
-		require.NoError(t, err)
-	}
-	_, err = r.Watch("/b", false, false, 1, nil)
-	var refused *kernel.Error
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, kernel.CodeEventCleared, refused.Code)
-
-	w, err = r.Watch("/a", false, false, 0, nil)
-	require.NoError(t, err)
-	c.stop(0)
-	require.Empty(t, collect(t, w, 1))
-	_, err = r.Watch("/a", false, false, 0, nil)
-	require.ErrorIs(t, err, ErrStopped)
-}
-
 // The restore of an archive ends the watches after the events before it, and none gets an event from after it.
 func TestRestoreEndsWatches(t *testing.T) {
-	h := newHub(nil)
-	defer h.close()
+	h := NewHub(nil, nil)
+	defer h.Close()
 	to, w := new(seen), &Watcher{path: "/k", stream: true, hub: h}
 	require.NoError(t, h.add(w, nil))
 	w.Deliver(to)
 	set := func(index kernel.StoreIndex) *kernel.Event {
 		return &kernel.Event{Action: kernel.ActionSet, Index: index, Node: &kernel.Node{Path: "/k"}}
 	}
-	h.publish([]*kernel.Event{set(1), set(2), endWatchers, set(4)})
+	h.Publish([]*kernel.Event{set(1), set(2), endWatchers, set(4)})
 	require.Eventually(t, func() bool {
 		_, ended := to.look()
 		return ended
 	}, limit, time.Millisecond)
 	events, _ := to.look()
 	require.Len(t, events, 2)
+}
+
+// The memory of all queued events is limited, also for watchers whose keys no longer change.
+func TestQueuedEventsAreLimited(t *testing.T) {
+	h := NewHub(nil, nil)
+	defer h.Close()
+	var all []*Watcher
+	value := strings.Repeat("v", 1<<20)
+	for i := range 100 {
+		w := &Watcher{path: fmt.Sprint("/", i), stream: true, hub: h, begun: i != 0}
+		require.NoError(t, h.add(w, new(kernel.Access)))
+		all = append(all, w)
+		h.mu.Lock()
+		h.dispatch(&kernel.Event{Action: kernel.ActionSet, Index: 1, Node: &kernel.Node{Path: w.path, Value: value}})
+		h.trimQueues()
+		h.mu.Unlock()
+		waits := 0
+		for _, w := range all[1:] {
+			for _, shared := range w.queue {
+				waits += shared.size()
+			}
+		}
+		require.LessOrEqual(t, waits, maxQueuedEventBytes+len(value))
+	}
+	require.Len(t, all[0].queue, 1, "nobody has come yet to take it")
+	require.True(t, all[1].readsHistory)
+	require.False(t, all[99].readsHistory)
+
+	one := all[99].queue[0]
+	for range 2 {
+		one.Encoded(func(*kernel.Event) []byte { return make([]byte, 2*maxQueuedEventBytes) })
+	}
+	h.mu.Lock()
+	h.trimQueues()
+	h.mu.Unlock()
+	require.True(t, all[99].readsHistory, "its encoded form counts")
+}
+
+func TestLimitsAreCounted(t *testing.T) {
+	h := NewHub(nil, nil)
+	defer h.Close()
+	h.count = MaxWatchers
+	require.ErrorIs(t, h.add(&Watcher{}, new(kernel.Access)), ErrTooManyWatchers)
+	w := &Watcher{hub: h, stream: true}
+	for range MaxQueuedEvents {
+		require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
+	}
+	require.Zero(t, h.lagged)
+	require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
+	require.True(t, w.readsHistory)
+	s := h.Stats()
+	require.Equal(t, []uint64{MaxWatchers, 1, 1}, []uint64{s.Watchers, s.Rejected, s.Lagged})
+	h.count = 0
 }

@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"sync"
@@ -44,7 +44,7 @@ func (shared *SharedEvent) size() int {
 }
 
 // countQueued counts the size of an event when it is queued for its first watcher.
-func (h *hub) countQueued(shared *SharedEvent) {
+func (h *Hub) countQueued(shared *SharedEvent) {
 	if shared.queuedAfterBytes == 0 {
 		shared.queuedAfterBytes = h.producedBytes.Add(int64(shared.size()))
 	}

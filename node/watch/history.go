@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"holdfast/kernel"
@@ -31,7 +31,7 @@ func (w *Watcher) readHistoryFrom(index kernel.StoreIndex) {
 
 // trimQueues enforces maxQueuedEventBytes. It checks all watchers, so it does not run for every
 // event. The lock is held.
-func (h *hub) trimQueues() {
+func (h *Hub) trimQueues() {
 	produced := h.producedBytes.Load()
 	if produced-h.trimmedAfterBytes < maxQueuedEventBytes/8 {
 		return
@@ -52,7 +52,7 @@ func (h *hub) trimQueues() {
 
 // oldestQueuedDistance returns the number of bytes that were produced since the oldest queued
 // event. The lock is held.
-func (h *hub) oldestQueuedDistance() (bytes uint64) {
+func (h *Hub) oldestQueuedDistance() (bytes uint64) {
 	produced := h.producedBytes.Load()
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {
 		for _, w := range list {
@@ -78,10 +78,9 @@ func (w *Watcher) refill() {
 }
 
 // readHistory reads the next chunk of events from the history for a watcher.
-func (r *Replica) readHistory(w *Watcher) {
-	s, h := r.state, r.hub
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (h *Hub) readHistory(w *Watcher) {
+	k := h.store.Acquire()
+	defer h.store.Release()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	w.mu.Lock()
@@ -89,7 +88,7 @@ func (r *Replica) readHistory(w *Watcher) {
 	if w.ended {
 		return
 	}
-	if refused := w.readEvents(s.kernel, chunkBytes); refused != nil {
+	if err := w.readEvents(k, chunkBytes); err != nil {
 		w.ended = true // when the client resumes from its last index, it gets the error
 	}
 }
@@ -101,7 +100,7 @@ func (r *Replica) readHistory(w *Watcher) {
 func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	size := 0
 	w.readsHistory = false
-	refused := k.Replay(w.next, func(e *kernel.Event) bool {
+	err := k.Replay(w.next, func(e *kernel.Event) bool {
 		if w.matches(e) {
 			shared := &SharedEvent{Event: e, producedBytes: &w.hub.producedBytes}
 			if size += shared.size(); size > maxBytes && len(w.queue) > 0 {
@@ -118,5 +117,5 @@ func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	if !w.readsHistory {
 		w.next = k.Index() + 1
 	}
-	return refused
+	return err
 }

@@ -1,6 +1,7 @@
-package replica
+package watch
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -8,14 +9,32 @@ import (
 	"github.com/tidwall/btree"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
+
+// Errors of [Hub.Watch].
+var (
+	// ErrTooManyWatchers means that MaxWatchers watchers are already waiting.
+	ErrTooManyWatchers = errors.New("too many watchers")
+	// ErrForbidden means that Request.Allowed denied the watch.
+	ErrForbidden = errors.New("insufficient credentials")
+	// ErrClosed means that the hub no longer accepts watches.
+	ErrClosed = errors.New("the watch hub is closed")
+)
+
+// Store provides the state whose events are published.
+type Store interface {
+	// Acquire returns the state, and blocks changes to it until Release.
+	Acquire() *kernel.State
+	Release()
+}
 
 // Limits of the hub.
 const (
 	// MaxWatchers limits the watchers that wait on one member.
 	MaxWatchers = 65536
 	// MaxQueuedEvents limits the events that are queued for one watcher. After that it reads the
-	// event history, see watcher_history.go.
+	// event history, see history.go.
 	MaxQueuedEvents = 1024
 	// maxHubQueue limits the events that wait for the hub. When the queue is full, the apply loop waits, so
 	// that no event is lost.
@@ -24,29 +43,31 @@ const (
 	deliverGroup = 64
 )
 
-// hub brings events to watchers:
+// Hub delivers events to watchers:
 //
 //	apply loop -> hub.queue -> Watcher.queue -> Receiver
 //
-// A watcher that is behind reads the kernel's event history instead. publish queues events in the
+// A watcher that is behind reads the kernel's event history instead. Publish queues events in the
 // order of their indices. A goroutine of the hub matches them with the watchers, so that a thousand
 // watchers do not slow down the apply loop.
 //
 // Each watcher gets events from the hub from the index Watcher.next on, and earlier ones from the
 // history. It reads the history under the lock of the state, so it misses no event and gets none
 // twice.
-type hub struct {
+type Hub struct {
+	store Store
+	term  func() uint64
+
 	mu                sync.Mutex
 	watchers          btree.Map[string, []*Watcher] // by path
 	count             int                           // of watchers
 	deliverable       []*Watcher                    // watchers with events to deliver; only the hub's goroutine uses it
-	refused           uint64                        // watchers beyond MaxWatchers
+	rejected          uint64                        // watchers beyond MaxWatchers
 	lagged            uint64                        // how often a watcher had to read the history
 	ended             bool
 	expiry            tokenExpiry
-	readHistory       func(*Watcher) // reads the next events of a watcher from the history
-	producedBytes     atomic.Int64   // bytes of events and encoded forms for watchers since the start
-	trimmedAfterBytes int64          // value of producedBytes when trimQueues last ran
+	producedBytes     atomic.Int64 // bytes of events and encoded forms for watchers since the start
+	trimmedAfterBytes int64        // value of producedBytes when trimQueues last ran
 
 	queueMu sync.Mutex
 	notFull sync.Cond // on queueMu
@@ -56,19 +77,23 @@ type hub struct {
 	done    chan struct{}
 }
 
-func newHub(readHistory func(*Watcher)) *hub {
-	h := &hub{readHistory: readHistory, wake: make(chan struct{}, 1), done: make(chan struct{})}
+// NewHub starts a hub for the events of a store. term returns the current raft term. Call [Hub.Close] to stop it.
+func NewHub(store Store, term func() uint64) *Hub {
+	h := &Hub{store: store, term: term, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	h.notFull.L = &h.queueMu
 	go h.run()
 	return h
 }
 
-// endWatchers, in the queue, ends every watcher after the events before it. Unlike the restore of a snapshot of raft, that
-// of an archive leaves no history in which a client could find them.
+// endWatchers is the marker that PublishReset queues.
 var endWatchers *kernel.Event
 
-// publish queues events. It waits while the queue is full.
-func (h *hub) publish(events []*kernel.Event) {
+// PublishReset queues events, and ends all watches after their delivery. Call it when an archive has replaced the
+// store, because clients could no longer find these events in the history.
+func (h *Hub) PublishReset(events []*kernel.Event) { h.Publish(append(events, endWatchers)) }
+
+// Publish queues events. It waits while the queue is full.
+func (h *Hub) Publish(events []*kernel.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -78,13 +103,10 @@ func (h *hub) publish(events []*kernel.Event) {
 	}
 	h.queue = append(h.queue, events...)
 	h.queueMu.Unlock()
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(h.wake)
 }
 
-func (h *hub) run() {
+func (h *Hub) run() {
 	defer close(h.done)
 	var batch []*kernel.Event
 	for {
@@ -98,7 +120,7 @@ func (h *hub) run() {
 		for i, e := range batch {
 			if e == endWatchers {
 				h.deliver()
-				h.endAll(false)
+				h.EndAll(false)
 				continue
 			}
 			h.mu.Lock()
@@ -124,7 +146,7 @@ func (h *hub) run() {
 
 // deliver starts goroutines that deliver to the watchers in deliverable. One goroutine for each
 // watcher would cost more than its work.
-func (h *hub) deliver() {
+func (h *Hub) deliver() {
 	for group := range slices.Chunk(h.deliverable, deliverGroup) {
 		go deliver(slices.Clone(group))
 	}
@@ -134,7 +156,7 @@ func (h *hub) deliver() {
 
 // dispatch queues an event for its watchers: those of its path, of each directory above it, and, if a directory
 // was removed, of all paths below. Event.Matches decides for each.
-func (h *hub) dispatch(e *kernel.Event) {
+func (h *Hub) dispatch(e *kernel.Event) {
 	if e.Node == nil || e.Refresh {
 		return
 	}
@@ -156,7 +178,7 @@ func (h *hub) dispatch(e *kernel.Event) {
 	}
 }
 
-func (h *hub) pathsBelow(dir string) []string {
+func (h *Hub) pathsBelow(dir string) []string {
 	var paths []string
 	h.watchers.Ascend(dir+"/", func(path string, _ []*Watcher) bool {
 		if !kernel.Below(path, dir) {
@@ -168,7 +190,7 @@ func (h *hub) pathsBelow(dir string) []string {
 	return paths
 }
 
-func (h *hub) notify(path string, shared *SharedEvent) {
+func (h *Hub) notify(path string, shared *SharedEvent) {
 	list, ok := h.watchers.Get(path)
 	if !ok {
 		return
@@ -186,7 +208,7 @@ func (h *hub) notify(path string, shared *SharedEvent) {
 	h.keep(path, kept)
 }
 
-func (h *hub) keep(path string, list []*Watcher) {
+func (h *Hub) keep(path string, list []*Watcher) {
 	if len(list) == 0 {
 		h.watchers.Delete(path)
 		return
@@ -194,15 +216,15 @@ func (h *hub) keep(path string, list []*Watcher) {
 	h.watchers.Set(path, list)
 }
 
-// add adds a watcher. a are the rights of now.
-func (h *hub) add(w *Watcher, a *kernel.Access) error {
+// add adds a watcher. a has the current permissions.
+func (h *Hub) add(w *Watcher, a *kernel.Access) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.ended {
-		return ErrStopped
+		return ErrClosed
 	}
 	if h.count >= MaxWatchers {
-		h.refused++
+		h.rejected++
 		return ErrTooManyWatchers
 	}
 	if w.allowed != nil && !w.isAllowed(a) { // its token has just expired, and expireTokens may have run already
@@ -219,14 +241,14 @@ func (h *hub) add(w *Watcher, a *kernel.Access) error {
 	return nil
 }
 
-func (h *hub) remove(w *Watcher) {
+func (h *Hub) remove(w *Watcher) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.unlist(w)
 }
 
 // unlist removes a watcher. mu is held.
-func (h *hub) unlist(w *Watcher) {
+func (h *Hub) unlist(w *Watcher) {
 	if !w.listed {
 		return
 	}
@@ -238,27 +260,42 @@ func (h *hub) unlist(w *Watcher) {
 	}
 }
 
-// load fills in the metrics of the hub.
-func (h *hub) load(out *Metrics) {
-	h.mu.Lock()
-	out.Watchers = Gauge{uint64(h.count), MaxWatchers, h.refused}
-	out.WatchersLagged, out.WatchQueueLimit = h.lagged, MaxQueuedEvents
-	out.OldestQueuedDistance = Gauge{Now: h.oldestQueuedDistance(), Limit: maxQueuedEventBytes}
-	h.mu.Unlock()
-	h.queueMu.Lock()
-	out.EventQueue = Gauge{Now: uint64(len(h.queue)), Limit: maxHubQueue}
-	h.queueMu.Unlock()
+// Stats is the load of a hub.
+type Stats struct {
+	// Watchers is the number of waiting watchers. Rejected counts the watches beyond MaxWatchers.
+	Watchers, Rejected uint64
+	// Lagged counts how often a slow watcher had to fall back to the event history.
+	Lagged uint64
+	// QueuedBytes is the size of all events since the oldest one that is queued for a watcher.
+	QueuedBytes, QueuedBytesLimit uint64
+	// Pending is the number of published events that the hub has not dispatched yet.
+	Pending, PendingLimit uint64
 }
 
-func (h *hub) len() int {
+// Stats returns the current load.
+func (h *Hub) Stats() Stats {
+	h.mu.Lock()
+	s := Stats{
+		Watchers: uint64(h.count), Rejected: h.rejected, Lagged: h.lagged,
+		QueuedBytes: h.oldestQueuedDistance(), QueuedBytesLimit: maxQueuedEventBytes, PendingLimit: maxHubQueue,
+	}
+	h.mu.Unlock()
+	h.queueMu.Lock()
+	defer h.queueMu.Unlock()
+	s.Pending = uint64(len(h.queue))
+	return s
+}
+
+// Len returns the number of waiting watchers.
+func (h *Hub) Len() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.count
 }
 
-// endAll ends every watcher without an error. This happens when the member stops (final), and after a restore,
+// EndAll ends every watcher without an error. This happens when the member stops (final), and after a restore,
 // since watchers would miss the events in between.
-func (h *hub) endAll(final bool) {
+func (h *Hub) EndAll(final bool) {
 	h.mu.Lock()
 	h.ended = h.ended || final
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {
@@ -273,15 +310,15 @@ func (h *hub) endAll(final bool) {
 	h.mu.Unlock()
 }
 
-// accessChanged ends the watchers that a does not allow.
-func (h *hub) accessChanged(a *kernel.Access) {
+// AccessChanged ends the watchers that a does not allow.
+func (h *Hub) AccessChanged(a *kernel.Access) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.endForbidden(a)
 }
 
-// endForbidden ends the watchers whose rights do not allow them any longer, without an error. mu is held.
-func (h *hub) endForbidden(a *kernel.Access) {
+// endForbidden ends the watchers that have lost their permission, without an error. mu is held.
+func (h *Hub) endForbidden(a *kernel.Access) {
 	h.expectExpiry(a)
 	var ended []*Watcher
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {
@@ -298,15 +335,13 @@ func (h *hub) endForbidden(a *kernel.Access) {
 	}
 }
 
-func (h *hub) close() {
-	h.endAll(true)
+// Close ends all watches and stops the hub. It may be called more than once.
+func (h *Hub) Close() {
+	h.EndAll(true)
 	h.queueMu.Lock()
 	h.closed = true
 	h.notFull.Broadcast()
 	h.queueMu.Unlock()
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(h.wake)
 	<-h.done
 }

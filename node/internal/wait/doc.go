@@ -1,0 +1,2 @@
+// Package wait has small helpers for goroutines that sleep, poll or wake each other.
+package wait

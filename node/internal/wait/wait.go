@@ -1,0 +1,26 @@
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// Signal wakes the receiver of a channel with capacity 1. It never blocks, so signals may coalesce.
+func Signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// Sleep waits for d. It returns false as soon as ctx is done.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,115 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holdfast/kernel"
+	"holdfast/node/watch"
+)
+
+// raft never completes the futures of entries that are committed and not yet applied when it stops.
+// Each of them leaves a goroutine that waits for it, see await.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
+}
+
+// A long poll ends with its event, a refused watch returns its error, and all watches end when the
+// member stops.
+func TestWatchEnds(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[0]
+	w, err := r.Watch("/a", false, false, 0, nil)
+	require.NoError(t, err)
+	c.put(r, "/a", "1")
+	c.put(r, "/a", "2")
+	got := collect(t, w, 1)
+	require.Len(t, got, 1)
+	require.Equal(t, "1", got[0].Node.Value)
+
+	for i := range kernel.DefaultHistoryEvents + 10 {
+		_, err := r.Propose(context.Background(), set("/b", fmt.Sprint(i)))
+		require.NoError(t, err)
+	}
+	_, err = r.Watch("/b", false, false, 1, nil)
+	var refused *kernel.Error
+	require.ErrorAs(t, err, &refused)
+	require.Equal(t, kernel.CodeEventCleared, refused.Code)
+
+	w, err = r.Watch("/a", false, false, 0, nil)
+	require.NoError(t, err)
+	c.stop(0)
+	require.Empty(t, collect(t, w, 1))
+	_, err = r.Watch("/a", false, false, 0, nil)
+	require.ErrorIs(t, err, ErrStopped)
+}
+
+// Streams that begin anywhere in the event history, during writes, get every later event of their
+// path in order, once.
+func TestStreamsMissNothing(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[0]
+	first := c.put(r, "/d/a", "0").Event.Index
+	const writes = 600
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for i := range writes {
+			if _, err := r.Propose(context.Background(), set("/d/a", fmt.Sprint(i))); err != nil {
+				t.Errorf("write: %v", err)
+			}
+		}
+	}()
+	for range 40 {
+		w, err := r.Watch("/d", true, true, first, nil)
+		require.NoError(t, err)
+		got := collect(t, w, writes/10)
+		w.Close()
+		for i, shared := range got {
+			require.Equal(t, first+kernel.StoreIndex(i), shared.Index)
+		}
+	}
+	<-done
+	require.Zero(t, r.Watchers())
+}
+
+// events is a receiver that forwards to a channel, which it closes when the watch ends.
+type events chan *watch.SharedEvent
+
+func (c events) Receive(list []*watch.SharedEvent, ended, _ bool) bool {
+	for _, e := range list {
+		c <- e
+	}
+	if ended {
+		close(c)
+	}
+	return true
+}
+
+// collect reads a watcher until n events have arrived or the watch ends.
+func collect(t *testing.T, w *watch.Watcher, n int) []*watch.SharedEvent {
+	t.Helper()
+	got, ended := w.Take()
+	if ended {
+		return got
+	}
+	c := make(events, kernel.DefaultHistoryEvents)
+	w.Deliver(c)
+	for len(got) < n {
+		select {
+		case e, ok := <-c:
+			if !ok {
+				return got
+			}
+			got = append(got, e)
+		case <-time.After(limit):
+			require.FailNow(t, "the events did not arrive")
+		}
+	}
+	return got
+}

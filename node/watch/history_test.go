@@ -1,0 +1,126 @@
+package watch
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+)
+
+// store applies commands to a kernel and publishes their events, like a replica.
+type store struct {
+	t     *testing.T
+	mu    sync.Mutex
+	state *kernel.State
+	hub   *Hub
+}
+
+func (s *store) Acquire() *kernel.State {
+	s.mu.Lock()
+	return s.state
+}
+
+func (s *store) Release() { s.mu.Unlock() }
+
+// newStore returns a store whose event history holds a number of events.
+func newStore(t *testing.T, events int) (*store, *Hub) {
+	s := &store{t: t, state: kernel.New()}
+	s.hub = NewHub(s, func() uint64 { return 1 })
+	t.Cleanup(s.hub.Close)
+	s.apply(&kernel.Command{Op: kernel.OpSetting, Path: kernel.SettingHistoryEvents, Value: fmt.Sprint(events)})
+	return s, s.hub
+}
+
+func (s *store) apply(c *kernel.Command) kernel.StoreIndex {
+	command, err := kernel.AppendCommand(nil, c)
+	require.NoError(s.t, err)
+	k := s.Acquire()
+	applied, err := k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, k.ClockSession(), 0, [][]byte{command}))
+	index := k.Index()
+	s.Release()
+	require.NoError(s.t, err)
+	s.hub.Publish(applied.Events)
+	return index
+}
+
+// write sets a key n times, and returns the last store index.
+func (s *store) write(path string, n int, value string) (last kernel.StoreIndex) {
+	for range n {
+		last = s.apply(&kernel.Command{Op: kernel.OpSet, Path: path, Value: value})
+	}
+	return last
+}
+
+// A watch gets the events that were in the history when it began, however much is written before
+// its client takes them.
+func TestReplayIsNotDiscarded(t *testing.T) {
+	t.Parallel()
+	for _, kept := range []int{kernel.DefaultHistoryEvents, 5000} {
+		t.Run(fmt.Sprint(kept), func(t *testing.T) {
+			s, h := newStore(t, kept)
+			first := s.write("/k", 1, "v")
+			s.write("/k", kept-1, "v")
+			w, err := h.Watch(Request{Path: "/k", Stream: true, Since: first}, false)
+			require.NoError(t, err)
+			s.write("/k", 2*MaxQueuedEvents, "v")
+			got := collect(t, w, kept)
+			w.Close()
+			require.GreaterOrEqual(t, len(got), kept)
+			for i, shared := range got {
+				require.Equal(t, first+kernel.StoreIndex(i), shared.Index)
+			}
+		})
+	}
+}
+
+// A slow watcher reads the event history. When its next event is no longer there, the watch ends
+// without an error, and without a gap before its end.
+func TestSlowWatcherReadsTheHistory(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		kept, events int
+		size, want   int
+	}{
+		{5000, 3 * MaxQueuedEvents, 1, 3 * MaxQueuedEvents},
+		{1000, 3 * MaxQueuedEvents, 1, MaxQueuedEvents + 1},
+		{100, 50, 1 << 20, 50},
+	} {
+		t.Run(fmt.Sprint(row), func(t *testing.T) {
+			s, h := newStore(t, row.kept)
+			w, err := h.Watch(Request{Path: "/k", Stream: true}, false)
+			require.NoError(t, err)
+			g := &gate{entered: make(chan int), leave: make(chan struct{})}
+			w.Deliver(g)
+			s.write("/k", 1, "v")
+			got := <-g.entered
+			s.write("/k", row.events-1, strings.Repeat("v", row.size))
+			require.Eventually(t, func() bool { return h.Stats().Pending == 0 }, limit, time.Millisecond)
+			h.mu.Lock()
+			w.mu.Lock()
+			waits := 0
+			for _, shared := range w.queue {
+				waits += shared.size()
+			}
+			w.mu.Unlock()
+			h.mu.Unlock()
+			require.LessOrEqual(t, waits, maxQueuedEventBytes)
+			for got < row.want {
+				g.leave <- struct{}{}
+				got += <-g.entered
+			}
+			require.Equal(t, row.want, got)
+			g.leave <- struct{}{}
+			if row.want < row.events {
+				require.Zero(t, <-g.entered, "the end")
+				g.leave <- struct{}{}
+			}
+			w.Close()
+			require.Zero(t, h.Len())
+		})
+	}
+}
