@@ -59,14 +59,11 @@ func (s *Server) changeAccess(ctx *fasthttp.RequestCtx, x *requestState, change 
 			s.sendError(ctx, x, over)
 			return false
 		}
-		command := next.Replace()
-		wire, err := kernel.AppendCommand(nil, &command)
-		if err != nil {
+		answer, err := s.replica.Propose(context.Background(), next.Replace())
+		switch {
+		case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 			sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 			return false
-		}
-		answer, err := s.replica.Propose(context.Background(), wire)
-		switch {
 		case err != nil:
 			sendChangeError(ctx, err)
 			return false

@@ -6,8 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 // bearer creates a token and returns the header that presents it.
@@ -42,9 +40,7 @@ func TestNewRoleRevivesNothing(t *testing.T) {
 			a := *f.replica.Access()
 			a.Roles = a.WithoutRole("ann").Roles
 			command := a.Replace()
-			wire, err := kernel.AppendCommand(nil, &command)
-			require.NoError(t, err)
-			_, err = f.replica.Propose(t.Context(), wire)
+			_, err := f.replica.Propose(t.Context(), command)
 			require.NoError(t, err)
 		},
 	} {

@@ -32,7 +32,7 @@ func BenchmarkPutParse(b *testing.B) {
 			b.Fatal("not parsed")
 		}
 		x.request.choosePut()
-		if _, refused := x.request.encode(); refused != nil {
+		if _, err := kernel.AppendCommand(nil, &x.request.command); err != nil {
 			b.Fatal("not encoded")
 		}
 	}

@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -123,16 +124,14 @@ func (s *Server) write(ctx *fasthttp.RequestCtx, x *requestState, method []byte)
 			s.sendError(ctx, x, refused)
 			return
 		}
-		wire, refused := q.encode()
-		if refused != nil {
+		answer, err := s.replica.Propose(context.Background(), &q.command)
+		switch {
+		case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
+			refused := tooLarge(&q.command)
 			s.sendError(ctx, x, refused)
 			if refused.Code == kernel.CodeInvalidField {
 				ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 			}
-			return
-		}
-		answer, err := s.replica.Propose(context.Background(), wire)
-		switch {
 		case err != nil:
 			s.sendError(ctx, x, errorOf(err))
 		case answer.Err != nil && answer.Err.Code == kernel.CodeAccessChanged:

@@ -13,7 +13,7 @@ import (
 // keysRequest is a parsed request of the keys API. Its strings point into the memory of the
 // connection and of params, so it must not be used after the handler has returned.
 type keysRequest struct {
-	command          kernel.Command
+	command          kernel.KeyCommand
 	wait, stream     bool
 	quorum           bool
 	recursive        bool
@@ -201,16 +201,6 @@ func (q *keysRequest) chooseDelete() {
 	}
 	// A delete stores nothing, even if the request has a value or a time to live.
 	c.Value, c.TTLSeconds, c.HasTTL, c.Refresh = "", 0, false, false
-}
-
-// encode returns the encoded command. It has its own memory, because the replica keeps it.
-func (q *keysRequest) encode() ([]byte, *kernel.Error) {
-	c := &q.command
-	wire, err := kernel.AppendCommand(make([]byte, 0, len(c.Path)+len(c.Value)+len(c.PrevValue)+48), c)
-	if err != nil {
-		return nil, tooLarge(c)
-	}
-	return wire, nil
 }
 
 // unsafeString returns b as a string without copying it. The string changes when b does.

@@ -17,21 +17,21 @@ import (
 func TestOperations(t *testing.T) {
 	for _, c := range []struct {
 		method, query string
-		want          kernel.Command
+		want          *kernel.KeyCommand
 	}{
-		{"PUT", "value=v", kernel.Command{Op: kernel.OpSet, Value: "v"}},
-		{"PUT", "dir=true&ttl=", kernel.Command{Op: kernel.OpSet, Dir: true}},
-		{"PUT", "value=v&prevIndex=0", kernel.Command{Op: kernel.OpSet, Value: "v"}},
-		{"PUT", "value=v&ttl=0", kernel.Command{Op: kernel.OpSet, Value: "v", HasTTL: true}},
-		{"PUT", "prevExist=true&value=v&ttl=5", kernel.Command{Op: kernel.OpUpdate, Value: "v", HasTTL: true, TTLSeconds: 5}},
-		{"PUT", "prevExist=true&refresh=true&ttl=5", kernel.Command{Op: kernel.OpUpdate, Refresh: true, HasTTL: true, TTLSeconds: 5}},
-		{"PUT", "prevExist=false&value=v&prevIndex=3&prevValue=x", kernel.Command{Op: kernel.OpCreate, Value: "v"}},
-		{"PUT", "prevExist=true&prevIndex=3", kernel.Command{Op: kernel.OpCompareAndSwap, PrevIndex: 3}},
-		{"PUT", "prevValue=x&value=y", kernel.Command{Op: kernel.OpCompareAndSwap, PrevValue: "x", Value: "y"}},
-		{"POST", "value=v&prevExist=true&prevIndex=3&ttl=5", kernel.Command{Op: kernel.OpCreateInOrder, Value: "v", HasTTL: true, TTLSeconds: 5}},
-		{"DELETE", "value=v&ttl=5", kernel.Command{Op: kernel.OpDelete}},
-		{"DELETE", "recursive=true&prevIndex=0", kernel.Command{Op: kernel.OpDelete, Recursive: true}},
-		{"DELETE", "dir=true&prevIndex=9&prevValue=x", kernel.Command{Op: kernel.OpCompareAndDelete, Dir: true, PrevIndex: 9, PrevValue: "x"}},
+		{"PUT", "value=v", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v"}},
+		{"PUT", "dir=true&ttl=", &kernel.KeyCommand{Op: kernel.OpSet, Dir: true}},
+		{"PUT", "value=v&prevIndex=0", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v"}},
+		{"PUT", "value=v&ttl=0", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v", HasTTL: true}},
+		{"PUT", "prevExist=true&value=v&ttl=5", &kernel.KeyCommand{Op: kernel.OpUpdate, Value: "v", HasTTL: true, TTLSeconds: 5}},
+		{"PUT", "prevExist=true&refresh=true&ttl=5", &kernel.KeyCommand{Op: kernel.OpUpdate, Refresh: true, HasTTL: true, TTLSeconds: 5}},
+		{"PUT", "prevExist=false&value=v&prevIndex=3&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCreate, Value: "v"}},
+		{"PUT", "prevExist=true&prevIndex=3", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevIndex: 3}},
+		{"PUT", "prevValue=x&value=y", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevValue: "x", Value: "y"}},
+		{"POST", "value=v&prevExist=true&prevIndex=3&ttl=5", &kernel.KeyCommand{Op: kernel.OpCreateInOrder, Value: "v", HasTTL: true, TTLSeconds: 5}},
+		{"DELETE", "value=v&ttl=5", &kernel.KeyCommand{Op: kernel.OpDelete}},
+		{"DELETE", "recursive=true&prevIndex=0", &kernel.KeyCommand{Op: kernel.OpDelete, Recursive: true}},
+		{"DELETE", "dir=true&prevIndex=9&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCompareAndDelete, Dir: true, PrevIndex: 9, PrevValue: "x"}},
 	} {
 		var p params
 		p.reset(len(c.query))
@@ -47,9 +47,9 @@ func TestOperations(t *testing.T) {
 			q.chooseDelete()
 		}
 		c.want.Path = "/k"
-		require.Equal(t, c.want, q.command, "%s %s", c.method, c.query)
-		wire, refused := q.encode()
-		require.Nil(t, refused)
+		require.Equal(t, c.want, &q.command, "%s %s", c.method, c.query)
+		wire, err := kernel.AppendCommand(nil, &q.command)
+		require.NoError(t, err)
 		back, err := kernel.DecodeCommand(wire)
 		require.NoError(t, err)
 		require.Equal(t, c.want, back)

@@ -101,12 +101,10 @@ func openReplica(t testing.TB, network transport.Network, dir string) *replica.R
 	})
 	member := kernel.Member{ID: 0xbeef, Name: "one", PeerURLs: []string{"http://server:2380"}, ClientURLs: []string{"http://" + clientAddr}}
 	for _, c := range []kernel.Command{
-		kernel.RaiseFeatureLevel(kernel.BuildFeatureLevel, kernel.Lineage{1}), {Op: kernel.OpMemberAdd, Member: member}, {Op: kernel.OpMemberAttributes, Member: member},
-		{Op: kernel.OpClusterVersion, Value: "3.4.0"},
+		&kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{1}}, &kernel.AddMember{Member: member}, &kernel.PublishMember{ID: member.ID, Name: member.Name, ClientURLs: member.ClientURLs},
+		&kernel.SetClusterVersion{Version: "3.4.0"},
 	} {
-		wire, err := kernel.AppendCommand(nil, &c)
-		require.NoError(t, err)
-		a, err := r.ProposeSetup(context.Background(), wire)
+		a, err := r.Propose(replica.Internal(context.Background()), c)
 		require.NoError(t, err)
 		require.Nil(t, a.Err)
 	}
@@ -183,9 +181,8 @@ func request(method, target, body string, headers ...string) string {
 
 // put sets a key directly in the replica, without HTTP.
 func (f *fixture) put(key, value string) kernel.StoreIndex {
-	wire, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: key, Value: value})
-	require.NoError(f.t, err)
-	a, err := f.replica.Propose(context.Background(), wire)
+	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}
+	a, err := f.replica.Propose(context.Background(), command)
 	require.NoError(f.t, err)
 	require.Nil(f.t, a.Err)
 	return a.Event.Index

@@ -21,7 +21,7 @@ import (
 // changeMembers answers a POST, PUT or DELETE of the members API. The leader decides. This member
 // first reads the table as it is now, to tell a member that was removed from one that never was.
 func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, x *requestState, method, rest string) {
-	c := kernel.Command{Op: kernel.OpMemberAdd}
+	var m kernel.Member
 	name, promote := rest, false
 	if method == "POST" {
 		name, promote = strings.CutSuffix(rest, "/promote")
@@ -36,11 +36,11 @@ func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, x *requestState, method
 			sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
 			return
 		}
-		c.Op, c.Member.ID = kernel.OpMemberRemove, id
+		m.ID = id
 	}
 	if method != "DELETE" && !promote {
 		var ok bool
-		if c.Member.PeerURLs, ok = readPeerURLs(ctx); !ok {
+		if m.PeerURLs, ok = readPeerURLs(ctx); !ok {
 			return
 		}
 	}
@@ -54,25 +54,28 @@ func (s *Server) changeMembers(ctx *fasthttp.RequestCtx, x *requestState, method
 		return
 	}
 	if method != "POST" || promote {
-		if sendNoMember(ctx, view.View, c.Member.ID) {
+		if sendNoMember(ctx, view.View, m.ID) {
 			return
 		}
 	}
 	switch {
 	case promote:
-		s.sendPromotion(ctx, view.Members, c.Member.ID)
-		return
+		s.sendPromotion(ctx, view.Members, m.ID)
 	case method == "PUT":
-		c.Op = kernel.OpMemberUpdate
+		s.proposeChange(ctx, x, &kernel.UpdateMember{ID: m.ID, PeerURLs: m.PeerURLs})
 	case method == "POST":
-		c.Member.ID = cluster.NewMemberID()
+		m.ID = cluster.NewMemberID()
+		s.proposeChange(ctx, x, &kernel.AddMember{Member: m})
+	default:
+		s.proposeChange(ctx, x, &kernel.RemoveMember{ID: m.ID})
 	}
-	s.proposeChange(ctx, x, &c)
 }
 
 // proposeChange proposes a change of members and sends the answer.
-func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, x *requestState, c *kernel.Command) {
-	answer, err := s.replica.ProposeAs(s.onBehalf(context.Background(), &ctx.Request.Header, x), c)
+func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, x *requestState, c kernel.MemberChange) {
+	m := c.Target()
+	_, adds := c.(*kernel.AddMember)
+	answer, err := s.replica.Propose(s.onBehalf(context.Background(), &ctx.Request.Header, x), c)
 	switch {
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
@@ -80,13 +83,13 @@ func (s *Server) proposeChange(ctx *fasthttp.RequestCtx, x *requestState, c *ker
 		s.deny(ctx, x, unauthenticated)
 	case err != nil:
 		sendChangeError(ctx, err)
-	case answer.Err == nil && c.Op == kernel.OpMemberAdd:
-		sendJSON(ctx, newMember(&c.Member))
+	case answer.Err == nil && adds:
+		sendJSON(ctx, newMember(&m))
 		ctx.SetStatusCode(fasthttp.StatusCreated)
 	case answer.Err == nil:
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	case answer.Err.Code == kernel.CodeKeyNotFound: // removed a moment ago
-		sendRemoved(ctx, c.Member.ID)
+		sendRemoved(ctx, m.ID)
 	case answer.Err.Code == kernel.CodeMemberExists:
 		sendMessage(ctx, fasthttp.StatusConflict, "membership: peerURL exists")
 	case answer.Err.Code == kernel.CodeUnsafeChange:

@@ -83,8 +83,8 @@ func (s *Server) setQuota(ctx *fasthttp.RequestCtx, x *requestState) bool {
 		sendMessage(ctx, fasthttp.StatusServiceUnavailable, "quotas are unavailable because some members run an older version; upgrade all members")
 		return false
 	}
-	command := kernel.SetQuota(bytes)
-	result, err := s.replica.ProposeAs(s.onBehalf(context.Background(), &ctx.Request.Header, x), &command)
+	command := &kernel.SetQuota{Bytes: bytes}
+	result, err := s.replica.Propose(s.onBehalf(context.Background(), &ctx.Request.Header, x), command)
 	switch {
 	case errors.Is(err, replica.ErrForbidden):
 		x.denied = true

@@ -90,7 +90,7 @@ func errorOf(err error) *kernel.Error {
 }
 
 // tooLarge returns the error for a command that exceeds one of the kernel's limits.
-func tooLarge(c *kernel.Command) *kernel.Error {
+func tooLarge(c *kernel.KeyCommand) *kernel.Error {
 	switch {
 	case len(c.Value) > kernel.MaxValueBytes:
 		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"value" is longer than %d bytes`, kernel.MaxValueBytes))

@@ -322,7 +322,7 @@ func TestResponseIsAuthorized(t *testing.T) {
 		next := *x.access
 		next.Enabled = true
 		enable := next.Replace()
-		_, err := f.replica.ProposeAs(context.Background(), &enable)
+		_, err := f.replica.Propose(context.Background(), enable)
 		assert.NoError(t, err)
 		ctx.Response.SetBodyString("secret")
 	}})
@@ -405,10 +405,10 @@ func TestHeldUpload(t *testing.T) {
 // and the application of the command does not count.
 func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	f := secured(t)
-	secret := &kernel.Command{Op: kernel.OpSecretSet, Path: "s", Value: "v"}
-	_, err := f.replica.ProposeAs(context.Background(), secret)
+	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
+	_, err := f.replica.Propose(context.Background(), secret)
 	require.ErrorIs(t, err, replica.ErrForbidden, "a guest")
-	_, err = f.replica.ProposeAs(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
+	_, err = f.replica.Propose(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
 		if a.User("ann") != nil {
 			f.setAuth("DELETE", "users/ann", "")
 		}
@@ -416,7 +416,7 @@ func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	}), secret)
 	require.ErrorIs(t, err, replica.ErrForbidden)
 	require.Empty(t, f.replica.Applied().Secrets)
-	result, err := f.replica.ProposeAs(replica.Internal(context.Background()), secret)
+	result, err := f.replica.Propose(replica.Internal(context.Background()), secret)
 	require.NoError(t, err)
 	require.Nil(t, result.Err)
 }

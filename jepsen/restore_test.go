@@ -25,9 +25,9 @@ func (s *runBuilder) restore(from archived) int {
 	o := Operation{
 		Process: 1000 + len(s.r.History), Op: Restore, User: Root, Key: "/", Outcome: OK, Member: at1, Call: s.now, Archive: from.index, ArchiveEntry: from.entry,
 	}
-	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c *kernel.Command) error {
+	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c kernel.Command) error {
 		s.now += 10 * ms
-		require.Nil(s.t, s.entry(*c)[0].Err)
+		require.Nil(s.t, s.entry(c)[0].Err)
 		return nil
 	})
 	w, err := stager.Snapshot(bytes.NewReader(from.body))

@@ -45,9 +45,9 @@ func newRunBuilder(t testing.TB) *runBuilder {
 		s.role(m, "follower", 1)
 	}
 	s.elect("n1", 2)
-	s.entry(kernel.Command{Op: kernel.OpSetting, Path: kernel.SettingHistoryEvents, Value: "8"})
-	s.entry(kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 7, Name: "n1"}})
-	s.entry(kernel.Command{Op: kernel.OpClusterVersion, Value: "3.4.0"})
+	s.entry(&kernel.SetHistoryEvents{Events: 8})
+	s.entry(&kernel.AddMember{Member: kernel.Member{ID: 7, Name: "n1"}})
+	s.entry(&kernel.SetClusterVersion{Version: "3.4.0"})
 	return s
 }
 
@@ -99,7 +99,7 @@ func (s *runBuilder) commit(entry []byte) kernel.EntryResult {
 func (s *runBuilder) entry(commands ...kernel.Command) []kernel.Result {
 	var wires [][]byte
 	for i := range commands {
-		wire, err := kernel.AppendCommand(nil, &commands[i])
+		wire, err := kernel.AppendCommand(nil, commands[i])
 		require.NoError(s.t, err)
 		wires = append(wires, wire)
 	}
@@ -110,14 +110,14 @@ func (s *runBuilder) entry(commands ...kernel.Command) []kernel.Result {
 func (s *runBuilder) pass(d time.Duration) {
 	for end := s.now + int64(d); s.now < end; {
 		s.now += min(500*ms, end-s.now)
-		s.entry(kernel.Command{Op: kernel.OpExpire})
+		s.entry(&kernel.Expire{})
 		s.now += 5 * ms
 	}
 }
 
 // command returns the command that the HTTP server makes of an operation.
-func command(o *Operation) kernel.Command {
-	c := kernel.Command{Path: o.Key, Value: expanded(o.Arg), PrevValue: expanded(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
+func command(o *Operation) *kernel.KeyCommand {
+	c := &kernel.KeyCommand{Path: o.Key, Value: expanded(o.Arg), PrevValue: expanded(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
 	c.TTLSeconds, c.HasTTL = uint64(o.TTL), o.TTL != 0
 	switch o.Op {
 	case Write:

@@ -33,9 +33,9 @@ func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 		Process: 1000 + len(s.r.History), Op: RestoreTable, Key: "/", BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: overwrite, Outcome: OK,
 		Member: at1, Call: s.now, Archive: uint64(from.Index),
 	}
-	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c *kernel.Command) error {
+	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c kernel.Command) error {
 		s.now += 10 * ms
-		require.Nil(s.t, s.entry(*c)[0].Err)
+		require.Nil(s.t, s.entry(c)[0].Err)
 		return nil
 	})
 	from.Descendants("/", func(n *kernel.Node) bool {

@@ -100,7 +100,7 @@ func (a *Access) WithRole(r Role) *Access {
 }
 
 // replaced returns a copy of an ordered list in which an element was added, or has replaced the one of its name.
-func replaced[T any](list []T, element T, name string, compare func(T, string) int) []T {
+func replaced[T, K any](list []T, element T, name K, compare func(T, K) int) []T {
 	list = slices.Clone(list)
 	i, exists := slices.BinarySearchFunc(list, name, compare)
 	if exists {
@@ -130,54 +130,84 @@ func (a *Access) WithoutRole(name string) *Access {
 	return next
 }
 
-// Replace returns the command that puts a in place of the Access from which it was copied. It is refused
-// with CodeAccessChanged if that has changed since. It needs feature level 2.
-func (a *Access) Replace() Command {
-	return Command{Op: OpAccess, PrevIndex: StoreIndex(a.Revision), Value: string(a.append(nil))}
+// ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still the
+// current revision, which it then increments.
+type ReplaceAccess struct{ Access Access }
+
+// Replace returns the command that installs a, a modified copy of the current Access.
+func (a *Access) Replace() *ReplaceAccess { return &ReplaceAccess{*a} }
+
+func (*ReplaceAccess) opcode() opcode { return opReplaceAccess }
+
+func (r *ReplaceAccess) fields(c *codec) {
+	revision, encoded := r.Access.Revision, string(r.Access.append(nil))
+	number(c, &revision)
+	c.text("value", &encoded, MaxAccessBytes)
+	a, err := decodeAccess(encoded) // also validates what is being encoded
+	if c.check(err); c.decoding && err == nil {
+		r.Access, r.Access.Revision = *a, revision
+	}
 }
 
-// changeAccess applies an OpAccess.
-func (s *State) changeAccess(c *Command) *Error {
-	if uint64(c.PrevIndex) != s.access.Revision {
-		return s.newError(CodeAccessChanged, strconv.FormatUint(s.access.Revision, 10))
+func (r *ReplaceAccess) apply(s *State) Result {
+	if r.Access.Revision != s.access.Revision {
+		return Result{Err: s.access.changedError()}
 	}
-	next, err := decodeAccess(c.Value)
-	if err != nil { // it was checked with the command
-		return s.newError(CodeInvalidField, err.Error())
-	}
-	next.Revision = s.access.Revision + 1
-	s.access = next
+	s.access = s.access.succeededBy(r.Access)
 	s.updateOtherSize()
-	return nil
+	return Result{}
+}
+
+// succeededBy returns next with the revision that follows a's.
+func (a *Access) succeededBy(next Access) *Access {
+	next.Revision = a.Revision + 1
+	return &next
 }
 
 // PrivilegedLevel is the first feature level at which privileged commands carry an access revision.
 const PrivilegedLevel = 4
 
-// InternalRevision is the Command.AccessRevision of a privileged command that the cluster issues by itself, such as the
-// removal of a dead member. It is valid under any users and roles.
-const InternalRevision = uint64(1<<64 - 1)
-
-// Privileged reports whether a client needs the root role for an operation. OpAccess is not listed: it always specifies
-// the revision that it replaces.
-func (o Op) Privileged() bool {
-	switch o {
-	case OpMemberAdd, OpMemberUpdate, OpMemberRemove, OpStage, OpSwap, OpSecretSet, OpSecretDelete, OpRestoreStep, OpSetting:
-		return true
-	}
-	return false
+// Privileged is a command that requires the root role.
+type Privileged interface {
+	Command
+	// Authorize sets Authorization.AccessRevision.
+	Authorize(revision uint64)
+	revision() uint64
 }
 
-// accessError rejects a key or privileged command that was not authorized under the current users and roles. While
-// authentication is off, everything is allowed.
-func (s *State) accessError(c *Command) *Error {
-	if !s.access.Enabled || c.AccessRevision == s.access.Revision {
+// Authorization is embedded in every [Privileged] command.
+type Authorization struct {
+	// AccessRevision is the Access.Revision that authorized the command, or InternalRevision. While authentication is on,
+	// the command is rejected with CodeAccessChanged if that revision is no longer current.
+	AccessRevision uint64
+}
+
+// InternalRevision authorizes a privileged command that the cluster issues by itself, such as the removal of a dead
+// member. It is valid under any users and roles.
+const InternalRevision = uint64(1<<64 - 1)
+
+// Authorize implements [Privileged].
+func (a *Authorization) Authorize(revision uint64) { a.AccessRevision = revision }
+
+func (a *Authorization) revision() uint64 { return a.AccessRevision }
+
+// authorize rejects a privileged command that was authorized under other users and roles.
+func (a *Access) authorize(c Command) *Error {
+	if p, ok := c.(Privileged); ok && p.revision() != InternalRevision {
+		return a.checkRevision(p.revision())
+	}
+	return nil
+}
+
+func (a *Access) checkRevision(revision uint64) *Error {
+	if !a.Enabled || revision == a.Revision {
 		return nil
 	}
-	if !c.Op.onKey() && (!c.Op.Privileged() || s.level < PrivilegedLevel || c.AccessRevision == InternalRevision) {
-		return nil
-	}
-	return s.newError(CodeAccessChanged, strconv.FormatUint(s.access.Revision, 10))
+	return a.changedError()
+}
+
+func (a *Access) changedError() *Error {
+	return &Error{Code: CodeAccessChanged, Cause: strconv.FormatUint(a.Revision, 10)}
 }
 
 // Scope is what a set of roles may access at a path. The pattern "/app" grants Self on /app, "/app/*" grants Below, and

@@ -50,11 +50,11 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", "v"))
 	l.must(someAccess().Replace())
-	for _, c := range []Command{set("/a", "w"), create("/b", ""), {Op: OpCompareAndSwap, Path: "/a", Value: "w", PrevValue: "v"}, remove("/a")} {
+	for _, c := range []*KeyCommand{set("/a", "w"), create("/b", ""), &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "w", PrevValue: "v"}, remove("/a")} {
 		for revision, want := range []Code{CodeAccessChanged, 0, CodeAccessChanged} {
 			s := l.s.Copy()
 			c.AccessRevision = uint64(revision)
-			assert.Equal(t, want != 0, s.ConditionFails(&c) && s.ConditionError(&c).Code == CodeAccessChanged, "%+v", c)
+			assert.Equal(t, want != 0, s.ConditionFails(c) && s.ConditionError(c).Code == CodeAccessChanged, "%+v", c)
 			out, err := s.Apply(l.index+1, batch(t, l.session, l.elapsed, c))
 			require.NoError(t, err)
 			if got := out.Results[0].Err; want != 0 {
@@ -120,7 +120,7 @@ func TestAccessRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := a.Replace()
-			_, err := AppendCommand(nil, &c)
+			_, err := AppendCommand(nil, c)
 			assert.True(t, isDecodeError(err), "%v", err)
 			_, err = DecodeCommand(unchecked(c))
 			assert.True(t, isDecodeError(err), "%v", err)
@@ -128,7 +128,7 @@ func TestAccessRefused(t *testing.T) {
 	}
 }
 
-// A restored archive brings its users and roles. One without any, as older builds write it, leaves those of
+// A restored archive brings its users and roles. One without any leaves those of
 // the cluster.
 func TestRestoreOfAccess(t *testing.T) {
 	from := newLeader(t)
@@ -139,8 +139,9 @@ func TestRestoreOfAccess(t *testing.T) {
 
 	to := newLeader(t)
 	restore := func(id string, archive []byte) {
-		s := NewStager(id, func(c *Command) error {
-			to.must(*c)
+		s := NewStager(id, func(c Command) error {
+			c.(Privileged).Authorize(InternalRevision)
+			to.must(c)
 			to.s = restored(t, snapshotBytes(t, to.s)) // a member that gets a snapshot in between goes on
 			return nil
 		})
@@ -166,28 +167,26 @@ func TestTokens(t *testing.T) {
 	assert.Nil(t, a.WithoutToken("b").Token("b"))
 }
 
-// From PrivilegedLevel on, a privileged command needs the current revision or InternalRevision. A preview of the log
+// A privileged command needs the current revision or InternalRevision. A preview of the log
 // agrees.
 func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 	member := Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}
-	for _, c := range []Command{
-		{Op: OpMemberAdd, Member: member}, {Op: OpMemberUpdate, Member: member}, {Op: OpMemberRemove, Member: member},
-		{Op: OpStage, Path: "r", PrevIndex: 1}, {Op: OpSwap, Path: "r"}, {Op: OpSecretSet, Path: "s", Value: "v"}, {Op: OpSecretDelete, Path: "s"},
+	for _, c := range []Privileged{
+		&SetQuota{}, &SetHistoryEvents{}, &AddMember{Member: member}, &UpdateMember{ID: member.ID, PeerURLs: member.PeerURLs}, &RemoveMember{ID: member.ID},
+		&StageChunk{RestoreID: "r", Number: 1}, &CommitRestore{RestoreID: "r"}, &SetSecret{Name: "s", Sealed: "v"}, &DeleteSecret{Name: "s"},
 		(&RestoreJob{ID: "j"}).Next(RestoreStep{}),
 	} {
 		for _, row := range []struct {
-			level    int
 			revision uint64
 			rejected bool
-		}{{PrivilegedLevel, 0, true}, {PrivilegedLevel, 1, false}, {PrivilegedLevel, 2, true}, {PrivilegedLevel, InternalRevision, false}, {PrivilegedLevel - 1, 0, false}} {
+		}{{0, true}, {1, false}, {2, true}, {InternalRevision, false}} {
 			l := newLeader(t)
-			l.must(RaiseFeatureLevel(row.level, Lineage{1}))
 			l.must(someAccess().Replace())
-			c.AccessRevision = row.revision
+			c.Authorize(row.revision)
 			preview := l.s.LogPreview()
 			require.NoError(t, preview.Read(batch(t, l.session, l.elapsed, c)))
 			err := l.do(c).Err
-			assert.Equal(t, row.rejected, err != nil && err.Code == CodeAccessChanged, "operation %d, %+v", c.Op, row)
+			assert.Equal(t, row.rejected, err != nil && err.Code == CodeAccessChanged, "%T, %+v", c, row)
 			assert.Equal(t, l.s.Members(), preview.Members())
 		}
 	}
@@ -198,9 +197,7 @@ func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/dir/k", "v"))
 	l.must(someAccess().Replace())
-	c := Command{Op: OpUpdate, Path: "/dir", HasTTL: true, TTLSeconds: 9, AccessRevision: 1}
-	l.must(c) // as logged by an earlier version
-	l.must(RaiseFeatureLevel(PrivilegedLevel, Lineage{1}))
+	c := &KeyCommand{Op: OpUpdate, Path: "/dir", HasTTL: true, TTLSeconds: 9, AccessRevision: 1}
 	assert.Equal(t, CodeUnauthorized, l.do(c).Err.Code)
 	c.Recursive = true
 	l.must(c)

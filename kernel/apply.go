@@ -12,11 +12,11 @@ type EntryResult struct {
 	// Events are the changes in the order of their store indices. They include internal events
 	// and refreshes.
 	Events []*Event
-	// Swapped describes the OpSwap that has replaced nodes without events for them, nil if there was none.
+	// Swapped describes the CommitRestore that replaced nodes without events for them, or is nil.
 	Swapped *Swapped
 }
 
-// Swapped describes an OpSwap that was applied.
+// Swapped describes a CommitRestore that was applied.
 type Swapped struct {
 	// Index is the store index of the swap, From that of the state that the nodes come from.
 	Index, From StoreIndex
@@ -39,9 +39,8 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	if index <= s.appliedIndex {
 		return EntryResult{}, fmt.Errorf("apply: log index %d after %d: %w", index, s.appliedIndex, ErrMalformed)
 	}
-	e, err := decodeEntry(entry, s.commands)
-	// The decoded commands point into the entry.
-	defer s.keepCommands(e.commands)
+	var buffer [64]decodedCommand // on the stack
+	e, err := decodeEntry(entry, buffer[:])
 	if err != nil {
 		return EntryResult{}, fmt.Errorf("apply: log index %d: %w", index, err)
 	}
@@ -51,10 +50,11 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	} else {
 		s.clock.advance(e.session, e.elapsed)
 		out.Results = make([]Result, len(e.commands))
-		out.Events = make([]*Event, 0, len(e.commands))
+		s.events = make([]*Event, 0, len(e.commands))
 		for i := range e.commands {
-			out.Results[i] = s.applyCommand(&e.commands[i], &out.Events)
+			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
+		out.Events, s.events = s.events, nil
 	}
 	if s.swapped != swapped {
 		done := s.swapped.Swapped
@@ -65,14 +65,6 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	return out, nil
 }
 
-// keepCommands clears the buffer of decoded commands and keeps it for the next entry.
-func (s *State) keepCommands(list []Command) {
-	clear(list)
-	if n := cap(list); n > 0 && n <= maxKeptCommands {
-		s.commands = list[:0]
-	}
-}
-
 // Skip advances the applied index to that of an entry without commands: a configuration change
 // of raft. Otherwise a reader that waits for this index would wait forever.
 func (s *State) Skip(index LogIndex) {
@@ -81,54 +73,30 @@ func (s *State) Skip(index LogIndex) {
 	}
 }
 
-// applyCommand applies one command and appends its events.
-func (s *State) applyCommand(c *Command, events *[]*Event) Result {
-	if c.Op == OpExpire {
-		s.expire(events)
-		return Result{}
+func (s *State) applyCommand(d *decodedCommand) (r Result) {
+	if d.other == nil {
+		r = d.key.apply(s)
+	} else if r.Err = s.access.authorize(d.other); r.Err == nil {
+		r = d.other.apply(s)
 	}
-	var ev *Event
-	var failure *Error
-	if c.Op.onKey() {
-		if failure = s.accessError(c); failure == nil {
-			ev, failure = s.applyKey(c)
-			s.stats.count(c, failure)
-		}
-	} else {
-		ev, failure = s.applyCluster(c)
+	if r.Err != nil {
+		r.Err.Index = s.index
+		r.Err.Cause = strings.Clone(r.Err.Cause) // it may point into the entry
 	}
-	if failure != nil {
-		// The cause may point into the entry.
-		failure.Cause = strings.Clone(failure.Cause)
-		return Result{Err: failure}
-	}
-	if ev != nil {
-		// A swap has emptied the history, and made its event itself.
-		if c.Op != OpSwap {
-			s.eventHistory.add(ev)
-		}
-		*events = append(*events, ev)
-	}
+	return r
+}
+
+// emit adds an event to the history and to the result of the current entry.
+func (s *State) emit(ev *Event) Result {
+	s.eventHistory.add(ev)
+	s.events = append(s.events, ev)
 	return Result{Event: ev}
 }
 
-func (s *State) applyKey(c *Command) (*Event, *Error) {
-	switch c.Op {
-	case OpSet:
-		return s.set(c)
-	case OpCreate:
-		return s.create(c, c.Path)
-	case OpCreateInOrder:
-		return s.createInOrder(c)
-	case OpUpdate:
-		return s.update(c)
-	case OpCompareAndSwap:
-		return s.compareAndSwap(c)
-	case OpDelete:
-		return s.delete(c)
-	default:
-		return s.compareAndDelete(c)
-	}
+// emitInternal increments the store index for a change of the members or the cluster version. etcd stores both as
+// hidden keys, so its indices advance in the same way.
+func (s *State) emitInternal() Result {
+	return s.emit(s.event(ActionInternal, s.nextIndex(), nil, nil))
 }
 
 // nextIndex increments the store index and returns it.

@@ -38,7 +38,7 @@ func BenchmarkApply(b *testing.B) {
 					k := (i*64 + j) * 7919
 					list[j] = set(fmt.Sprintf("/d%d/k%d", k%100_000/1000, k%100_000), value)
 					if name == "create" {
-						list[j].Path = fmt.Sprintf("/n%d/k%d", k%100, i*64+j)
+						list[j] = set(fmt.Sprintf("/n%d/k%d", k%100, i*64+j), value)
 					}
 				}
 				entries[i] = batch(b, l.session, 0, list...)

@@ -1,102 +1,151 @@
 package kernel
 
-// Op is the operation of a command.
-type Op uint8
-
-// The operations on keys are those of etcd's v2 store. The others change the cluster's own
-// state. The numbers are part of the encoding.
-const (
-	OpSet              Op = 1
-	OpCreate           Op = 2
-	OpCreateInOrder    Op = 3
-	OpUpdate           Op = 4
-	OpCompareAndSwap   Op = 5
-	OpDelete           Op = 6
-	OpCompareAndDelete Op = 7
-	// OpExpire removes nodes whose deadline has passed in cluster time, the earliest deadline
-	// first, at most MaxExpirePerCommand of them.
-	OpExpire Op = 8
-	// OpMemberAdd adds a member with its id, name and URLs. The state assigns its UID, unless it takes over one.
-	OpMemberAdd Op = 16
-	// OpMemberAttributes sets a member's name and client URLs.
-	OpMemberAttributes Op = 17
-	// OpMemberUpdate sets a member's peer URLs.
-	OpMemberUpdate Op = 18
-	// OpMemberRemove removes a member. Its id cannot be added again while it is among the last
-	// MaxRemovedMembers removed ones.
-	OpMemberRemove Op = 19
-	// OpClusterVersion sets the API version that all members support: Value, of at most
-	// MaxNameBytes.
-	OpClusterVersion Op = 20
-	// OpSetting sets the replicated setting with the name Path to Value.
-	OpSetting Op = 21
-	// OpFeatureLevel raises the cluster's feature level; see RaiseFeatureLevel.
-	OpFeatureLevel Op = 22
-	// OpStage, OpSwap and OpUnstage are the steps of a restore, whose id is Path: see staging.go. OpStage
-	// adds the chunk Value with the number PrevIndex, from 1 on. OpSwap replaces nodes by those of all
-	// chunks, as the Swap in Value says. OpUnstage gives the restore up.
-	OpStage   Op = 23
-	OpSwap    Op = 24
-	OpUnstage Op = 25
-	// OpSecretSet stores the encrypted Value under the name Path, and OpSecretDelete removes it. Both
-	// need feature level 2.
-	OpSecretSet    Op = 26
-	OpSecretDelete Op = 27
-	// OpRestoreStep is a step of the RestoreJob with the id Path. PrevIndex is the revision that it follows,
-	// Value the encoded RestoreStep.
-	OpRestoreStep Op = 28
-	// OpAccess replaces users, roles and the switch of authentication: see Access.Replace.
-	OpAccess Op = 29
-	// OpLabel sets the Label Path of the member PrevIndex to Value: see SetLabel.
-	OpLabel Op = 30
+import (
+	"fmt"
+	"slices"
 )
 
-// Command is one request to the state machine. Which fields are used depends on the operation.
-type Command struct {
-	Op Op
-	// Path is the path of the key or directory. For OpSetting it is the name of the setting, for
-	// OpFeatureLevel the level in decimal.
-	Path string
-	// Value is the value to write. For OpFeatureLevel it is the lineage in hexadecimal.
-	Value string
-	// Dir makes a write create a directory. In a delete it allows an empty directory.
-	Dir bool
-	// Recursive lets a delete remove a directory that is not empty. While authentication is on, an update of a
-	// directory needs it too, because a directory's time to live applies to everything below it.
-	Recursive bool
-	// Refresh renews only the time to live: the value stays, and watchers are not notified.
-	Refresh bool
-	// TTLSeconds is the time to live if HasTTL is true; 0 expires the node at once. Without
-	// HasTTL the node never expires.
-	TTLSeconds uint64
-	HasTTL     bool
-	// PrevValue and PrevIndex are the conditions of a compare operation. As in etcd, "" and 0
-	// are no conditions.
-	PrevValue string
-	PrevIndex StoreIndex
-	// AccessRevision is the Access.Revision that authorized a key or privileged command, or InternalRevision. While
-	// authentication is on, the command is rejected if the revision has changed since.
-	AccessRevision uint64
-	// Member is the member that a member operation is about.
-	Member Member
+// Command is one request to the state machine. The interface is sealed: it is implemented by a pointer to one struct
+// per operation, such as [*KeyCommand] or [*AddMember].
+type Command interface {
+	opcode() opcode
+	// fields passes every field to c in wire order, and states its constraints. It serves both to encode and to decode.
+	fields(c *codec)
+	// apply executes a valid command. The caller sets the index of the result's error.
+	apply(s *State) Result
 }
 
-// Member describes one member of the cluster.
-type Member struct {
-	// ID is the member id, 64 bits, never 0.
-	ID uint64
-	// UID numbers the members from 1 in the order of their addition. Only an OpMemberAdd that names the UID of
-	// a member that is gone uses one again.
-	UID uint64
-	// Name is what the operator called the member.
-	Name string
-	// PeerURLs are its addresses for other members, ClientURLs those for clients.
-	PeerURLs, ClientURLs []string
-}
-
-// Result is the result of a command: an event or an error. Commands on the cluster's own state
-// may have neither.
+// Result is the outcome of a command: an event, an error, or neither if it succeeded without changing the store index.
 type Result struct {
 	Event *Event
 	Err   *Error
+}
+
+// opcode identifies an operation on the wire. The high byte is its family, and the low byte its number in that family.
+// A new API gets a new family. Never renumber or reuse an opcode; see [BuildFeatureLevel] before adding one.
+type opcode uint16
+
+const (
+	familyKeys opcode = 0x0100 // the low byte is an Op, or that of opExpire
+	opExpire   opcode = 0x0108
+
+	opAddMember         opcode = 0x0201
+	opPublishMember     opcode = 0x0202
+	opUpdateMember      opcode = 0x0203
+	opRemoveMember      opcode = 0x0204
+	opSetLabel          opcode = 0x0205
+	opSetClusterVersion opcode = 0x0206
+	opSetHistoryEvents  opcode = 0x0207
+	opSetQuota          opcode = 0x0208
+	opRaiseFeatureLevel opcode = 0x0209
+
+	opReplaceAccess opcode = 0x0301
+	opSetSecret     opcode = 0x0302
+	opDeleteSecret  opcode = 0x0303
+
+	opStageChunk    opcode = 0x0401
+	opCommitRestore opcode = 0x0402
+	opAbortRestore  opcode = 0x0403
+	opAdvanceJob    opcode = 0x0404
+)
+
+// newCommand has a constructor for every operation except those of KeyCommand.
+var newCommand = map[opcode]func() Command{
+	opExpire:            func() Command { return new(Expire) },
+	opAddMember:         func() Command { return new(AddMember) },
+	opPublishMember:     func() Command { return new(PublishMember) },
+	opUpdateMember:      func() Command { return new(UpdateMember) },
+	opRemoveMember:      func() Command { return new(RemoveMember) },
+	opSetLabel:          func() Command { return new(SetLabel) },
+	opSetClusterVersion: func() Command { return new(SetClusterVersion) },
+	opSetHistoryEvents:  func() Command { return new(SetHistoryEvents) },
+	opSetQuota:          func() Command { return new(SetQuota) },
+	opRaiseFeatureLevel: func() Command { return new(RaiseFeatureLevel) },
+	opReplaceAccess:     func() Command { return new(ReplaceAccess) },
+	opSetSecret:         func() Command { return new(SetSecret) },
+	opDeleteSecret:      func() Command { return new(DeleteSecret) },
+	opStageChunk:        func() Command { return new(StageChunk) },
+	opCommitRestore:     func() Command { return new(CommitRestore) },
+	opAbortRestore:      func() Command { return new(AbortRestore) },
+	opAdvanceJob:        func() Command { return new(AdvanceJob) },
+}
+
+// opcodeOf returns the opcode of an encoded command, or 0 if b is too short.
+func opcodeOf(b []byte) opcode {
+	if len(b) < 2 {
+		return 0
+	}
+	return opcode(b[0])<<8 | opcode(b[1])
+}
+
+// keyOp returns the operation of a KeyCommand, or 0 for any other opcode.
+func (o opcode) keyOp() Op {
+	if op := Op(o); o&0xff00 == familyKeys && op.valid() {
+		return op
+	}
+	return 0
+}
+
+// AppendCommand validates cmd and appends its encoding to dst: the family, then the payload. If the command is invalid,
+// it returns dst unchanged and an error that wraps ErrLimit, ErrMalformed or ErrNewerVersion.
+func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
+	if cmd == nil {
+		return dst, fmt.Errorf("nil command: %w", ErrMalformed)
+	}
+	op := cmd.opcode()
+	var c codec
+	if k, ok := cmd.(*KeyCommand); ok { // a direct call keeps the codec off the heap
+		c.out = append(slices.Grow(dst, len(k.Path)+len(k.Value)+len(k.PrevValue)+keyCommandOverhead), byte(op>>8), byte(op))
+		k.fields(&c)
+	} else {
+		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
+	}
+	if c.err != nil {
+		return dst, fmt.Errorf("command: %w", c.err)
+	}
+	return c.out, nil
+}
+
+// DecodeCommand decodes and validates the output of AppendCommand. The result does not share memory with b. The error
+// wraps ErrLimit, ErrMalformed, or ErrNewerVersion for an unknown operation.
+func DecodeCommand(b []byte) (Command, error) {
+	if len(b) == 0 {
+		return nil, fmt.Errorf("empty command: %w", ErrMalformed)
+	}
+	var d decodedCommand
+	if err := d.decode(b[0], slices.Clone(b[1:])); err != nil {
+		return nil, err
+	}
+	if d.other != nil {
+		return d.other, nil
+	}
+	return &d.key, nil
+}
+
+// decodedCommand holds a KeyCommand by value, so that decoding a write does not allocate.
+type decodedCommand struct {
+	key   KeyCommand // its strings point into the payload
+	other Command    // nil for a KeyCommand
+}
+
+func (d *decodedCommand) decode(family byte, payload []byte) error {
+	c := codec{reader: reader{b: payload}, decoding: true}
+	number := c.byte()
+	op := opcode(family)<<8 | opcode(number)
+	switch {
+	case family == 0 || number == 0:
+		c.fail("operation 0")
+	case op.keyOp() != 0:
+		d.key.Op, c.borrow = op.keyOp(), true
+		d.key.fields(&c)
+	case newCommand[op] == nil:
+		return fmt.Errorf("command: family %d, operation %d: %w", family, number, ErrNewerVersion)
+	default:
+		d.other = newCommand[op]()
+		c = c.run(d.other)
+	}
+	if err := c.end(); err != nil {
+		return fmt.Errorf("command: %w", err)
+	}
+	return nil
 }

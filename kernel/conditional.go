@@ -6,24 +6,21 @@ package kernel
 // Clients that compete for a key use these three commands, and most of them fail. Package replica
 // keeps the failures out of the log. Updates and deletes can fail too, if the key is missing, but
 // they always go through the log.
-func DecodeConditional(b []byte) (*Command, bool) {
-	if len(b) == 0 || !Op(b[0]).conditional() {
+func DecodeConditional(b []byte) (*KeyCommand, bool) {
+	if !opcodeOf(b).keyOp().conditional() {
 		return nil, false
 	}
-	c := new(Command)
-	return c, decodeCommand(b, c, false) == nil
-}
-
-func (o Op) conditional() bool {
-	return o == OpCreate || o == OpCompareAndSwap || o == OpCompareAndDelete
+	d := new(decodedCommand)
+	return &d.key, d.decode(b[0], b[1:]) == nil
 }
 
 // ConditionError returns the error that Apply would give for a command of DecodeConditional if it
 // were the next one. It returns nil if the command would succeed, and for all other commands. Only Apply
 // checks the quota of a compare-and-swap.
-func (s *State) ConditionError(c *Command) *Error {
-	failure := s.accessError(c)
+func (s *State) ConditionError(c *KeyCommand) *Error {
+	failure := s.access.checkRevision(c.AccessRevision)
 	if failure != nil {
+		failure.Index = s.index
 		return failure
 	}
 	switch c.Op {
@@ -39,8 +36,8 @@ func (s *State) ConditionError(c *Command) *Error {
 
 // ConditionFails reports whether ConditionError returns an error. It does not build that error,
 // whose cause may contain two values.
-func (s *State) ConditionFails(c *Command) bool {
-	if s.accessError(c) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
+func (s *State) ConditionFails(c *KeyCommand) bool {
+	if s.access.checkRevision(c.AccessRevision) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
 		return s.ConditionError(c) != nil
 	}
 	n := s.tree.get(c.Path)
@@ -48,7 +45,7 @@ func (s *State) ConditionFails(c *Command) bool {
 }
 
 // CountFailed counts a command in Stats that failed with ConditionError and was not applied.
-func (s *State) CountFailed(c *Command, failure *Error) {
+func (s *State) CountFailed(c *KeyCommand, failure *Error) {
 	if failure.Code != CodeAccessChanged {
 		s.stats.count(c, failure)
 	}

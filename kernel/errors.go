@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 )
 
@@ -101,3 +102,11 @@ var (
 	// ErrLimit says that a field is larger than limits.go allows.
 	ErrLimit = errors.New("over the limit")
 )
+
+// olderVersion returns the error for a format version that predates the first release.
+func olderVersion(version byte) error {
+	return fmt.Errorf("%w: format version %d is from a pre-release build and is not supported", ErrMalformed, version)
+}
+
+// reject returns the result of a command that failed and changed nothing.
+func reject(code Code, cause string) Result { return Result{Err: &Error{Code: code, Cause: cause}} }

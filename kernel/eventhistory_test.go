@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,7 +9,7 @@ import (
 )
 
 func (l *leader) resize(n int) {
-	require.Nil(l.t, l.do(Command{Op: OpSetting, Path: SettingHistoryEvents, Value: strconv.Itoa(n)}).Err)
+	require.Nil(l.t, l.do(&SetHistoryEvents{Events: n}).Err)
 }
 
 func (l *leader) sets(n int) {
@@ -47,8 +46,8 @@ func TestReplayBounds(t *testing.T) {
 	assert.Equal(t, "401 the requested history has been cleared [12/11] at 14", replayed(l.s, 11))
 	assert.Equal(t, "401 the requested history has been cleared [12/0] at 14", replayed(l.s, 0))
 
-	l.must(Command{Op: OpMemberAdd, Member: Member{ID: 1}})
-	l.must(withTTL(Command{Op: OpUpdate, Path: "/k", Refresh: true}, 5))
+	l.must(&AddMember{Member: Member{ID: 1}})
+	l.must(withTTL(&KeyCommand{Op: OpUpdate, Path: "/k", Refresh: true}, 5))
 	assert.Equal(t, "[14 15 16]", replayed(l.s, 14), "internal events and refreshes take their places")
 
 	count := 0

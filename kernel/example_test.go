@@ -15,11 +15,11 @@ func Example() {
 
 	var commands [][]byte
 	for _, c := range []kernel.Command{
-		{Op: kernel.OpSet, Path: "/config/host", Value: "alpha"},
-		{Op: kernel.OpCreate, Path: "/lock", Value: "me", HasTTL: true, TTLSeconds: 5},
-		{Op: kernel.OpCreate, Path: "/lock", Value: "you"},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/config/host", Value: "alpha"},
+		&kernel.KeyCommand{Op: kernel.OpCreate, Path: "/lock", Value: "me", HasTTL: true, TTLSeconds: 5},
+		&kernel.KeyCommand{Op: kernel.OpCreate, Path: "/lock", Value: "you"},
 	} {
-		b, err := kernel.AppendCommand(nil, &c)
+		b, err := kernel.AppendCommand(nil, c)
 		if err != nil {
 			fmt.Println(err)
 			return

@@ -1,10 +1,10 @@
 package kernel
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"strconv"
 )
 
 // BuildFeatureLevel is the feature level of this build: it can apply the operations of this level
@@ -35,29 +35,31 @@ const BuildFeatureLevel = 5
 // Lineage means that the cluster has none yet.
 type Lineage [16]byte
 
-// String returns the lineage as an OpFeatureLevel's Value has it.
+// String returns the lineage as 32 hexadecimal digits.
 func (l Lineage) String() string { return hex.EncodeToString(l[:]) }
 
-// RaiseFeatureLevel returns the command that raises the cluster's feature level. A cluster without a
-// lineage gets the given one.
-func RaiseFeatureLevel(level int, lineage Lineage) Command {
-	return Command{Op: OpFeatureLevel, Path: strconv.Itoa(level), Value: lineage.String()}
+// RaiseFeatureLevel raises the cluster's feature level; it never lowers it. The first such command also sets the lineage.
+type RaiseFeatureLevel struct {
+	// Level is from 1 to BuildFeatureLevel. A higher one is ErrNewerVersion.
+	Level int
+	// Lineage must not be zero.
+	Lineage Lineage
 }
 
-// checkFeatureLevel returns ErrNewerVersion for a level that this build does not support, and
-// ErrMalformed for a number that is not in its canonical form.
-func (c *Command) checkFeatureLevel() error {
-	level, err := strconv.ParseUint(c.Path, 10, 16)
-	if err != nil || level == 0 || strconv.FormatUint(level, 10) != c.Path {
-		return fmt.Errorf("command: feature level %.32q: %w", c.Path, ErrMalformed)
+func (*RaiseFeatureLevel) opcode() opcode { return opRaiseFeatureLevel }
+
+func (f *RaiseFeatureLevel) fields(c *codec) {
+	number(c, &f.Level)
+	if f.Level > BuildFeatureLevel {
+		c.check(fmt.Errorf("feature level %d, but this build supports up to %d: %w", f.Level, BuildFeatureLevel, ErrNewerVersion))
 	}
-	if level > BuildFeatureLevel {
-		return fmt.Errorf("command: feature level %d, but this build supports up to %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
-	}
-	if _, err := ParseLineage(c.Value); err != nil {
-		return fmt.Errorf("command: %w", err)
-	}
-	return nil
+	c.array(f.Lineage[:])
+	c.require(f.Level > 0 && f.Lineage != Lineage{}, "no feature level or no lineage")
+}
+
+func (f *RaiseFeatureLevel) apply(s *State) Result {
+	s.level, s.lineage = max(s.level, f.Level), cmp.Or(s.lineage, f.Lineage)
+	return Result{}
 }
 
 // ParseLineage parses the result of String. For anything else, also for zeros, the error wraps
@@ -70,18 +72,6 @@ func ParseLineage(text string) (l Lineage, err error) {
 		return Lineage{}, fmt.Errorf("lineage ID %.64q: %w; expected %d hexadecimal digits, not all zero", text, ErrMalformed, hex.EncodedLen(len(l)))
 	}
 	return l, nil
-}
-
-// raiseFeatureLevel applies an OpFeatureLevel that has been checked.
-func (s *State) raiseFeatureLevel(c *Command) {
-	level, _ := strconv.Atoi(c.Path) // already checked
-	s.level = max(s.level, level)
-	if s.staging != nil {
-		s.staging.touched = s.clock.now // members may disagree on it until snapshots contain it
-	}
-	if s.lineage == (Lineage{}) {
-		s.lineage, _ = ParseLineage(c.Value)
-	}
 }
 
 // ClusterFeatureLevel returns the feature level of the cluster, which all members can apply. It can

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,35 +17,33 @@ func TestFeatureLevel(t *testing.T) {
 
 	first := Lineage{1, 2, 3}
 	l.must(set("/a", ""))
-	assert.Equal(t, Result{}, l.do(RaiseFeatureLevel(BuildFeatureLevel, first)))
+	assert.Equal(t, Result{}, l.do(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: first}))
 	assert.Equal(t, StoreIndex(1), l.s.Index(), "no store index is taken")
-	l.must(RaiseFeatureLevel(BuildFeatureLevel, Lineage{9}))
+	l.must(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{9}})
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s))} {
 		assert.Equal(t, BuildFeatureLevel, s.ClusterFeatureLevel())
 		assert.Equal(t, first, s.Lineage())
 	}
 }
 
-// A level above that of this build gives ErrNewerVersion, all other invalid commands give
-// ErrMalformed.
-func TestFeatureLevelRefused(t *testing.T) {
-	good := RaiseFeatureLevel(BuildFeatureLevel, Lineage{1})
-	for _, test := range []struct {
-		name, level, lineage string
-		want                 error
-	}{
-		{"a later build's", strconv.Itoa(BuildFeatureLevel + 1), good.Value, ErrNewerVersion},
-		{"level 0", "0", good.Value, ErrMalformed},
-		{"another spelling", "01", good.Value, ErrMalformed},
-		{"no level", "", good.Value, ErrMalformed},
-		{"no lineage", "1", "", ErrMalformed},
-		{"the zero lineage", "1", Lineage{}.String(), ErrMalformed},
-		{"a short lineage", "1", good.Value[:30], ErrMalformed},
-		{"capitals", "1", "AB" + good.Value[2:], ErrMalformed},
+func TestInvalidFeatureLevel(t *testing.T) {
+	for c, want := range map[RaiseFeatureLevel]error{
+		{BuildFeatureLevel + 1, Lineage{1}}: ErrNewerVersion,
+		{0, Lineage{1}}:                     ErrMalformed,
+		{1, Lineage{}}:                      ErrMalformed,
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			_, err := DecodeCommand(unchecked(Command{Op: OpFeatureLevel, Path: test.level, Value: test.lineage}))
-			require.ErrorIs(t, err, test.want)
-		})
+		_, err := DecodeCommand(unchecked(&c))
+		require.ErrorIs(t, err, want, "%+v", c)
+	}
+}
+
+func TestParseLineage(t *testing.T) {
+	good := Lineage{1}.String()
+	got, err := ParseLineage(good)
+	require.NoError(t, err)
+	assert.Equal(t, Lineage{1}, got)
+	for _, text := range []string{"", Lineage{}.String(), good[:30], "AB" + good[2:]} {
+		_, err := ParseLineage(text)
+		assert.ErrorIs(t, err, ErrMalformed, text)
 	}
 }

@@ -41,16 +41,18 @@ func example(t *testing.T, written []byte, fields []field) string {
 
 var (
 	exampleSession = ClockSession{Term: 3}
-	exampleCommand = withTTL(Command{Op: OpCompareAndSwap, Path: "/lock", Value: "me", PrevValue: "you", PrevIndex: 300}, 60)
+	exampleCommand = withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/lock", Value: "me", PrevValue: "you", PrevIndex: 300}, 60)
 	exampleMember  = Member{ID: 0x8e9e05c52164694d, UID: 1, Name: "n1", PeerURLs: []string{"http://a:2380"}}
 )
 
 func formatCommand(t *testing.T) string {
-	b, err := AppendCommand(nil, &exampleCommand)
+	b, err := AppendCommand(nil, exampleCommand)
 	require.NoError(t, err)
 	return example(t, b, []field{
+		{"family 1, v2 keys", "\x01"},
 		{"operation 5, compare and swap", "\x05"},
-		{"flags: time to live, previous value, previous index", "\x38"},
+		{"access revision 0", "\x00"},
+		{"flags: time to live", "\x08"},
 		{"path /lock", "\x05/lock"},
 		{"value me", "\x02me"},
 		{"60 seconds to live", "\x3c"},
@@ -60,22 +62,24 @@ func formatCommand(t *testing.T) string {
 }
 
 func formatBatch(t *testing.T) string {
-	b := batch(t, exampleSession, 1500, Command{Op: OpSet, Path: "/a", Value: "x"}, Command{Op: OpExpire})
+	b := batch(t, exampleSession, 1500, &KeyCommand{Op: OpSet, Path: "/a", Value: "x"}, &Expire{})
 	return example(t, b, []field{
-		{"version 1", "\x01"},
+		{"version 2", "\x02"},
 		{"kind 0, batch", "\x00"},
 		{"session: term 3", "\x03"},
 		{"session: restore count 0", "\x00"},
 		{"1,500 ns since its opening", "\xdc\x0b"},
 		{"2 commands", "\x02"},
-		{"7 bytes: set, no flags, path /a, value x", "\x07\x01\x00\x02/a\x01x"},
-		{"4 bytes: expire, no flags, no path, no value", "\x04\x08\x00\x00\x00"},
+		{"family 1, payload of 11 bytes", "\x01\x0b"},
+		{"set, access revision 0, no flags, path /a, value x", "\x01\x00\x00\x02/a\x01x"},
+		{"no time to live, previous value or index", "\x00\x00\x00"},
+		{"family 1, payload of 1 byte: expire", "\x01\x01\x08"},
 	})
 }
 
 func formatOpening(t *testing.T) string {
 	return example(t, AppendOpening(nil, exampleSession, 1000), []field{
-		{"version 1", "\x01"},
+		{"version 2", "\x02"},
 		{"kind 1, opening", "\x01"},
 		{"session: term 3", "\x03"},
 		{"session: restore count 0", "\x00"},
@@ -144,7 +148,7 @@ func formatSnapshot(t *testing.T) string {
 	l := &leader{t: t, s: New()}
 	l.entry(AppendOpening(nil, exampleSession, 1000))
 	l.session, l.elapsed = exampleSession, 300
-	l.must(Command{Op: OpMemberAdd, Member: exampleMember})
+	l.must(&AddMember{Member: exampleMember})
 	l.resize(1)
 	l.must(set("/d/k", "v"))
 	records := []field{

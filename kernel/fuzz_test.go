@@ -23,7 +23,7 @@ func FuzzApply(f *testing.F) {
 	f.Add(all)
 	f.Add(all[:len(all)-1])
 	for _, c := range someCommands() {
-		f.Add(batch(f, session, 7*Second, c, Command{Op: OpExpire}))
+		f.Add(batch(f, session, 7*Second, c, &Expire{}))
 	}
 	before := snapshotBytes(f, settled(f).s)
 	f.Fuzz(func(t *testing.T, entry []byte) {
@@ -54,7 +54,7 @@ func FuzzApply(f *testing.F) {
 // FuzzDecodeCommand: what decodes encodes to the same bytes.
 func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range someCommands() {
-		b, err := AppendCommand(nil, &c)
+		b, err := AppendCommand(nil, c)
 		require.NoError(f, err)
 		f.Add(b)
 	}
@@ -65,7 +65,7 @@ func FuzzDecodeCommand(f *testing.F) {
 			require.Zero(t, c)
 			return
 		}
-		again, err := AppendCommand(nil, &c)
+		again, err := AppendCommand(nil, c)
 		require.NoError(t, err)
 		require.Equal(t, b, again)
 	})

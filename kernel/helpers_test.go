@@ -74,14 +74,14 @@ func (l *leader) advance(d Time) { l.elapsed += d }
 func (l *leader) expire(d Time) []*Event {
 	l.t.Helper()
 	l.advance(d)
-	return l.batch(Command{Op: OpExpire}).Events
+	return l.batch(&Expire{}).Events
 }
 
 func batch(t require.TestingT, session ClockSession, elapsed Time, list ...Command) []byte {
 	encoded := make([][]byte, len(list))
 	for i := range list {
 		var err error
-		encoded[i], err = AppendCommand(nil, &list[i])
+		encoded[i], err = AppendCommand(nil, list[i])
 		require.NoError(t, err)
 	}
 	return AppendBatch(nil, session, elapsed, encoded)
@@ -118,12 +118,14 @@ func paths(v *View) []string {
 	return list
 }
 
-func set(path, value string) Command    { return Command{Op: OpSet, Path: path, Value: value} }
-func mkdir(path string) Command         { return Command{Op: OpSet, Path: path, Dir: true} }
-func create(path, value string) Command { return Command{Op: OpCreate, Path: path, Value: value} }
-func remove(path string) Command        { return Command{Op: OpDelete, Path: path} }
+func set(path, value string) *KeyCommand { return &KeyCommand{Op: OpSet, Path: path, Value: value} }
+func mkdir(path string) *KeyCommand      { return &KeyCommand{Op: OpSet, Path: path, Dir: true} }
+func create(path, value string) *KeyCommand {
+	return &KeyCommand{Op: OpCreate, Path: path, Value: value}
+}
+func remove(path string) *KeyCommand { return &KeyCommand{Op: OpDelete, Path: path} }
 
-func withTTL(c Command, seconds uint64) Command {
+func withTTL(c *KeyCommand, seconds uint64) *KeyCommand {
 	c.HasTTL, c.TTLSeconds = true, seconds
 	return c
 }

@@ -14,7 +14,7 @@ func TestSameEntriesSameBytes(t *testing.T) {
 	for _, c := range someCommands() {
 		a.advance(Second)
 		b.advance(Second)
-		require.Equal(t, a.batch(c, Command{Op: OpExpire}), b.batch(c, Command{Op: OpExpire}))
+		require.Equal(t, a.batch(c, &Expire{}), b.batch(c, &Expire{}))
 		require.Equal(t, a.s.HistoryHash(), b.s.HistoryHash())
 		require.Equal(t, snapshotBytes(t, a.s), snapshotBytes(t, b.s))
 	}
@@ -31,7 +31,7 @@ func TestHistoryHash(t *testing.T) {
 	same := base()
 	require.Equal(t, base().s.HistoryHash(), same.s.HistoryHash())
 	step := func(l *leader) uint64 {
-		l.batch(Command{Op: OpUpdate, Path: "/k", Value: "w"}, remove("/nothing"))
+		l.batch(&KeyCommand{Op: OpUpdate, Path: "/k", Value: "w"}, remove("/nothing"))
 		return l.s.HistoryHash()
 	}
 	want := step(base())
@@ -99,7 +99,7 @@ func TestStateHash(t *testing.T) {
 	hash := func(l *leader) string { return l.s.Snapshot().StateHash() }
 	assert.Equal(t, hash(a), hash(b))
 	assert.NotEqual(t, a.s.HistoryHash(), b.s.HistoryHash())
-	b.must(Command{Op: OpMemberAdd, Member: Member{ID: 1}})
+	b.must(&AddMember{Member: Member{ID: 1}})
 	assert.Equal(t, hash(a), hash(b))
 	before := hash(b)
 	b.must(set("/x", "1"))

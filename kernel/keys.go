@@ -10,14 +10,14 @@ import (
 
 // deadline returns the deadline of the node that a command writes, or 0 if it has no time to
 // live.
-func (s *State) deadline(c *Command) Time {
+func (s *State) deadline(c *KeyCommand) Time {
 	if !c.HasTTL {
 		return 0
 	}
 	return max(s.clock.now+Time(c.TTLSeconds)*Second, 1)
 }
 
-func (s *State) set(c *Command) (*Event, *Error) {
+func (s *State) set(c *KeyCommand) (*Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
@@ -46,7 +46,7 @@ func (s *State) set(c *Command) (*Event, *Error) {
 }
 
 // newNode returns the node that a set or create stores at path in place of old.
-func (s *State) newNode(c *Command, path string, old *Node) *Node {
+func (s *State) newNode(c *KeyCommand, path string, old *Node) *Node {
 	index := s.nextIndex()
 	n := &Node{Created: index, Modified: index, Deadline: s.deadline(c), Dir: c.Dir}
 	if old != nil {
@@ -61,7 +61,7 @@ func (s *State) newNode(c *Command, path string, old *Node) *Node {
 	return n
 }
 
-func (s *State) create(c *Command, path string) (*Event, *Error) {
+func (s *State) create(c *KeyCommand, path string) (*Event, *Error) {
 	if failure := s.checkCreate(c, path); failure != nil {
 		return nil, failure
 	}
@@ -71,7 +71,7 @@ func (s *State) create(c *Command, path string) (*Event, *Error) {
 }
 
 // checkCreate returns the error that a create at path gives, or nil.
-func (s *State) checkCreate(c *Command, path string) *Error {
+func (s *State) checkCreate(c *KeyCommand, path string) *Error {
 	if path == "/" {
 		return s.newError(CodeRootReadOnly, "/")
 	}
@@ -87,7 +87,7 @@ func (s *State) checkParents(path string) (int64, *Error) {
 	if ancestor != nil && !ancestor.Dir {
 		return 0, s.newError(CodeNotDir, ancestor.Path)
 	}
-	if s.level >= parentLimitLevel && missingBytes > parentBytes+parentFactor*len(path) {
+	if missingBytes > parentBytes+parentFactor*len(path) {
 		return 0, s.newError(CodeInvalidField, "the key needs too many new parent directories; create some of them first")
 	}
 	return int64(missing*ItemOverheadBytes + missingBytes), nil
@@ -95,7 +95,7 @@ func (s *State) checkParents(path string) (int64, *Error) {
 
 // createInOrder creates a key in the directory c.Path. Its name is the next store index with 20
 // digits, so the order of the names is the order of creation.
-func (s *State) createInOrder(c *Command) (*Event, *Error) {
+func (s *State) createInOrder(c *KeyCommand) (*Event, *Error) {
 	digits := strconv.FormatUint(uint64(s.index+1), 10)
 	path := strings.TrimSuffix(c.Path, "/") + "/" + "00000000000000000000"[len(digits):] + digits
 	if !ValidPath(path) {
@@ -104,7 +104,7 @@ func (s *State) createInOrder(c *Command) (*Event, *Error) {
 	return s.create(c, path)
 }
 
-func (s *State) update(c *Command) (*Event, *Error) {
+func (s *State) update(c *KeyCommand) (*Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
@@ -115,8 +115,8 @@ func (s *State) update(c *Command) (*Event, *Error) {
 	if old.Dir && c.Value != "" {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
-	// Only here is it certain whether the path is a directory. Entries of lower levels did not set the flag.
-	if old.Dir && !c.Recursive && s.access.Enabled && s.level >= PrivilegedLevel {
+	// Only here is it certain whether the path is a directory.
+	if old.Dir && !c.Recursive && s.access.Enabled {
 		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
 	}
 	if failure := s.checkOverwrite(c, old); failure != nil {
@@ -144,7 +144,7 @@ func (s *State) update(c *Command) (*Event, *Error) {
 	return ev, nil
 }
 
-func (s *State) compareAndSwap(c *Command) (*Event, *Error) {
+func (s *State) compareAndSwap(c *KeyCommand) (*Event, *Error) {
 	old, failure := s.compareForSwap(c)
 	if failure == nil {
 		failure = s.checkOverwrite(c, old)
@@ -165,7 +165,7 @@ func (s *State) compareAndSwap(c *Command) (*Event, *Error) {
 }
 
 // compareForSwap is compare, except that for the root it returns the error of a compare-and-swap.
-func (s *State) compareForSwap(c *Command) (*Node, *Error) {
+func (s *State) compareForSwap(c *KeyCommand) (*Node, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
@@ -173,7 +173,7 @@ func (s *State) compareForSwap(c *Command) (*Node, *Error) {
 }
 
 // compare returns the key at c.Path if it meets the command's conditions.
-func (s *State) compare(c *Command) (*Node, *Error) {
+func (s *State) compare(c *KeyCommand) (*Node, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeNotFile, "/")
 	}
@@ -198,11 +198,11 @@ func (s *State) compare(c *Command) (*Node, *Error) {
 }
 
 // matches reports whether a key meets the command's conditions.
-func (c *Command) matches(n *Node) bool {
+func (c *KeyCommand) matches(n *Node) bool {
 	return (c.PrevValue == "" || c.PrevValue == n.Value) && (c.PrevIndex == 0 || c.PrevIndex == n.Modified)
 }
 
-func (s *State) delete(c *Command) (*Event, *Error) {
+func (s *State) delete(c *KeyCommand) (*Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
@@ -219,7 +219,7 @@ func (s *State) delete(c *Command) (*Event, *Error) {
 	return s.remove(ActionDelete, old), nil
 }
 
-func (s *State) compareAndDelete(c *Command) (*Event, *Error) {
+func (s *State) compareAndDelete(c *KeyCommand) (*Event, *Error) {
 	old, failure := s.compare(c)
 	if failure != nil {
 		return nil, failure
@@ -231,19 +231,13 @@ func (s *State) compareAndDelete(c *Command) (*Event, *Error) {
 func (s *State) remove(a Action, old *Node) *Event {
 	index := s.nextIndex()
 	if old.Dir {
-		for _, n := range s.below(old.Path) {
+		for _, n := range s.tree.below(old.Path) {
 			s.drop(n)
 		}
 	}
 	s.drop(old)
 	gone := &Node{Path: old.Path, Created: old.Created, Modified: index, Dir: old.Dir}
 	return s.event(a, index, gone, old)
-}
-
-func (s *State) below(path string) []*Node {
-	var list []*Node
-	s.tree.ascendBelow(path, func(n *Node) bool { list = append(list, n); return true })
-	return list
 }
 
 func (s *State) drop(n *Node) {
@@ -273,7 +267,7 @@ func (s *State) put(n, old *Node) {
 
 // expire removes what is due, at most MaxExpirePerCommand nodes. An expired directory is
 // removed with its descendants, even if they have later deadlines.
-func (s *State) expire(events *[]*Event) {
+func (s *State) expire() {
 	for range MaxExpirePerCommand {
 		d, ok := s.deadlines.Min()
 		if !ok || d.at > s.clock.now {
@@ -281,7 +275,6 @@ func (s *State) expire(events *[]*Event) {
 		}
 		ev := s.remove(ActionExpire, s.tree.get(d.path))
 		s.stats.Expired++
-		s.eventHistory.add(ev)
-		*events = append(*events, ev)
+		s.emit(ev)
 	}
 }

@@ -41,34 +41,34 @@ func TestOperations(t *testing.T) {
 		{"set makes a key", set("/n", "v"), ActionSet, Node{Path: "/n", Value: "v", Created: 6, Modified: 6}, nil, false},
 		{"set makes the directories above", set("/n/m/k", "v"), ActionSet, Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6}, nil, false},
 		{"set replaces a key, which is created anew", set("/a", "z"), ActionSet, Node{Path: "/a", Value: "z", Created: 6, Modified: 6}, a, false},
-		{"set makes a directory; its value is ignored", Command{Op: OpSet, Path: "/n", Dir: true, Value: "v"}, ActionSet, Node{Path: "/n", Dir: true, Created: 6, Modified: 6}, nil, false},
+		{"set makes a directory; its value is ignored", &KeyCommand{Op: OpSet, Path: "/n", Dir: true, Value: "v"}, ActionSet, Node{Path: "/n", Dir: true, Created: 6, Modified: 6}, nil, false},
 		{"set replaces a key with a directory", mkdir("/a"), ActionSet, Node{Path: "/a", Dir: true, Created: 6, Modified: 6}, a, false},
 		{"set takes the time to live away", set("/ttl", "z"), ActionSet, Node{Path: "/ttl", Value: "z", Created: 6, Modified: 6}, ttl, false},
 		{"set with a time to live", withTTL(set("/a", "z"), 7), ActionSet, Node{Path: "/a", Value: "z", Created: 6, Modified: 6, Deadline: at(7)}, a, false},
-		{"set refreshes and keeps the value", withTTL(Command{Op: OpSet, Path: "/ttl", Refresh: true}, 7), ActionSet, Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)}, ttl, true},
+		{"set refreshes and keeps the value", withTTL(&KeyCommand{Op: OpSet, Path: "/ttl", Refresh: true}, 7), ActionSet, Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)}, ttl, true},
 		{"create a key", create("/n", "v"), ActionCreate, Node{Path: "/n", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create a directory with a time to live", withTTL(Command{Op: OpCreate, Path: "/n", Dir: true}, 7), ActionCreate, Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)}, nil, false},
+		{"create a directory with a time to live", withTTL(&KeyCommand{Op: OpCreate, Path: "/n", Dir: true}, 7), ActionCreate, Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)}, nil, false},
 		{"create below a directory", create("/empty/k", ""), ActionCreate, Node{Path: "/empty/k", Created: 6, Modified: 6}, nil, false},
-		{"create in order", Command{Op: OpCreateInOrder, Path: "/d", Value: "v"}, ActionCreate, Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create in order at the root", Command{Op: OpCreateInOrder, Path: "/", Value: "v"}, ActionCreate, Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create in order makes the queue", Command{Op: OpCreateInOrder, Path: "/q", Dir: true}, ActionCreate, Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6}, nil, false},
-		{"update a key, which keeps its creation", Command{Op: OpUpdate, Path: "/a", Value: "z"}, ActionUpdate, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"update takes the time to live away", Command{Op: OpUpdate, Path: "/ttl", Value: "z"}, ActionUpdate, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
-		{"update refreshes and keeps the value", withTTL(Command{Op: OpUpdate, Path: "/ttl", Refresh: true}, 7), ActionUpdate, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
-		{"update a directory's time to live", withTTL(Command{Op: OpUpdate, Path: "/d", Dir: true}, 7), ActionUpdate, Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)}, dir, false},
-		{"update takes a directory's time to live away", Command{Op: OpUpdate, Path: "/td", Dir: true}, ActionUpdate, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
-		{"compare and swap by value", Command{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"compare and swap by index", Command{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevIndex: 1}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"compare and swap by both", withTTL(Command{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x", PrevIndex: 1}, 7), ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)}, a, false},
-		{"compare and swap takes the time to live away", Command{Op: OpCompareAndSwap, Path: "/ttl", Value: "z", PrevIndex: 4}, ActionCompareAndSwap, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
-		{"compare and swap refreshes", withTTL(Command{Op: OpCompareAndSwap, Path: "/ttl", Refresh: true, PrevValue: "t"}, 7), ActionCompareAndSwap, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
-		{"compare nothing", Command{Op: OpCompareAndSwap, Path: "/a", Value: "z"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
+		{"create in order", &KeyCommand{Op: OpCreateInOrder, Path: "/d", Value: "v"}, ActionCreate, Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
+		{"create in order at the root", &KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"}, ActionCreate, Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
+		{"create in order makes the queue", &KeyCommand{Op: OpCreateInOrder, Path: "/q", Dir: true}, ActionCreate, Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6}, nil, false},
+		{"update a key, which keeps its creation", &KeyCommand{Op: OpUpdate, Path: "/a", Value: "z"}, ActionUpdate, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
+		{"update takes the time to live away", &KeyCommand{Op: OpUpdate, Path: "/ttl", Value: "z"}, ActionUpdate, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
+		{"update refreshes and keeps the value", withTTL(&KeyCommand{Op: OpUpdate, Path: "/ttl", Refresh: true}, 7), ActionUpdate, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
+		{"update a directory's time to live", withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 7), ActionUpdate, Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)}, dir, false},
+		{"update takes a directory's time to live away", &KeyCommand{Op: OpUpdate, Path: "/td", Dir: true}, ActionUpdate, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
+		{"compare and swap by value", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
+		{"compare and swap by index", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevIndex: 1}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
+		{"compare and swap by both", withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x", PrevIndex: 1}, 7), ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)}, a, false},
+		{"compare and swap takes the time to live away", &KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Value: "z", PrevIndex: 4}, ActionCompareAndSwap, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
+		{"compare and swap refreshes", withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Refresh: true, PrevValue: "t"}, 7), ActionCompareAndSwap, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
+		{"compare nothing", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
 		{"delete a key", remove("/a"), ActionDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"delete a key as if a directory", Command{Op: OpDelete, Path: "/a", Dir: true, Recursive: true}, ActionDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"delete an empty directory", Command{Op: OpDelete, Path: "/td", Dir: true}, ActionDelete, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
-		{"delete a directory with all in it", Command{Op: OpDelete, Path: "/d", Recursive: true}, ActionDelete, Node{Path: "/d", Dir: true, Created: 2, Modified: 6}, dir, false},
-		{"compare and delete by value", Command{Op: OpCompareAndDelete, Path: "/a", PrevValue: "x"}, ActionCompareAndDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"compare and delete by index", Command{Op: OpCompareAndDelete, Path: "/ttl", PrevIndex: 4}, ActionCompareAndDelete, Node{Path: "/ttl", Created: 4, Modified: 6}, ttl, false},
+		{"delete a key as if a directory", &KeyCommand{Op: OpDelete, Path: "/a", Dir: true, Recursive: true}, ActionDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
+		{"delete an empty directory", &KeyCommand{Op: OpDelete, Path: "/td", Dir: true}, ActionDelete, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
+		{"delete a directory with all in it", &KeyCommand{Op: OpDelete, Path: "/d", Recursive: true}, ActionDelete, Node{Path: "/d", Dir: true, Created: 2, Modified: 6}, dir, false},
+		{"compare and delete by value", &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "x"}, ActionCompareAndDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
+		{"compare and delete by index", &KeyCommand{Op: OpCompareAndDelete, Path: "/ttl", PrevIndex: 4}, ActionCompareAndDelete, Node{Path: "/ttl", Created: 4, Modified: 6}, ttl, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			l := furnished(t)
@@ -96,18 +96,14 @@ func TestOperations(t *testing.T) {
 	}
 }
 
-// A write cannot create parent directories that are much larger than itself. Logs of earlier levels replay unchanged.
+// A write cannot create parent directories that are much larger than itself.
 func TestParentLimit(t *testing.T) {
 	long := "/" + strings.Repeat("x", 11000)
 	for _, half := range []struct{ first, second string }{{long + "/a/a/a", "/a/a/a"}, {strings.Repeat("/a", 50), strings.Repeat("/a", 50)}} {
 		for _, op := range []Op{OpSet, OpCreate, OpCreateInOrder} {
-			c := Command{Op: op, Path: half.first + half.second}
-			old := newLeader(t)
-			old.do(RaiseFeatureLevel(parentLimitLevel-1, Lineage{1}))
-			old.must(c)
+			c := &KeyCommand{Op: op, Path: half.first + half.second}
 
 			l := newLeader(t)
-			l.do(RaiseFeatureLevel(parentLimitLevel, Lineage{1}))
 			failure := l.do(c).Err
 			require.NotNil(t, failure)
 			assert.Equal(t, CodeInvalidField, failure.Code)
@@ -123,10 +119,10 @@ func TestParentLimit(t *testing.T) {
 func TestErrors(t *testing.T) {
 	deep := "/" + strings.Repeat("n/", MaxDepth-1) + "n"
 	cas := func(path, value string, index StoreIndex) Command {
-		return Command{Op: OpCompareAndSwap, Path: path, Value: "z", PrevValue: value, PrevIndex: index}
+		return &KeyCommand{Op: OpCompareAndSwap, Path: path, Value: "z", PrevValue: value, PrevIndex: index}
 	}
 	cad := func(path, value string, index StoreIndex) Command {
-		return Command{Op: OpCompareAndDelete, Path: path, PrevValue: value, PrevIndex: index}
+		return &KeyCommand{Op: OpCompareAndDelete, Path: path, PrevValue: value, PrevIndex: index}
 	}
 	for _, test := range []struct {
 		name    string
@@ -139,19 +135,19 @@ func TestErrors(t *testing.T) {
 		{"set a directory as a directory", mkdir("/d"), CodeNotFile, "/d"},
 		{"set below a key", set("/a/b", "v"), CodeNotDir, "/a"},
 		{"set far below a key", set("/d/k/m/n", "v"), CodeNotDir, "/d/k"},
-		{"refresh what is not there", withTTL(Command{Op: OpSet, Path: "/n/m", Refresh: true}, 7), CodeKeyNotFound, "/n"},
-		{"refresh below a key", withTTL(Command{Op: OpSet, Path: "/a/m", Refresh: true}, 7), CodeNotDir, "/a"},
-		{"refresh a directory by set", withTTL(Command{Op: OpSet, Path: "/td", Refresh: true}, 7), CodeNotFile, "/td"},
-		{"create the root", Command{Op: OpCreate, Path: "/", Dir: true}, CodeRootReadOnly, "/"},
+		{"refresh what is not there", withTTL(&KeyCommand{Op: OpSet, Path: "/n/m", Refresh: true}, 7), CodeKeyNotFound, "/n"},
+		{"refresh below a key", withTTL(&KeyCommand{Op: OpSet, Path: "/a/m", Refresh: true}, 7), CodeNotDir, "/a"},
+		{"refresh a directory by set", withTTL(&KeyCommand{Op: OpSet, Path: "/td", Refresh: true}, 7), CodeNotFile, "/td"},
+		{"create the root", &KeyCommand{Op: OpCreate, Path: "/", Dir: true}, CodeRootReadOnly, "/"},
 		{"create what is there", create("/a", "v"), CodeNodeExist, "/a"},
-		{"create a directory that is there", Command{Op: OpCreate, Path: "/d", Dir: true}, CodeNodeExist, "/d"},
+		{"create a directory that is there", &KeyCommand{Op: OpCreate, Path: "/d", Dir: true}, CodeNodeExist, "/d"},
 		{"create below a key", create("/a/b/c", "v"), CodeNotDir, "/a"},
-		{"create in order below a key", Command{Op: OpCreateInOrder, Path: "/a"}, CodeNotDir, "/a"},
-		{"create in order too deep", Command{Op: OpCreateInOrder, Path: deep}, CodeInvalidField, "path too long"},
-		{"update the root", Command{Op: OpUpdate, Path: "/", Value: "v"}, CodeRootReadOnly, "/"},
-		{"update what is not there", Command{Op: OpUpdate, Path: "/d/n/m", Value: "v"}, CodeKeyNotFound, "/d/n"},
-		{"update below a key", Command{Op: OpUpdate, Path: "/a/n", Value: "v"}, CodeNotDir, "/a"},
-		{"update a directory with a value", Command{Op: OpUpdate, Path: "/d", Value: "v"}, CodeNotFile, "/d"},
+		{"create in order below a key", &KeyCommand{Op: OpCreateInOrder, Path: "/a"}, CodeNotDir, "/a"},
+		{"create in order too deep", &KeyCommand{Op: OpCreateInOrder, Path: deep}, CodeInvalidField, "path too long"},
+		{"update the root", &KeyCommand{Op: OpUpdate, Path: "/", Value: "v"}, CodeRootReadOnly, "/"},
+		{"update what is not there", &KeyCommand{Op: OpUpdate, Path: "/d/n/m", Value: "v"}, CodeKeyNotFound, "/d/n"},
+		{"update below a key", &KeyCommand{Op: OpUpdate, Path: "/a/n", Value: "v"}, CodeNotDir, "/a"},
+		{"update a directory with a value", &KeyCommand{Op: OpUpdate, Path: "/d", Value: "v"}, CodeNotFile, "/d"},
 		{"swap the root", cas("/", "x", 0), CodeRootReadOnly, "/"},
 		{"swap what is not there", cas("/n", "x", 0), CodeKeyNotFound, "/n"},
 		{"swap below a key", cas("/a/n", "x", 0), CodeNotDir, "/a"},
@@ -161,12 +157,12 @@ func TestErrors(t *testing.T) {
 		{"swap with the value only", cas("/a", "x", 9), CodeTestFailed, "[9 != 1]"},
 		{"swap with the index only", cas("/a", "w", 1), CodeTestFailed, "[w != x]"},
 		{"swap with neither", cas("/a", "w", 9), CodeTestFailed, "[w != x] [9 != 1]"},
-		{"delete the root", Command{Op: OpDelete, Path: "/", Recursive: true}, CodeRootReadOnly, "/"},
+		{"delete the root", &KeyCommand{Op: OpDelete, Path: "/", Recursive: true}, CodeRootReadOnly, "/"},
 		{"delete what is not there", remove("/n/m"), CodeKeyNotFound, "/n"},
 		{"delete below a key", remove("/a/m"), CodeNotDir, "/a"},
 		{"delete a directory as a key", remove("/empty"), CodeNotFile, "/empty"},
 		{"delete a full directory as a key", remove("/d"), CodeNotFile, "/d"},
-		{"delete a full directory", Command{Op: OpDelete, Path: "/d", Dir: true}, CodeDirNotEmpty, "/d"},
+		{"delete a full directory", &KeyCommand{Op: OpDelete, Path: "/d", Dir: true}, CodeDirNotEmpty, "/d"},
 		{"compare and delete the root", cad("/", "x", 0), CodeNotFile, "/"},
 		{"compare and delete what is not there", cad("/n", "x", 0), CodeKeyNotFound, "/n"},
 		{"compare and delete a directory", cad("/empty", "", 3), CodeNotFile, "/empty"},
@@ -191,7 +187,7 @@ func TestErrors(t *testing.T) {
 func TestCreateInOrderKeyExists(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/q/00000000000000000002", ""))
-	r := l.do(Command{Op: OpCreateInOrder, Path: "/q"})
+	r := l.do(&KeyCommand{Op: OpCreateInOrder, Path: "/q"})
 	require.NotNil(t, r.Err)
 	assert.Equal(t, Error{Code: CodeNodeExist, Cause: "/q/00000000000000000002", Index: 1}, *r.Err)
 }
@@ -203,7 +199,7 @@ func TestRemoveDirectory(t *testing.T) {
 	for _, p := range []string{"/a/b/c", "/a/b/d/e", "/a/b!/x", "/a/b-", "/a/b.x/y", "/a/b0", "/a/bb/c", "/a/b/_h/i"} {
 		l.must(withTTL(set(p, ""), 10))
 	}
-	l.must(Command{Op: OpDelete, Path: "/a/b", Recursive: true})
+	l.must(&KeyCommand{Op: OpDelete, Path: "/a/b", Recursive: true})
 	assert.Equal(t, []string{"/a", "/a/b!", "/a/b!/x", "/a/b-", "/a/b.x", "/a/b.x/y", "/a/b0", "/a/bb", "/a/bb/c"}, paths(l.s.View()))
 	checkState(t, l.s)
 	assert.Len(t, l.expire(11*Second), 5)
@@ -224,7 +220,7 @@ func TestDirectoryPathIsCopied(t *testing.T) {
 // TestBatchIsInOrder: each command of an entry sees the effects of those before it.
 func TestBatchIsInOrder(t *testing.T) {
 	l := newLeader(t)
-	out := l.batch(create("/a", "1"), create("/a", "2"), Command{Op: OpCompareAndSwap, Path: "/a", Value: "3", PrevValue: "1"}, remove("/a"), remove("/a"))
+	out := l.batch(create("/a", "1"), create("/a", "2"), &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "3", PrevValue: "1"}, remove("/a"), remove("/a"))
 	codes := []Code{}
 	for _, r := range out.Results {
 		if r.Err != nil {
@@ -243,10 +239,10 @@ func TestBatchIsInOrder(t *testing.T) {
 func TestStats(t *testing.T) {
 	l := furnished(t)
 	for _, c := range []Command{
-		set("/a", "y"), set("/d", "y"), create("/n", ""), create("/n", ""), {Op: OpCreateInOrder, Path: "/q"},
-		{Op: OpUpdate, Path: "/a"}, {Op: OpUpdate, Path: "/m"}, {Op: OpCompareAndSwap, Path: "/a", Value: "1"},
-		{Op: OpCompareAndSwap, Path: "/a", PrevValue: "2"}, {Op: OpCompareAndDelete, Path: "/a", PrevValue: "2"},
-		{Op: OpCompareAndDelete, Path: "/a"}, remove("/n"), remove("/n"), {Op: OpMemberAdd, Member: Member{ID: 1}},
+		set("/a", "y"), set("/d", "y"), create("/n", ""), create("/n", ""), &KeyCommand{Op: OpCreateInOrder, Path: "/q"},
+		&KeyCommand{Op: OpUpdate, Path: "/a"}, &KeyCommand{Op: OpUpdate, Path: "/m"}, &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "1"},
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: "2"}, &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "2"},
+		&KeyCommand{Op: OpCompareAndDelete, Path: "/a"}, remove("/n"), remove("/n"), &AddMember{Member: Member{ID: 1}},
 	} {
 		l.do(c)
 	}
@@ -268,20 +264,20 @@ func TestStatsOfErrors(t *testing.T) {
 		{create("/", "y"), Stats{Creates: Count{Fail: 1}}},
 		{create("/a", "y"), Stats{Creates: Count{Fail: 1}}},
 		{create("/a/b", "y"), Stats{Creates: Count{Fail: 1}, Sets: Count{Fail: 1}}},
-		{Command{Op: OpCreateInOrder, Path: "/a"}, Stats{Creates: Count{Fail: 1}, Sets: Count{Fail: 1}}},
-		{Command{Op: OpUpdate, Path: "/", Value: "y"}, Stats{Updates: Count{Success: 1}}},
-		{Command{Op: OpUpdate, Path: "/d", Value: "y"}, Stats{Updates: Count{Success: 1}}},
-		{Command{Op: OpUpdate, Path: "/m"}, Stats{Updates: Count{Fail: 1}}},
-		{Command{Op: OpCompareAndSwap, Path: "/", PrevValue: "y"}, Stats{Swaps: Count{Success: 1}}},
-		{Command{Op: OpCompareAndSwap, Path: "/d", PrevValue: "y"}, Stats{Swaps: Count{Fail: 1}}},
-		{Command{Op: OpCompareAndSwap, Path: "/a", PrevValue: "y"}, Stats{Swaps: Count{Fail: 1}}},
+		{&KeyCommand{Op: OpCreateInOrder, Path: "/a"}, Stats{Creates: Count{Fail: 1}, Sets: Count{Fail: 1}}},
+		{&KeyCommand{Op: OpUpdate, Path: "/", Value: "y"}, Stats{Updates: Count{Success: 1}}},
+		{&KeyCommand{Op: OpUpdate, Path: "/d", Value: "y"}, Stats{Updates: Count{Success: 1}}},
+		{&KeyCommand{Op: OpUpdate, Path: "/m"}, Stats{Updates: Count{Fail: 1}}},
+		{&KeyCommand{Op: OpCompareAndSwap, Path: "/", PrevValue: "y"}, Stats{Swaps: Count{Success: 1}}},
+		{&KeyCommand{Op: OpCompareAndSwap, Path: "/d", PrevValue: "y"}, Stats{Swaps: Count{Fail: 1}}},
+		{&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: "y"}, Stats{Swaps: Count{Fail: 1}}},
 		{remove("/"), Stats{Deletes: Count{Success: 1}}},
 		{remove("/d"), Stats{Deletes: Count{Fail: 1}}},
 		{remove("/m"), Stats{Deletes: Count{Fail: 1}}},
-		{Command{Op: OpCompareAndDelete, Path: "/", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
-		{Command{Op: OpCompareAndDelete, Path: "/d", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
-		{Command{Op: OpCompareAndDelete, Path: "/a", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
-		{Command{Op: OpCompareAndDelete, Path: "/m", PrevValue: "y"}, Stats{CompareDeletes: Count{Fail: 1}}},
+		{&KeyCommand{Op: OpCompareAndDelete, Path: "/", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
+		{&KeyCommand{Op: OpCompareAndDelete, Path: "/d", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
+		{&KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "y"}, Stats{CompareDeletes: Count{Success: 1}}},
+		{&KeyCommand{Op: OpCompareAndDelete, Path: "/m", PrevValue: "y"}, Stats{CompareDeletes: Count{Fail: 1}}},
 	} {
 		l := furnished(t)
 		l.s.stats = Stats{}
@@ -312,7 +308,7 @@ func checkState(t require.TestingT, s *State) {
 		return true
 	})
 	require.Equal(t, deadlines, s.deadlines.Len())
-	require.Equal(t, nodesSize(s.below("/")), s.tree.size)
+	require.Equal(t, nodesSize(s.tree.below("/")), s.tree.size)
 	require.LessOrEqual(t, len(s.eventHistory.events), s.eventHistory.size)
 	require.Equal(t, s.index+1, s.eventHistory.next)
 	for i := range s.eventHistory.events {

@@ -8,12 +8,10 @@ const (
 	MaxPathBytes = 16 << 10
 	// MaxDepth is the highest number of names in a path.
 	MaxDepth = 512
-	// From feature level parentLimitLevel on, the paths of the directories that one command creates implicitly
-	// may total parentBytes plus parentFactor times the length of its own path. Each directory stores its full
-	// path, so without a limit a short request could occupy megabytes.
-	parentBytes      = 8 << 10
-	parentFactor     = 4
-	parentLimitLevel = 4
+	// The paths of the directories that one command creates implicitly may total parentBytes plus parentFactor times
+	// the length of its own path. Each directory stores its full path, so without a limit a short request could occupy megabytes.
+	parentBytes  = 8 << 10
+	parentFactor = 4
 	// MaxValueBytes is the longest value, and the longest value to compare with, in bytes.
 	MaxValueBytes = 1 << 20
 	// MaxTTLSeconds is the longest time to live: 100 years. It keeps deadlines within int64
@@ -24,9 +22,6 @@ const (
 	MaxCommandBytes = MaxPathBytes + 2*MaxValueBytes + 256
 	// MaxCommandsPerEntry is the highest number of commands in one entry.
 	MaxCommandsPerEntry = 4096
-	// maxKeptCommands is the largest command buffer, in commands, that is kept for the next
-	// entry.
-	maxKeptCommands = 1024
 	// MaxBatchEntryBytes is the length of the longest encoded entry. Package replica keeps its
 	// batches shorter. Packages wal and raftrpc have limits of their own for an entry, which are
 	// higher.

@@ -1,110 +1,212 @@
 package kernel
 
 import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 )
 
-// applyCluster applies a command on the cluster's own state. Changes of members and of the
-// cluster version increment the store index, as in etcd, which stores members and version as
-// hidden keys. Changes of settings, labels, secrets, users and roles, and the feature level do not increment it.
-func (s *State) applyCluster(c *Command) (*Event, *Error) {
-	if failure := s.accessError(c); failure != nil {
-		return nil, failure
-	}
-	switch c.Op {
-	case OpMemberAdd:
-		return s.memberAdd(&c.Member)
-	case OpMemberAttributes, OpMemberUpdate:
-		return s.memberChange(c)
-	case OpMemberRemove:
-		i, ok := s.memberAt(c.Member.ID)
-		if !ok {
-			return nil, s.newError(CodeKeyNotFound, "member "+strconv.FormatUint(c.Member.ID, 16))
-		}
-		s.members = slices.Delete(slices.Clone(s.members), i, i+1)
-		s.rememberRemoved(c.Member.ID)
-		s.removeLabels(c.Member.ID)
-	case OpClusterVersion:
-		s.version = strings.Clone(c.Value)
-	case OpFeatureLevel:
-		s.raiseFeatureLevel(c)
-		return nil, nil
-	case OpStage:
-		return nil, s.stage(c)
-	case OpSwap:
-		return s.swap(c)
-	case OpUnstage:
-		return nil, s.unstage(c)
-	case OpSecretSet, OpSecretDelete:
-		return nil, s.changeSecret(c)
-	case OpRestoreStep:
-		return nil, s.restoreStep(c)
-	case OpLabel:
-		return nil, s.setLabel(c)
-	case OpAccess:
-		return nil, s.changeAccess(c)
-	default:
-		return nil, s.setting(c)
-	}
-	return s.internalEvent(), nil
+// Member describes one member of the cluster.
+type Member struct {
+	// ID is the member ID, never 0.
+	ID uint64
+	// UID numbers the members from 1 in the order in which they were added. A replacement may reuse one; see [AddMember].
+	UID uint64
+	// Name is chosen by the operator, at most MaxNameBytes.
+	Name string
+	// PeerURLs are for other members and ClientURLs for clients. Each list is bounded by MaxURLs and MaxURLBytes.
+	PeerURLs, ClientURLs []string
 }
 
-func (s *State) internalEvent() *Event { return s.event(ActionInternal, s.nextIndex(), nil, nil) }
-
-func (s *State) memberAdd(m *Member) (*Event, *Error) {
-	i, known := s.memberAt(m.ID)
-	if known || s.MemberRemoved(m.ID) {
-		return nil, s.newError(CodeMemberExists, strconv.FormatUint(m.ID, 16))
-	}
-	if len(s.members) >= MaxMembers {
-		return nil, s.newError(CodeTooMany, strconv.Itoa(MaxMembers))
-	}
-	added := *m
-	added.UID = s.uidFor(m)
-	s.members = slices.Insert(slices.Clone(s.members), i, added)
-	return s.internalEvent(), nil
+// memberTable holds the members and their labels. Views share its slices, so they are never modified in place.
+type memberTable struct {
+	members []Member // ordered by ID
+	removed []uint64 // IDs, oldest first
+	lastUID uint64
+	labels  []Label // ordered by member and name
 }
 
-// rememberRemoved records the id of a removed member, so that it cannot be added again. A
-// member with an old id and an empty log could vote twice in one term.
-func (s *State) rememberRemoved(id uint64) {
-	s.removed = append(s.removed[max(0, len(s.removed)+1-MaxRemovedMembers):], id)
+func (t *memberTable) find(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(t.members, id, func(m Member, id uint64) int { return cmp.Compare(m.ID, id) })
 }
 
-// MemberRemoved reports whether id is that of one of the last MaxRemovedMembers removed
-// members.
-func (s *State) MemberRemoved(id uint64) bool { return slices.Contains(s.removed, id) }
-
-func (s *State) memberChange(c *Command) (*Event, *Error) {
-	i, ok := s.memberAt(c.Member.ID)
-	if !ok {
-		return nil, s.newError(CodeKeyNotFound, "member "+strconv.FormatUint(c.Member.ID, 16))
-	}
-	changed := s.members[i]
-	if c.Op == OpMemberAttributes {
-		changed.Name, changed.ClientURLs = c.Member.Name, c.Member.ClientURLs
-	} else {
-		changed.PeerURLs = c.Member.PeerURLs
-	}
-	s.members = slices.Clone(s.members)
-	s.members[i] = changed
-	return s.internalEvent(), nil
+func (t *memberTable) hasUID(uid uint64) bool {
+	return slices.ContainsFunc(t.members, func(m Member) bool { return m.UID == uid })
 }
 
-func (s *State) setting(c *Command) *Error {
-	if c.Path == SettingQuota && s.level >= QuotaLevel {
-		return s.setQuota(c)
+func (t *memberTable) add(m Member) *Error {
+	i, exists := t.find(m.ID)
+	if exists || slices.Contains(t.removed, m.ID) {
+		return &Error{Code: CodeMemberExists, Cause: strconv.FormatUint(m.ID, 16)}
 	}
-	if c.Path != SettingHistoryEvents {
-		return s.newError(CodeInvalidField, "setting "+strings.Clone(c.Path)+" is not known")
+	if len(t.members) >= MaxMembers {
+		return &Error{Code: CodeTooMany, Cause: strconv.Itoa(MaxMembers)}
 	}
-	n, err := strconv.Atoi(c.Value)
-	if err != nil || n < MinHistoryEvents || n > MaxHistoryEvents {
-		return s.newError(CodeInvalidField, SettingHistoryEvents+": "+strconv.Itoa(MinHistoryEvents)+" to "+strconv.Itoa(MaxHistoryEvents))
+	// After a recovery, the requested UID can be one that this cluster has not assigned yet.
+	if m.UID == 0 || m.UID > t.lastUID+MaxMembers || t.hasUID(m.UID) {
+		m.UID = t.lastUID + 1
 	}
-	s.settings.HistoryEvents = n
-	s.eventHistory.resize(s.settings)
+	t.lastUID = max(t.lastUID, m.UID)
+	t.members = slices.Insert(slices.Clone(t.members), i, m)
 	return nil
+}
+
+func (t *memberTable) update(id uint64, change func(*Member)) *Error {
+	i, ok := t.find(id)
+	if !ok {
+		return memberNotFound(id)
+	}
+	t.members = slices.Clone(t.members)
+	change(&t.members[i])
+	return nil
+}
+
+func (t *memberTable) remove(id uint64) *Error {
+	i, ok := t.find(id)
+	if !ok {
+		return memberNotFound(id)
+	}
+	t.members = slices.Delete(slices.Clone(t.members), i, i+1)
+	t.labels = slices.DeleteFunc(slices.Clone(t.labels), func(l Label) bool { return l.Member == id })
+	// The ID must not be added again: a member with an old ID and an empty log could vote twice in one term.
+	t.removed = append(slices.Clip(t.removed[max(0, len(t.removed)+1-MaxRemovedMembers):]), id)
+	return nil
+}
+
+func memberNotFound(id uint64) *Error {
+	return &Error{Code: CodeKeyNotFound, Cause: "member " + strconv.FormatUint(id, 16)}
+}
+
+// memberResult returns the result of a command that changed the member table, or failed to.
+func memberResult(s *State, failure *Error) Result {
+	if failure != nil {
+		return Result{Err: failure}
+	}
+	return s.emitInternal()
+}
+
+// MemberChange is a command that Raft's configuration must follow: [*AddMember], [*UpdateMember] or [*RemoveMember].
+type MemberChange interface {
+	Privileged
+	// Target returns the ID of the member, and its new peer URLs, if any.
+	Target() Member
+}
+
+// ChangesMembers reports whether an encoded command is a [MemberChange]. It does not validate the command.
+func ChangesMembers(b []byte) bool {
+	op := opcodeOf(b)
+	return op == opAddMember || op == opUpdateMember || op == opRemoveMember
+}
+
+// AddMember adds a member. It gets the next UID, unless Member.UID requests one that is not in use. The command fails with
+// CodeMemberExists if the ID is in use or was removed, and with CodeTooMany at MaxMembers.
+type AddMember struct {
+	Authorization
+	Member Member
+}
+
+// Target implements [MemberChange].
+func (a *AddMember) Target() Member { return a.Member }
+
+func (*AddMember) opcode() opcode          { return opAddMember }
+func (a *AddMember) apply(s *State) Result { return memberResult(s, s.cluster.add(a.Member)) }
+
+func (a *AddMember) fields(c *codec) {
+	number(c, &a.AccessRevision)
+	c.memberID(&a.Member.ID)
+	c.require(a.Member.ID != 0, "member: id 0")
+	number(c, &a.Member.UID)
+	c.text("member: name", &a.Member.Name, MaxNameBytes)
+	c.urls(&a.Member.PeerURLs)
+	c.urls(&a.Member.ClientURLs)
+}
+
+// PublishMember sets the name and client URLs of a member. It fails with CodeKeyNotFound for an unknown ID.
+type PublishMember struct {
+	ID         uint64
+	Name       string
+	ClientURLs []string
+}
+
+func (*PublishMember) opcode() opcode { return opPublishMember }
+
+func (p *PublishMember) fields(c *codec) {
+	c.memberID(&p.ID)
+	c.require(p.ID != 0, "member: id 0")
+	c.text("member: name", &p.Name, MaxNameBytes)
+	c.urls(&p.ClientURLs)
+}
+
+func (p *PublishMember) apply(s *State) Result {
+	return memberResult(s, s.cluster.update(p.ID, func(m *Member) { m.Name, m.ClientURLs = p.Name, p.ClientURLs }))
+}
+
+// UpdateMember sets the peer URLs of a member. It fails with CodeKeyNotFound for an unknown ID.
+type UpdateMember struct {
+	Authorization
+	ID       uint64
+	PeerURLs []string
+}
+
+// Target implements [MemberChange].
+func (u *UpdateMember) Target() Member { return Member{ID: u.ID, PeerURLs: u.PeerURLs} }
+
+func (*UpdateMember) opcode() opcode { return opUpdateMember }
+
+func (u *UpdateMember) fields(c *codec) {
+	number(c, &u.AccessRevision)
+	c.memberID(&u.ID)
+	c.require(u.ID != 0, "member: id 0")
+	c.urls(&u.PeerURLs)
+}
+
+func (u *UpdateMember) apply(s *State) Result {
+	return memberResult(s, s.cluster.update(u.ID, func(m *Member) { m.PeerURLs = u.PeerURLs }))
+}
+
+// RemoveMember removes a member and its labels. The ID cannot be added again while it is among the last
+// MaxRemovedMembers removed IDs. The command fails with CodeKeyNotFound for an unknown ID.
+type RemoveMember struct {
+	Authorization
+	ID uint64
+}
+
+// Target implements [MemberChange].
+func (r *RemoveMember) Target() Member { return Member{ID: r.ID} }
+
+func (*RemoveMember) opcode() opcode          { return opRemoveMember }
+func (r *RemoveMember) apply(s *State) Result { return memberResult(s, s.cluster.remove(r.ID)) }
+
+func (r *RemoveMember) fields(c *codec) {
+	number(c, &r.AccessRevision)
+	c.memberID(&r.ID)
+	c.require(r.ID != 0, "member: id 0")
+}
+
+// AppendMember appends the encoding of a member. Commands, snapshots and the responses to
+// forwarded requests use it.
+func AppendMember(dst []byte, m *Member) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, m.ID)
+	dst = binary.AppendUvarint(dst, m.UID)
+	dst = appendString(dst, m.Name)
+	return appendStrings(appendStrings(dst, m.PeerURLs), m.ClientURLs)
+}
+
+// DecodeMembers decodes members that AppendMember wrote one after another, at most MaxMembers.
+// For anything else the error wraps ErrMalformed.
+func DecodeMembers(b []byte) ([]Member, error) {
+	r := reader{b: b}
+	var list []Member
+	for len(r.b) > 0 && len(list) <= MaxMembers {
+		list = append(list, r.member())
+	}
+	if r.err == nil && len(list) > MaxMembers {
+		r.fail("too many members")
+	}
+	if err := r.end(); err != nil {
+		return nil, fmt.Errorf("members: %w", err)
+	}
+	return list, nil
 }

@@ -38,15 +38,15 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 	table := rapid.SampledFrom([]string{"", "", "a", "b", "a!", "_h", RootTable}).Draw(t, "table")
 	overwrite, interrupted := rapid.Bool().Draw(t, "overwrite"), rapid.Bool().Draw(t, "interrupted")
 	x.restores++
-	var swap *Command
-	s := NewStager(fmt.Sprint("restore-", x.restores), func(c *Command) error {
+	var swap Command
+	s := NewStager(fmt.Sprint("restore-", x.restores), func(c Command) error {
 		x.m.pass(x.l.session, x.l.elapsed)
-		if c.Op == OpSwap {
+		if _, ok := c.(*CommitRestore); ok {
 			swap = c
 			return nil
 		}
 		for range 2 { // a repeated chunk changes nothing
-			require.Equal(t, Result{}, x.l.do(*c))
+			require.Equal(t, Result{}, x.l.do(c))
 		}
 		if interrupted {
 			x.Restore(t)
@@ -71,7 +71,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 	require.NoError(t, s.Swap(w))
 	x.m.pass(x.l.session, x.l.elapsed)
 	x.changed = true
-	r := x.l.do(*swap)
+	r := x.l.do(swap)
 	if table != "" && !x.m.restoreTable(table, overwrite, nodes, a.now) {
 		require.Equal(t, CodeNodeExist, r.Err.Code)
 		return
@@ -81,7 +81,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		x.m.restoreAll(a)
 	}
 	require.Equal(t, x.m.index, r.Event.Index)
-	require.Equal(t, Result{}, x.l.do(*swap), "a repeated swap changes nothing")
+	require.Equal(t, Result{}, x.l.do(swap), "a repeated swap changes nothing")
 	if rapid.Bool().Draw(t, "reopened") && table == "" {
 		session := ClockSession{Term: x.l.session.Term, ArchiveRestores: x.m.session.ArchiveRestores}
 		x.l.open(session)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -41,20 +40,33 @@ var (
 	somePath   = rapid.Custom(func(t *rapid.T) string {
 		return "/" + strings.Join(rapid.SliceOfN(someName, 0, 3).Draw(t, "names"), "/")
 	})
-	someOp = rapid.SampledFrom([]Op{
-		OpSet, OpSet, OpSet, OpCreate, OpCreate, OpCreateInOrder, OpUpdate, OpUpdate, OpCompareAndSwap,
-		OpDelete, OpDelete, OpCompareAndDelete, OpExpire,
-		OpMemberAdd, OpMemberAttributes, OpMemberUpdate, OpMemberRemove,
+	someOp = rapid.SampledFrom([]opcode{
+		keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpCreate), keyOpcode(OpCreate), keyOpcode(OpCreateInOrder),
+		keyOpcode(OpUpdate), keyOpcode(OpUpdate), keyOpcode(OpCompareAndSwap), keyOpcode(OpDelete), keyOpcode(OpDelete),
+		keyOpcode(OpCompareAndDelete), opExpire, opAddMember, opPublishMember, opUpdateMember, opRemoveMember,
 	})
 )
 
+func keyOpcode(op Op) opcode { return familyKeys | opcode(op) }
+
+// memberCommand returns the member operation op, with the fields of m that it has.
+func memberCommand(op opcode, m Member) Command {
+	return map[opcode]Command{
+		opAddMember: &AddMember{Member: m}, opPublishMember: &PublishMember{m.ID, m.Name, m.ClientURLs},
+		opUpdateMember: &UpdateMember{ID: m.ID, PeerURLs: m.PeerURLs}, opRemoveMember: &RemoveMember{ID: m.ID},
+	}[op]
+}
+
 func (x *machine) command(t *rapid.T) Command {
-	c := Command{Op: someOp.Draw(t, "op")}
+	op := someOp.Draw(t, "op")
+	c := &KeyCommand{Op: op.keyOp()}
 	switch {
-	case c.Op.onMember():
+	case op == opExpire:
+		return &Expire{}
+	case c.Op == 0:
 		url := "http://" + someName.Draw(t, "url")
-		c.Member = Member{ID: rapid.Uint64Range(1, 30).Draw(t, "id"), Name: url, PeerURLs: []string{url}, ClientURLs: []string{url, url}}
-	case c.Op.onKey():
+		return memberCommand(op, Member{ID: rapid.Uint64Range(1, 30).Draw(t, "id"), Name: url, PeerURLs: []string{url}, ClientURLs: []string{url, url}})
+	default:
 		c.Path = somePath.Draw(t, "path")
 		bits := rapid.Uint8().Draw(t, "bits")
 		c.Dir, c.Recursive, c.Refresh = bits&7 == 0, bits&8 != 0, bits&0x70 == 0
@@ -86,10 +98,10 @@ func (x *machine) Apply(t *rapid.T) {
 	for i := range list {
 		list[i] = x.command(t)
 		r, e := x.m.apply(list[i])
-		if i == 0 && list[i].Op.conditional() {
+		if k, ok := list[i].(*KeyCommand); ok && i == 0 && k.Op.conditional() {
 			// ConditionError and Apply must give the same error.
-			require.Equal(t, r.Err, x.l.s.ConditionError(&list[i]), "%+v", list[i])
-			require.Equal(t, r.Err != nil, x.l.s.ConditionFails(&list[i]), "%+v", list[i])
+			require.Equal(t, r.Err, x.l.s.ConditionError(k), "%+v", list[i])
+			require.Equal(t, r.Err != nil, x.l.s.ConditionFails(k), "%+v", list[i])
 		}
 		results, events = append(results, r), append(events, e...)
 	}
@@ -130,7 +142,7 @@ func (x *machine) Open(t *rapid.T) {
 
 // Resize changes the capacity of the event history.
 func (x *machine) Resize(t *rapid.T) {
-	c := Command{Op: OpSetting, Path: SettingHistoryEvents, Value: strconv.Itoa(rapid.SampledFrom([]int{1, 2, 7, 20, 100}).Draw(t, "events"))}
+	c := &SetHistoryEvents{Events: rapid.SampledFrom([]int{1, 2, 7, 20, 100}).Draw(t, "events")}
 	x.m.pass(x.l.session, x.l.elapsed)
 	x.m.apply(c)
 	require.Equal(t, Result{}, x.l.do(c))

@@ -42,22 +42,25 @@ func (m *naive) pass(s ClockSession, elapsed Time) {
 }
 
 func (m *naive) apply(c Command) (Result, []*Event) {
-	if c.Op == OpExpire {
+	e, code, cause := &Event{Action: ActionInternal}, Code(0), ""
+	switch c := c.(type) {
+	case *Expire:
 		return Result{}, m.expire()
-	}
-	if c.Op == OpSetting {
-		n := 0
-		if _, err := fmt.Sscanf(c.Value, "%d", &n); err != nil {
-			panic(err)
-		}
-		m.historyEvents = n
+	case *SetHistoryEvents:
+		m.historyEvents = c.Events
 		m.trim()
 		return Result{}, nil
-	}
-	var e *Event
-	code, cause := m.applyMember(c, &e)
-	if c.Op <= OpCompareAndDelete {
-		code, cause = m.applyKey(c, &e)
+	case *KeyCommand:
+		code, cause = m.applyKey(*c, &e)
+	case *AddMember:
+		code, cause = m.addMember(c.Member)
+	case *PublishMember:
+		code, cause = m.changeMember(c.ID, func(old *Member) { old.Name, old.ClientURLs = c.Name, c.ClientURLs })
+	case *UpdateMember:
+		code, cause = m.changeMember(c.ID, func(old *Member) { old.PeerURLs = c.PeerURLs })
+	case *RemoveMember:
+		code, cause = m.changeMember(c.ID, func(*Member) { m.removed[c.ID] = true })
+		delete(m.members, c.ID)
 	}
 	if code != 0 {
 		return Result{Err: &Error{Code: code, Cause: cause, Index: m.index}}, nil
@@ -81,29 +84,23 @@ func (m *naive) trim() {
 	}
 }
 
-func (m *naive) applyMember(c Command, e **Event) (Code, string) {
-	id := fmt.Sprintf("%x", c.Member.ID)
-	old, known := m.members[c.Member.ID]
-	switch {
-	case c.Op == OpMemberAdd && (known || m.removed[c.Member.ID]):
-		return 109, id
-	case c.Op == OpMemberAdd:
-		m.uids++
-		old = c.Member
-		old.UID = m.uids
-	case !known:
-		return 100, "member " + id
-	case c.Op == OpMemberAttributes:
-		old.Name, old.ClientURLs = c.Member.Name, c.Member.ClientURLs
-	case c.Op == OpMemberUpdate:
-		old.PeerURLs = c.Member.PeerURLs
+func (m *naive) addMember(added Member) (Code, string) {
+	if _, known := m.members[added.ID]; known || m.removed[added.ID] {
+		return 109, fmt.Sprintf("%x", added.ID)
 	}
-	m.members[c.Member.ID] = old
-	if c.Op == OpMemberRemove {
-		delete(m.members, c.Member.ID)
-		m.removed[c.Member.ID] = true
+	m.uids++
+	added.UID = m.uids
+	m.members[added.ID] = added
+	return 0, ""
+}
+
+func (m *naive) changeMember(id uint64, change func(*Member)) (Code, string) {
+	old, known := m.members[id]
+	if !known {
+		return 100, fmt.Sprintf("member %x", id)
 	}
-	*e = &Event{Action: ActionInternal}
+	change(&old)
+	m.members[id] = old
 	return 0, ""
 }
 
@@ -125,7 +122,7 @@ func (m *naive) walk(path string) (Node, Code, string) {
 	return n, 0, ""
 }
 
-func (m *naive) deadline(c Command) Time {
+func (m *naive) deadline(c KeyCommand) Time {
 	switch {
 	case !c.HasTTL:
 		return 0
@@ -135,7 +132,7 @@ func (m *naive) deadline(c Command) Time {
 	return m.now + Time(c.TTLSeconds)*1_000_000_000
 }
 
-func (m *naive) applyKey(c Command, e **Event) (Code, string) {
+func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
 	if c.Path == "/" && c.Op != OpCreateInOrder {
 		if c.Op == OpCompareAndDelete {
 			return 102, "/"
@@ -181,7 +178,7 @@ func (m *naive) applyKey(c Command, e **Event) (Code, string) {
 	return m.applyToExisting(c, old, e)
 }
 
-func (m *naive) applyToExisting(c Command, old Node, e **Event) (Code, string) {
+func (m *naive) applyToExisting(c KeyCommand, old Node, e **Event) (Code, string) {
 	n := old
 	n.Modified = m.index + 1
 	switch c.Op {

@@ -1,10 +1,5 @@
 package kernel
 
-import (
-	"slices"
-	"strings"
-)
-
 // LogPreview computes the members, the version, the users and the roles of the cluster from entries that are not
 // applied yet. A member that has just started has entries on disk, and does not know which of them
 // are committed until a leader tells it. Until then it uses a preview when it is asked for the
@@ -18,7 +13,7 @@ type LogPreview struct {
 
 // LogPreview returns a preview that begins with those of s.
 func (s *State) LogPreview() *LogPreview {
-	p := &LogPreview{s: State{members: s.members, removed: slices.Clone(s.removed), lastUID: s.lastUID, version: s.version, access: s.access, level: s.level}}
+	p := &LogPreview{s: State{cluster: s.cluster, version: s.version, access: s.access, eventHistory: newEventHistory(Settings{HistoryEvents: 1}, 1)}}
 	if s.staging != nil {
 		p.restore, p.staged = s.staging.id, s.staging.access
 	}
@@ -27,36 +22,37 @@ func (s *State) LogPreview() *LogPreview {
 
 // Read applies the next entry to the preview. It returns the same errors as State.Apply.
 func (p *LogPreview) Read(entry []byte) error {
-	e, err := decodeEntry(entry, p.s.commands)
-	defer p.s.keepCommands(e.commands)
+	e, err := decodeEntry(entry, nil)
 	if err != nil {
 		return err
 	}
-	for i := range e.commands {
-		c := &e.commands[i]
-		if p.s.accessError(c) != nil {
+	for _, d := range e.commands {
+		if p.s.access.authorize(d.other) != nil {
 			continue
 		}
-		switch c.Op {
-		case OpMemberAdd, OpMemberAttributes, OpMemberUpdate, OpMemberRemove, OpClusterVersion, OpFeatureLevel, OpAccess:
-			// As in State.Apply, a command that fails changes nothing.
-			_, _ = p.s.applyCluster(c)
-		case OpStage:
+		switch c := d.other.(type) {
+		case MemberChange, *PublishMember, *SetClusterVersion, *ReplaceAccess:
+			c.apply(&p.s) // a command that fails changes nothing
+		case *StageChunk:
 			p.stage(c)
-		case OpSwap:
-			p.swap(c)
+		case *CommitRestore:
+			// If Apply rejects the command, this member requires credentials until then.
+			if c.Swap.Table == "" && p.staged != nil && c.RestoreID == p.restore {
+				p.s.access, p.staged = p.s.access.succeededBy(*p.staged), nil
+			}
 		}
 	}
+	p.s.events = nil
 	return nil
 }
 
-// stage notes users and roles of a restore. They are the first record of its first chunk.
-func (p *LogPreview) stage(c *Command) {
-	if c.PrevIndex != 1 {
+// stage records the users and roles of a restore, which are the first record of its first chunk.
+func (p *LogPreview) stage(c *StageChunk) {
+	if c.Number != 1 {
 		return
 	}
-	p.restore, p.staged = strings.Clone(c.Path), nil
-	chunk := reader{b: []byte(c.Value)}
+	p.restore, p.staged = c.RestoreID, nil
+	chunk := reader{b: []byte(c.Records)}
 	record := reader{b: chunk.bytes(MaxChunkBytes)}
 	if record.byte() != recordAccess {
 		return
@@ -66,20 +62,10 @@ func (p *LogPreview) stage(c *Command) {
 	}
 }
 
-// swap puts them in place. If it is refused when it is applied, this member asks for credentials until then.
-func (p *LogPreview) swap(c *Command) {
-	if w, err := decodeSwap(c.Value); err != nil || w.Table != "" || p.staged == nil || c.Path != p.restore {
-		return
-	}
-	replaced := *p.staged
-	replaced.Revision = p.s.access.Revision + 1
-	p.s.access, p.staged = &replaced, nil
-}
-
 // Members returns the members, ordered by id. The slice is shared: do not modify it.
-func (p *LogPreview) Members() []Member { return p.s.members }
+func (p *LogPreview) Members() []Member { return p.s.cluster.members }
 
-// ClusterVersion returns what the last OpClusterVersion set.
+// ClusterVersion returns what the last SetClusterVersion set.
 func (p *LogPreview) ClusterVersion() string { return p.s.version }
 
 // Access returns who may do what. It is shared: do not modify it.

@@ -14,8 +14,8 @@ func restoredAccess(t *testing.T) []Command {
 	l.must(set("/k", "v"))
 	l.must(someAccess().Replace())
 	var commands []Command
-	to := NewStager("r", func(c *Command) error {
-		commands = append(commands, *c)
+	to := NewStager("r", func(c Command) error {
+		commands = append(commands, c)
 		return nil
 	})
 	w, err := to.Snapshot(bytes.NewReader(snapshotBytes(t, l.s)))
@@ -31,17 +31,17 @@ func TestLogPreview(t *testing.T) {
 	member := func(id uint64, name string) Member {
 		return Member{ID: id, Name: name, PeerURLs: []string{"http://" + name + ":2380"}, ClientURLs: []string{"http://" + name + ":2379"}}
 	}
-	l.must(Command{Op: OpMemberAdd, Member: member(1, "a")})
-	l.must(Command{Op: OpMemberAdd, Member: member(2, "b")})
-	l.must(Command{Op: OpMemberRemove, Member: member(2, "b")})
+	l.must(&AddMember{Member: member(1, "a")})
+	l.must(&AddMember{Member: member(2, "b")})
+	l.must(&RemoveMember{ID: member(2, "b").ID})
 	before, preview := l.s.Members(), l.s.LogPreview()
 	for _, list := range [][]Command{
-		{{Op: OpMemberAdd, Member: member(3, "c")}, {Op: OpSet, Path: "/k", Value: "v"}, {Op: OpMemberAdd, Member: member(2, "b")}},
-		{{Op: OpMemberAttributes, Member: member(1, "renamed")}, {Op: OpClusterVersion, Value: "3.4.0"}},
-		{{Op: OpSetting, Path: SettingHistoryEvents, Value: "7"}, {Op: OpMemberUpdate, Member: member(3, "moved")}, {Op: OpExpire}},
+		{&AddMember{Member: member(3, "c")}, &KeyCommand{Op: OpSet, Path: "/k", Value: "v"}, &AddMember{Member: member(2, "b")}},
+		{&PublishMember{ID: member(1, "renamed").ID, Name: member(1, "renamed").Name, ClientURLs: member(1, "renamed").ClientURLs}, &SetClusterVersion{Version: "3.4.0"}},
+		{&SetHistoryEvents{Events: 7}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
 		{someAccess().Replace()},
 		restoredAccess(t),
-		{{Op: OpMemberRemove, Member: member(1, "")}, {Op: OpMemberAdd, Member: member(4, "d")}},
+		{&RemoveMember{ID: member(1, "").ID}, &AddMember{Member: member(4, "d")}},
 	} {
 		entry := batch(t, l.session, l.elapsed, list...)
 		ahead := bytes.Clone(entry)

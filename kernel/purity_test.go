@@ -25,7 +25,7 @@ import (
 // random numbers or environment, start no goroutines, and take no locks in what the kernel
 // calls. The same must be true of a new one.
 var allowedImports = []string{
-	"crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "math/bits",
+	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "math/bits",
 	"slices", "strconv", "strings", "unsafe",
 	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree",
 }

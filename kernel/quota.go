@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"strconv"
 )
 
 // The quota limits the size of the store. The size estimates memory use, but depends only on the replicated state, so
@@ -12,8 +11,6 @@ import (
 const (
 	// QuotaLevel is the first feature level with a quota.
 	QuotaLevel = 5
-	// SettingQuota is the name of Settings.QuotaBytes in an OpSetting command.
-	SettingQuota = "quota-backend-bytes"
 	// DefaultQuotaBytes is the default quota, as in etcd.
 	DefaultQuotaBytes = 2 << 30
 	// MinQuotaBytes and MaxQuotaBytes are the bounds of the quota.
@@ -52,7 +49,7 @@ func (s *State) checkGrowth(growth int64) *Error {
 }
 
 // checkOverwrite checks the quota for a command that replaces an existing node.
-func (s *State) checkOverwrite(c *Command, old *Node) *Error {
+func (s *State) checkOverwrite(c *KeyCommand, old *Node) *Error {
 	if c.Refresh {
 		return nil
 	}
@@ -60,7 +57,7 @@ func (s *State) checkOverwrite(c *Command, old *Node) *Error {
 }
 
 // checkNew checks the parents and the quota for a command that adds a node at path.
-func (s *State) checkNew(c *Command, path string) *Error {
+func (s *State) checkNew(c *KeyCommand, path string) *Error {
 	parents, failure := s.checkParents(path)
 	if failure != nil {
 		return failure
@@ -69,7 +66,7 @@ func (s *State) checkNew(c *Command, path string) *Error {
 }
 
 // storedValue returns the value that a write stores. Only a set or a create can make a directory.
-func (c *Command) storedValue() string {
+func (c *KeyCommand) storedValue() string {
 	if c.Dir && c.Op != OpUpdate && c.Op != OpCompareAndSwap {
 		return ""
 	}
@@ -95,7 +92,7 @@ func nodesSize(list []*Node) (size int64) {
 
 // TableSize returns how many bytes a table counts against the quota. See Swap.Table for its name.
 func (v *View) TableSize(table string) int64 {
-	return nodesSize((&State{tree: v.tree}).tableNodes(table))
+	return nodesSize(v.tree.tableNodes(table))
 }
 
 func secretsSize(list []Secret) (size int64) {
@@ -140,35 +137,3 @@ func (a *Access) Size() (size int64) {
 
 // updateOtherSize must be called after secrets, users, roles or tokens have changed.
 func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }
-
-// SetQuota returns the command that sets the quota, in bytes. It needs QuotaLevel.
-func SetQuota(bytes int64) Command {
-	return Command{Op: OpSetting, Path: SettingQuota, Value: strconv.FormatInt(bytes, 10)}
-}
-
-// InitQuota is like SetQuota, but the command has no effect if the cluster already has a quota.
-func InitQuota(bytes int64) Command {
-	c := SetQuota(bytes)
-	c.PrevValue, c.AccessRevision = "0", InternalRevision
-	return c
-}
-
-func (s *State) setQuota(c *Command) *Error {
-	bytes, err := strconv.ParseInt(c.Value, 10, 64)
-	if err != nil || bytes < MinQuotaBytes || bytes > MaxQuotaBytes {
-		return s.newError(CodeInvalidField, fmt.Sprintf("%s: %d to %d", SettingQuota, MinQuotaBytes, int64(MaxQuotaBytes)))
-	}
-	if c.PrevValue == "" || s.settings.QuotaBytes == 0 {
-		s.settings.QuotaBytes = bytes
-		s.eventHistory.resize(s.settings)
-	}
-	return nil
-}
-
-// historyBytes returns the size limit of the event history, or 0 if there is none.
-func (s Settings) historyBytes() int64 {
-	if s.QuotaBytes == 0 {
-		return 0
-	}
-	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
-}

@@ -12,8 +12,8 @@ import (
 
 func leaderWithQuota(t *testing.T, quota int64) *leader {
 	l := newLeader(t)
-	l.must(RaiseFeatureLevel(QuotaLevel, Lineage{1}))
-	l.must(SetQuota(quota))
+	l.must(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1}})
+	l.must(&SetQuota{Bytes: quota})
 	return l
 }
 
@@ -23,8 +23,8 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 	full.must(set("/d/k", "value"))
 	full.must(set("/large", strings.Repeat("v", 2000)))
 	full.must(sealed("s", "value"))
-	full.must(Command{Op: OpMemberAdd, Member: Member{ID: 1}})
-	full.must(SetQuota(MinQuotaBytes))
+	full.must(&AddMember{Member: Member{ID: 1}})
+	full.must(&SetQuota{Bytes: MinQuotaBytes})
 	saved := snapshotBytes(t, full.s)
 	apply := func(c Command) (*leader, Result) {
 		l := *full
@@ -34,11 +34,11 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 	}
 	for _, c := range []Command{
 		set("/new", ""), mkdir("/new"), create("/new", ""), set("/d/k", "value+"), sealed("t", "v"), sealed("s", "value+"),
-		{Op: OpCreateInOrder, Path: "/d"},
-		{Op: OpCreate, Path: "/new", Refresh: true, HasTTL: true, TTLSeconds: 1},
-		{Op: OpUpdate, Path: "/d/k", Value: "value+"},
-		{Op: OpUpdate, Path: "/d/k", Value: "value+", Dir: true},
-		{Op: OpCompareAndSwap, Path: "/d/k", Value: "value+", PrevValue: "value", Dir: true},
+		&KeyCommand{Op: OpCreateInOrder, Path: "/d"},
+		&KeyCommand{Op: OpCreate, Path: "/new", Refresh: true, HasTTL: true, TTLSeconds: 1},
+		&KeyCommand{Op: OpUpdate, Path: "/d/k", Value: "value+"},
+		&KeyCommand{Op: OpUpdate, Path: "/d/k", Value: "value+", Dir: true},
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/d/k", Value: "value+", PrevValue: "value", Dir: true},
 	} {
 		l, r := apply(c)
 		require.NotNil(t, r.Err, "%+v", c)
@@ -47,14 +47,14 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 		assert.Equal(t, full.s.Snapshot().StateHash(), l.s.Snapshot().StateHash())
 	}
 	for _, c := range []Command{
-		withTTL(set("/d/k", "equal"), 9), set("/d/k", ""), mkdir("/d/k"), remove("/d/k"), sealed("s", "equal"), SetQuota(1 << 20), SetLabel(1, "rack", "a"),
-		withTTL(Command{Op: OpSet, Path: "/d/k", Refresh: true}, 9),
-		withTTL(Command{Op: OpUpdate, Path: "/d", Dir: true}, 9),
-		withTTL(Command{Op: OpCompareAndSwap, Path: "/d/k", Refresh: true, PrevValue: "value"}, 9),
-		{Op: OpDelete, Path: "/d", Recursive: true},
-		{Op: OpSecretDelete, Path: "s"},
-		{Op: OpMemberAdd, Member: Member{ID: 2}},
-		{Op: OpMemberRemove, Member: Member{ID: 1}},
+		withTTL(set("/d/k", "equal"), 9), set("/d/k", ""), mkdir("/d/k"), remove("/d/k"), sealed("s", "equal"), &SetQuota{Bytes: 1 << 20}, &SetLabel{Member: 1, Name: "rack", Value: "a"},
+		withTTL(&KeyCommand{Op: OpSet, Path: "/d/k", Refresh: true}, 9),
+		withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 9),
+		withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/d/k", Refresh: true, PrevValue: "value"}, 9),
+		&KeyCommand{Op: OpDelete, Path: "/d", Recursive: true},
+		&DeleteSecret{Name: "s"},
+		&AddMember{Member: Member{ID: 2}},
+		&RemoveMember{ID: 1},
 	} {
 		l, r := apply(c)
 		assert.Nil(t, r.Err, "%+v", c)
@@ -77,18 +77,15 @@ func TestQuotaBoundary(t *testing.T) {
 
 func TestQuotaSetting(t *testing.T) {
 	l := newLeader(t)
-	l.must(RaiseFeatureLevel(QuotaLevel-1, Lineage{1}))
-	assert.Contains(t, l.do(SetQuota(2000)).Err.Cause, "is not known", "as in earlier builds")
-	l.must(RaiseFeatureLevel(QuotaLevel, Lineage{1}))
-	assert.NotNil(t, l.do(SetQuota(MinQuotaBytes-1)).Err)
-	assert.NotNil(t, l.do(SetQuota(MaxQuotaBytes+1)).Err)
-	l.must(InitQuota(2000))
-	l.must(InitQuota(3000))
+	assert.NotNil(t, l.do(&SetQuota{Bytes: MinQuotaBytes - 1}).Err)
+	assert.NotNil(t, l.do(&SetQuota{Bytes: MaxQuotaBytes + 1}).Err)
+	l.must(&SetQuota{Bytes: 2000, IfUnset: true})
+	l.must(&SetQuota{Bytes: 3000, IfUnset: true})
 	assert.EqualValues(t, 2000, l.s.Usage().Quota)
 
 	l.must((&Access{Enabled: true, Users: []User{{Name: RootName}}, Roles: []Role{{Name: GuestRole}}}).Replace())
 	assert.Zero(t, l.s.Usage().Size, "root and guest are free")
-	assert.Equal(t, CodeAccessChanged, l.do(SetQuota(3000)).Err.Code, "a change must be authorized")
+	assert.Equal(t, CodeAccessChanged, l.do(&SetQuota{Bytes: 3000}).Err.Code, "a change must be authorized")
 	l.must(l.s.Access().WithUser(User{Name: "app", Password: "hash"}).Replace())
 	assert.EqualValues(t, ItemOverheadBytes+len("app"), l.s.Usage().Size)
 }
@@ -100,7 +97,7 @@ func TestHistoryBytes(t *testing.T) {
 		l.must(set("/k", strings.Repeat("v", MaxValueBytes)))
 	}
 	assert.Equal(t, 7, l.s.Sizes().Events, "a quarter of the quota")
-	l.must(SetQuota(2 * MaxValueBytes))
+	l.must(&SetQuota{Bytes: 2 * MaxValueBytes})
 	assert.Equal(t, 3, l.s.Sizes().Events, "the minimum")
 	assert.Equal(t, CodeEventCleared, l.s.Replay(9, nil).Code)
 	assert.Equal(t, l.s.Sizes(), restored(t, snapshotBytes(t, l.s)).Sizes())

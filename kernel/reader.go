@@ -69,6 +69,14 @@ func (r *reader) uint64() uint64 {
 	return v
 }
 
+// read fills v.
+func (r *reader) read(v []byte) {
+	if len(r.b) < len(v) {
+		r.fail("cut short")
+	}
+	r.b = r.b[copy(v, r.b):]
+}
+
 // count reads the length of a list. Each element takes at least one byte, so the length cannot
 // exceed the remaining input.
 func (r *reader) count(limit int) int {

@@ -33,14 +33,13 @@ func (s *State) Copy() *State {
 	history := *s.eventHistory
 	history.events = slices.Clone(history.events)
 	c.eventHistory = &history
-	c.removed = slices.Clip(s.removed) // both sides may append
 	if s.staging != nil {
 		st := *s.staging
 		st.tree, st.deadlines = st.tree.copy(), st.deadlines.Copy()
 		st.secrets = slices.Clip(st.secrets)
 		c.staging = &st
 	}
-	c.stats, c.commands = Stats{}, nil
+	c.stats = Stats{}
 	return &c
 }
 
@@ -50,13 +49,13 @@ func (s *State) Copy() *State {
 // the event history is cleared. self must not be a removed member. It must not be called while a log is being applied: it is
 // the start of a new one, after the entry at index.
 func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
-	for _, m := range s.members {
+	for _, m := range s.cluster.members {
 		if m.ID != self.ID {
-			s.applyCommand(&Command{Op: OpMemberRemove, Member: Member{ID: m.ID}, AccessRevision: InternalRevision}, new([]*Event))
+			s.cluster.remove(m.ID)
 		}
 	}
-	if len(s.members) == 0 {
-		s.applyCommand(&Command{Op: OpMemberAdd, Member: self, AccessRevision: InternalRevision}, new([]*Event))
+	if len(s.cluster.members) == 0 {
+		s.cluster.add(self)
 	}
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)

@@ -11,7 +11,7 @@ func TestCopy(t *testing.T) {
 	l := settled(t)
 	before := snapshotBytes(t, l.s)
 	other := &leader{t: t, s: l.s.Copy(), index: l.index, session: l.session, elapsed: l.elapsed}
-	commands := append(someCommands(), Command{Op: OpMemberRemove, Member: Member{ID: 9}}, Command{Op: OpExpire}, set("/a", "1"))
+	commands := append(someCommands(), &RemoveMember{ID: 9}, &Expire{}, set("/a", "1"))
 	apply := func(to *leader) {
 		for _, c := range commands {
 			to.advance(4 * Second)
@@ -21,7 +21,7 @@ func TestCopy(t *testing.T) {
 	apply(other)
 	require.Equal(t, before, snapshotBytes(t, l.s))
 	after := snapshotBytes(t, other.s)
-	l.must(Command{Op: OpMemberRemove, Member: Member{ID: 2}})
+	l.must(&RemoveMember{ID: 2})
 	require.Equal(t, after, snapshotBytes(t, other.s))
 
 	again := &leader{t: t, s: restored(t, before), index: other.index - LogIndex(len(commands)), session: l.session, elapsed: 0}

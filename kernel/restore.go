@@ -177,7 +177,7 @@ func (l *loader) state(r *reader) {
 	s.clock.base = r.time(s.clock.now)
 	s.clock.wall = r.varint()
 	size := r.uvarint()
-	s.lastUID = r.uvarint()
+	s.cluster.lastUID = r.uvarint()
 	s.version = r.string(MaxNameBytes, true)
 	if size < MinHistoryEvents || size > MaxHistoryEvents {
 		r.fail("capacity of the event history")
@@ -189,8 +189,8 @@ func (l *loader) state(r *reader) {
 
 func (l *loader) member(r *reader) {
 	m := r.member()
-	list := l.s.members
-	if m.ID == 0 || m.UID == 0 || m.UID > l.s.lastUID || len(list) >= MaxMembers {
+	list := l.s.cluster.members
+	if m.ID == 0 || m.UID == 0 || m.UID > l.s.cluster.lastUID || len(list) >= MaxMembers {
 		r.fail("a member")
 		return
 	}
@@ -200,17 +200,17 @@ func (l *loader) member(r *reader) {
 	if slices.ContainsFunc(list, func(other Member) bool { return other.UID == m.UID }) {
 		r.fail("a UID given twice")
 	}
-	l.s.members = append(list, m)
+	l.s.cluster.members = append(list, m)
 }
 
 func (l *loader) removed(r *reader) {
 	id := r.uint64()
-	_, known := l.s.memberAt(id)
-	if id == 0 || known || l.s.MemberRemoved(id) || len(l.s.removed) >= MaxRemovedMembers {
+	_, known := l.s.cluster.find(id)
+	if id == 0 || known || l.s.MemberRemoved(id) || len(l.s.cluster.removed) >= MaxRemovedMembers {
 		r.fail("a removed member")
 		return
 	}
-	l.s.removed = append(l.s.removed, id)
+	l.s.cluster.removed = append(l.s.cluster.removed, id)
 }
 
 func (l *loader) node(r *reader) {
@@ -252,7 +252,7 @@ func (l *loader) event(r *reader) {
 
 func (l *loader) end(r *reader) {
 	s := l.s
-	for _, n := range [...]uint64{uint64(len(s.members)), uint64(len(s.removed)), l.nodes, l.events} {
+	for _, n := range [...]uint64{uint64(len(s.cluster.members)), uint64(len(s.cluster.removed)), l.nodes, l.events} {
 		if r.uvarint() != n {
 			r.fail("counts differ")
 		}
@@ -263,7 +263,7 @@ func (l *loader) end(r *reader) {
 	if n := s.access.Revision; n != 0 && r.uvarint() != n {
 		r.fail("users and roles missing")
 	}
-	if n := uint64(len(s.labels)); n != 0 && r.uvarint() != n {
+	if n := uint64(len(s.cluster.labels)); n != 0 && r.uvarint() != n {
 		r.fail("counts differ")
 	}
 	if s.eventHistory.next != s.index+1 {

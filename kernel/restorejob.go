@@ -1,8 +1,6 @@
 package kernel
 
 import (
-	"encoding/binary"
-	"fmt"
 	"strconv"
 	"strings"
 )
@@ -19,7 +17,7 @@ type RestoreJob struct {
 }
 
 // RestoreStep is a step of a job: its beginning, another member that carries it out, a table that is done, or
-// its end. Its encoding is the Value of an OpRestoreStep. Its Text is appended to that of the job.
+// its end. Its Text is appended to that of the job.
 type RestoreStep struct {
 	// Member is the id of the member that carries the job out.
 	Member uint64
@@ -27,7 +25,7 @@ type RestoreStep struct {
 	Anywhere bool
 	Ended    bool
 	// AnyRevision applies the step even if the job has advanced since it was proposed, so that a cancellation
-	// cannot lose against a fast job. It requires RecoveryLevel, and is not stored in the job.
+	// cannot lose against a fast job. It is not stored in the job.
 	AnyRevision bool
 	Text        string
 }
@@ -39,13 +37,6 @@ func RestoreJobLimit(level int) int {
 	}
 	return MaxRestoreJobBytes
 }
-
-const (
-	stepAnywhere = 1 << iota
-	stepEnded
-	stepAnyRevision
-	stepFlagsEnd
-)
 
 // Job returns the last restore of several tables, nil without one.
 func (s *State) Job() *RestoreJob { return s.job }
@@ -74,70 +65,63 @@ func (j *RestoreJob) allows(id string) bool {
 	return !own
 }
 
-func (r *RestoreStep) encode() string {
-	flags := byte(0)
-	if r.Anywhere {
-		flags |= stepAnywhere
-	}
-	if r.Ended {
-		flags |= stepEnded
-	}
-	if r.AnyRevision {
-		flags |= stepAnyRevision
-	}
-	return string(appendString(binary.BigEndian.AppendUint64([]byte{flags}, r.Member), r.Text))
+// AdvanceJob starts or advances a [RestoreJob], and discards any staged data. It is idempotent. It fails with
+// CodeRestoreRunning during another restore, and with CodeRestoreEnded if the job has ended or moved on.
+type AdvanceJob struct {
+	Authorization
+	JobID string
+	// Revision is the RestoreJob.Revision that this step follows.
+	Revision uint64
+	Step     RestoreStep
 }
 
-func (r *reader) restoreStep() (step RestoreStep) {
-	flags := r.byte()
-	if flags >= stepFlagsEnd {
-		r.fail("the flags of a step")
-	}
-	return RestoreStep{
-		Member: r.uint64(), Anywhere: flags&stepAnywhere != 0, Ended: flags&stepEnded != 0, AnyRevision: flags&stepAnyRevision != 0,
-		Text: r.string(MaxRestoreJobBytes, true),
-	}
+// Next returns the command for the step that follows the job's current revision. For the first step, j has a new ID
+// and the Revision of the previous job.
+func (j *RestoreJob) Next(step RestoreStep) *AdvanceJob {
+	return &AdvanceJob{JobID: j.ID, Revision: j.Revision, Step: step}
 }
 
-// Next returns the command for the step that follows the current revision of the job. It may be repeated
-// when its outcome is unknown. For the first step the job has an ID, and the Revision of the last job.
-func (j *RestoreJob) Next(step RestoreStep) Command {
-	return Command{Op: OpRestoreStep, Path: j.ID, PrevIndex: StoreIndex(j.Revision), Value: step.encode()}
+func (*AdvanceJob) opcode() opcode { return opAdvanceJob }
+
+func (a *AdvanceJob) fields(c *codec) {
+	number(c, &a.AccessRevision)
+	c.job(&a.JobID, &a.Revision, &a.Step, maxRestoreStepBytes)
 }
 
-// restoreStep applies an OpRestoreStep.
-func (s *State) restoreStep(c *Command) *Error {
-	r := reader{b: []byte(c.Value)}
-	step := r.restoreStep()
-	if err := r.end(); err != nil || c.Path == "" {
-		return s.newError(CodeInvalidField, fmt.Sprint("a step of a restore: ", err))
-	}
-	next := RestoreJob{strings.Clone(c.Path), uint64(c.PrevIndex) + 1, step}
+func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit int) {
+	c.text("job ID", id, MaxNameBytes)
+	c.require(*id != "", "job ID is empty")
+	number(c, revision)
+	c.flags(&step.Anywhere, &step.Ended, &step.AnyRevision)
+	c.memberID(&step.Member)
+	c.text("value", &step.Text, textLimit)
+}
+
+func (a *AdvanceJob) apply(s *State) Result {
+	j, step := s.job, a.Step
+	next := RestoreJob{a.JobID, a.Revision + 1, step}
 	next.AnyRevision = false
-	if j := s.job; j != nil && j.ID == c.Path {
-		repeated := (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
-		switch {
-		case repeated:
-			return nil
-		case j.Ended || j.Revision != uint64(c.PrevIndex) && !step.AnyRevision:
-			return s.newError(CodeRestoreEnded, c.Path)
+	switch {
+	case j != nil && j.ID == a.JobID:
+		if (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text) {
+			return Result{} // a retry
+		}
+		if j.Ended || j.Revision != a.Revision && !step.AnyRevision {
+			return reject(CodeRestoreEnded, a.JobID)
 		}
 		next.Revision, next.Text = j.Revision+1, j.Text+step.Text
-	} else {
-		switch {
-		case j.Running():
-			return s.newError(CodeRestoreRunning, j.ID)
-		case s.staging != nil:
-			return s.newError(CodeRestoreRunning, s.staging.id)
-		case j != nil && j.Revision != uint64(c.PrevIndex):
-			return s.newError(CodeRestoreRunning, j.ID) // or it did since
-		}
+	case j.Running():
+		return reject(CodeRestoreRunning, j.ID)
+	case s.staging != nil:
+		return reject(CodeRestoreRunning, s.staging.id)
+	case j != nil && j.Revision != a.Revision:
+		return reject(CodeRestoreRunning, j.ID) // it ran after this command was proposed
 	}
-	if limit := RestoreJobLimit(s.level); len(next.Text) > limit {
-		return s.newError(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(limit)+" bytes")
+	if len(next.Text) > MaxRestoreJobBytes {
+		return reject(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(MaxRestoreJobBytes)+" bytes")
 	}
 	s.job, s.staging = &next, nil
-	return nil
+	return Result{}
 }
 
 // appendJob appends the record of the job. Without one there is none, so that older builds can read the
@@ -146,13 +130,16 @@ func (j *RestoreJob) appendJob(b []byte) []byte {
 	if j == nil {
 		return b
 	}
-	b = binary.AppendUvarint(appendString(append(b, recordJob), j.ID), j.Revision)
-	return append(b, j.encode()...)
+	c := codec{out: append(b, recordJob)}
+	c.job(&j.ID, &j.Revision, &j.RestoreStep, MaxRestoreJobBytes)
+	return c.out
 }
 
 func (l *loader) job(r *reader) {
-	l.s.job = &RestoreJob{r.string(MaxNameBytes, true), r.uvarint(), r.restoreStep()}
-	if l.s.job.ID == "" || l.s.job.Revision == 0 {
+	c, j := codec{reader: *r, decoding: true}, new(RestoreJob)
+	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.b))
+	*r, l.s.job = c.reader, j
+	if j.Revision == 0 || len(j.Text) > MaxRestoreJobBytes {
 		r.fail("a job")
 	}
 }

@@ -15,7 +15,7 @@ func TestRestoreJob(t *testing.T) {
 	node := string(appendRecord(nil, Node{Path: "/a", Created: 1, Modified: 1}))
 	step := func(j *RestoreJob, step RestoreStep) *Error { return l.do(j.Next(step)).Err }
 	stage := func(id string) *Error {
-		return l.do(Command{Op: OpStage, Path: id, PrevIndex: 1, Value: node}).Err
+		return l.do(&StageChunk{RestoreID: id, Number: 1, Records: node}).Err
 	}
 	refused := func(code Code, cause string, err *Error) {
 		t.Helper()
@@ -36,7 +36,7 @@ func TestRestoreJob(t *testing.T) {
 	require.Nil(t, stage(old.RestoreID(0)))
 	require.Nil(t, step(old, RestoreStep{Member: 2}))
 	assert.Zero(t, l.s.Restoring(), "what the earlier member has staged is dropped")
-	refused(CodeRestoreEnded, "j.0.1", l.do(Command{Op: OpStage, Path: old.RestoreID(0), PrevIndex: 2, Value: node}).Err)
+	refused(CodeRestoreEnded, "j.0.1", l.do(&StageChunk{RestoreID: old.RestoreID(0), Number: 2, Records: node}).Err)
 	refused(CodeRestoreRunning, "j", stage(old.RestoreID(0)))
 	refused(CodeRestoreEnded, "j", step(old, RestoreStep{Member: 1, Text: "b"}))
 
@@ -45,10 +45,12 @@ func TestRestoreJob(t *testing.T) {
 	whole := snapshotBytes(t, l.s)
 	l.s = restored(t, whole)
 	assert.Equal(t, whole, snapshotBytes(t, l.s))
-	require.Nil(t, l.do(Command{Op: OpSwap, Path: now.RestoreID(0), Value: (&Swap{Table: RootTable, Chunks: 1, Sum: nextSum([32]byte{}, []byte(node))}).encode()}).Err)
+	require.Nil(t, l.do(&CommitRestore{RestoreID: now.RestoreID(0), Swap: Swap{Table: RootTable, Chunks: 1, Sum: nextSum([32]byte{}, []byte(node))}}).Err)
 	assert.True(t, now.IsTable(l.s.View().Restored, 0))
 	assert.False(t, now.IsTable(l.s.View().Restored, 1))
-	refused(CodeInvalidField, "longer than", step(now, RestoreStep{Text: strings.Repeat("x", RestoreJobLimit(0))}))
+	full, long := &leader{t: t, s: l.s.Copy(), index: l.index}, RestoreStep{Text: strings.Repeat("x", maxRestoreStepBytes)}
+	full.must(now.Next(long))
+	refused(CodeInvalidField, "longer than", full.do(full.s.Job().Next(long)).Err)
 	require.Nil(t, step(now, RestoreStep{Member: 2, Ended: true, Text: "b"}))
 	ended := l.s.View().Job
 	assert.Equal(t, "ab", ended.Text)
@@ -60,7 +62,6 @@ func TestRestoreJob(t *testing.T) {
 	refused(CodeRestoreRunning, "k", step(first, RestoreStep{Member: 1, Anywhere: true, Text: "a"}))
 	require.Nil(t, stage("a snapshot"))
 	refused(CodeRestoreRunning, "a snapshot", step(&RestoreJob{ID: "next"}, RestoreStep{}))
-	refused(CodeInvalidField, "a step", l.do(Command{Op: OpRestoreStep, Path: "j", Value: "\xff"}).Err)
 	sn := l.s.Snapshot()
 	sn.WithoutRestore()
 	var archive bytes.Buffer

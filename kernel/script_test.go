@@ -166,17 +166,21 @@ func (p *player) run(verb string, w *words) {
 func (p *player) command(verb string, w *words) (Command, bool) {
 	ops := map[string]Op{
 		"set": OpSet, "create": OpCreate, "post": OpCreateInOrder, "update": OpUpdate, "cas": OpCompareAndSwap,
-		"delete": OpDelete, "cad": OpCompareAndDelete, "expire": OpExpire, "member": 0, "version": OpClusterVersion, "setting": OpSetting,
+		"delete": OpDelete, "cad": OpCompareAndDelete,
 	}
 	op, ok := ops[verb]
-	c := Command{Op: op, Dir: w.flags["dir"], Recursive: w.flags["recursive"], Refresh: w.flags["refresh"], PrevValue: w.named["prev"]}
+	c := &KeyCommand{Op: op, Dir: w.flags["dir"], Recursive: w.flags["recursive"], Refresh: w.flags["refresh"], PrevValue: w.named["prev"]}
 	switch verb {
 	case "version":
-		c.Value = p.arg(w, 0)
+		return &SetClusterVersion{p.arg(w, 0)}, true
+	case "expire":
+		return &Expire{}, true
+	case "history-events":
+		return &SetHistoryEvents{Events: int(p.number(p.arg(w, 0)))}, true
 	case "member":
 		return p.member(w), true
 	}
-	if op.onKey() || op == OpSetting {
+	if ok {
 		c.Path = p.arg(w, 0)
 		if len(w.list) > 1 {
 			c.Value = w.list[1]
@@ -192,12 +196,12 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 }
 
 func (p *player) member(w *words) Command {
-	ops := map[string]Op{"add": OpMemberAdd, "attributes": OpMemberAttributes, "update": OpMemberUpdate, "remove": OpMemberRemove}
+	ops := map[string]opcode{"add": opAddMember, "attributes": opPublishMember, "update": opUpdateMember, "remove": opRemoveMember}
 	urls := func(name string) []string {
 		return strings.FieldsFunc(w.named[name], func(r rune) bool { return r == ',' })
 	}
 	id := p.number("0x" + p.arg(w, 1))
-	return Command{Op: ops[p.arg(w, 0)], Member: Member{ID: id, Name: w.named["name"], PeerURLs: urls("peers"), ClientURLs: urls("clients")}}
+	return memberCommand(ops[p.arg(w, 0)], Member{ID: id, Name: w.named["name"], PeerURLs: urls("peers"), ClientURLs: urls("clients")})
 }
 
 func (p *player) apply(c Command) {

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,55 +22,68 @@ func ValidSecretName(name string) bool {
 	})
 }
 
-func (o Op) onSecret() bool { return o == OpSecretSet || o == OpSecretDelete }
-
-// checkSecret checks an operation on a secret.
-func (c *Command) checkSecret() error {
-	if !ValidSecretName(c.Path) {
-		return fmt.Errorf(`command: secret name: %w; use only letters, digits, ".", "_" and "-"`, ErrMalformed)
-	}
-	if (c.Value == "") != (c.Op == OpSecretDelete) {
-		return fmt.Errorf("command: secret value: %w", ErrMalformed)
-	}
-	return nil
+func (c *codec) secretName(name *string) {
+	c.text("name", name, MaxNameBytes)
+	c.require(ValidSecretName(*name), `secret name (use only letters, digits, ".", "_" and "-")`)
 }
 
-// changeSecret applies an operation on a secret. Views share the list, so it is copied.
-func (s *State) changeSecret(c *Command) *Error {
-	i, exists := findSecret(s.secrets, c.Path)
-	if c.Op == OpSecretSet {
-		growth := itemSize(c.Path, c.Value)
-		if exists {
-			growth -= itemSize(c.Path, s.secrets[i].Sealed)
-		}
-		if failure := s.checkGrowth(growth); failure != nil {
-			return failure
-		}
+// SetSecret creates or replaces a [Secret]. Sealed is 1 to MaxSecretBytes long. The command fails with
+// CodeQuotaExceeded, or with CodeInvalidField at MaxSecrets.
+type SetSecret struct {
+	Authorization
+	Name, Sealed string
+}
+
+func (*SetSecret) opcode() opcode { return opSetSecret }
+
+func (w *SetSecret) fields(c *codec) {
+	number(c, &w.AccessRevision)
+	c.secretName(&w.Name)
+	c.text("value", &w.Sealed, MaxSecretBytes)
+	c.require(w.Sealed != "", "secret value")
+}
+
+func (w *SetSecret) apply(s *State) Result {
+	next := replaced(s.secrets, Secret{w.Name, w.Sealed}, w.Name, compareSecret)
+	if failure := s.Usage().Check(secretsSize(next) - secretsSize(s.secrets)); failure != nil {
+		return Result{Err: failure}
 	}
-	switch {
-	case c.Op == OpSecretDelete && !exists:
-		return s.newError(CodeKeyNotFound, c.Path)
-	case c.Op == OpSecretDelete:
-		s.secrets = slices.Delete(slices.Clone(s.secrets), i, i+1)
-	case exists:
-		s.secrets = slices.Clone(s.secrets)
-		s.secrets[i].Sealed = strings.Clone(c.Value)
-	case len(s.secrets) >= MaxSecrets:
-		return s.newError(CodeInvalidField, "there are "+strconv.Itoa(MaxSecrets)+" secrets already")
-	default:
-		s.secrets = slices.Insert(slices.Clone(s.secrets), i, Secret{strings.Clone(c.Path), strings.Clone(c.Value)})
+	if len(next) > MaxSecrets {
+		return reject(CodeInvalidField, "there are "+strconv.Itoa(MaxSecrets)+" secrets already")
 	}
+	s.secrets = next
 	s.updateOtherSize()
-	return nil
+	return Result{}
 }
 
-func findSecret(list []Secret, name string) (int, bool) {
-	return slices.BinarySearchFunc(list, name, func(s Secret, name string) int { return strings.Compare(s.Name, name) })
+// DeleteSecret removes a secret. It fails with CodeKeyNotFound if there is none with this name.
+type DeleteSecret struct {
+	Authorization
+	Name string
 }
+
+func (*DeleteSecret) opcode() opcode { return opDeleteSecret }
+
+func (d *DeleteSecret) fields(c *codec) {
+	number(c, &d.AccessRevision)
+	c.secretName(&d.Name)
+}
+
+func (d *DeleteSecret) apply(s *State) Result {
+	i, exists := slices.BinarySearchFunc(s.secrets, d.Name, compareSecret)
+	if !exists {
+		return reject(CodeKeyNotFound, d.Name)
+	}
+	s.secrets = slices.Delete(slices.Clone(s.secrets), i, i+1)
+	s.updateOtherSize()
+	return Result{}
+}
+
+func compareSecret(s Secret, name string) int { return strings.Compare(s.Name, name) }
 
 // Secret returns the secret with this name.
 func (v *View) Secret(name string) (Secret, bool) {
-	i, exists := findSecret(v.Secrets, name)
+	i, exists := slices.BinarySearchFunc(v.Secrets, name, compareSecret)
 	if !exists {
 		return Secret{}, false
 	}

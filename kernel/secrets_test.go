@@ -11,7 +11,7 @@ import (
 
 // sealed returns the command that stores a secret.
 func sealed(name, value string) Command {
-	return Command{Op: OpSecretSet, Path: name, Value: value}
+	return &SetSecret{Name: name, Sealed: value}
 }
 
 // Secrets are stored, replaced and removed. They take no store index, and make no event. Earlier views
@@ -25,7 +25,7 @@ func TestSecrets(t *testing.T) {
 	}
 	before, hash := l.s.View(), l.s.Snapshot().StateHash()
 	l.must(sealed("b", "b2"))
-	l.must(Command{Op: OpSecretDelete, Path: "a"})
+	l.must(&DeleteSecret{Name: "a"})
 	assert.Equal(t, []Secret{{"a", "a1"}, {"b", "b1"}, {"c", "c1"}}, before.Secrets)
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		v := s.View()
@@ -37,10 +37,10 @@ func TestSecrets(t *testing.T) {
 		assert.Equal(t, StoreIndex(1), v.Index)
 	}
 	assert.NotEqual(t, hash, l.s.Snapshot().StateHash())
-	l.must(Command{Op: OpSecretDelete, Path: "b"})
-	l.must(Command{Op: OpSecretDelete, Path: "c"})
+	l.must(&DeleteSecret{Name: "b"})
+	l.must(&DeleteSecret{Name: "c"})
 	assert.Equal(t, empty, l.s.Snapshot().StateHash())
-	assert.Equal(t, &Error{Code: CodeKeyNotFound, Cause: "c", Index: 1}, l.do(Command{Op: OpSecretDelete, Path: "c"}).Err)
+	assert.Equal(t, &Error{Code: CodeKeyNotFound, Cause: "c", Index: 1}, l.do(&DeleteSecret{Name: "c"}).Err)
 }
 
 // The number of secrets has a limit. At the limit they can still be replaced.
@@ -60,7 +60,6 @@ func TestSecretRefused(t *testing.T) {
 		"a path":            sealed("a/b", "v"),
 		"a name in Unicode": sealed("ä", "v"),
 		"no value":          sealed("a", ""),
-		"a value removed":   {Op: OpSecretDelete, Path: "a", Value: "v"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := DecodeCommand(unchecked(c))

@@ -25,7 +25,7 @@ type Sizes struct {
 func (s *State) Sizes() Sizes {
 	return Sizes{
 		Nodes: s.tree.nodes.Len(), Deadlines: s.deadlines.Len(), Index: s.index,
-		Events: len(s.eventHistory.events), EventsLimit: s.eventHistory.size, Members: len(s.members), Secrets: len(s.secrets),
+		Events: len(s.eventHistory.events), EventsLimit: s.eventHistory.size, Members: len(s.cluster.members), Secrets: len(s.secrets),
 		AccessBytes: len(s.access.append(nil)), HistoryBytes: s.eventHistory.bytes, HistoryBytesLimit: s.eventHistory.maxBytes, Usage: s.Usage(),
 	}
 }

@@ -72,7 +72,7 @@ type Snapshot struct {
 // state until the state changes them. So its cost does not depend on the number of nodes.
 func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
-		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.members, removed: s.removed, labels: s.labels, secrets: s.secrets, access: s.access,
+		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
 		head: s.appendHead(nil), feature: s.appendFeature(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
 		job: s.job.appendJob(nil), restore: s.appendRestore(nil),
 	}
@@ -122,7 +122,7 @@ func (s *State) appendHead(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(s.clock.base))
 	b = binary.AppendVarint(b, s.clock.wall)
 	b = binary.AppendUvarint(b, uint64(s.settings.HistoryEvents))
-	b = binary.AppendUvarint(b, s.lastUID)
+	b = binary.AppendUvarint(b, s.cluster.lastUID)
 	return appendString(b, s.version)
 }
 

@@ -22,12 +22,12 @@ import (
 func settled(t testing.TB) *leader {
 	l := newLeader(t)
 	l.resize(8)
-	l.must(Command{Op: OpClusterVersion, Value: "3.4.0"})
-	l.must(RaiseFeatureLevel(BuildFeatureLevel, Lineage{7}))
-	l.must(Command{Op: OpMemberAdd, Member: Member{ID: 9, Name: "n", PeerURLs: []string{"http://h:2380"}}})
-	l.must(Command{Op: OpMemberAdd, Member: Member{ID: 2, ClientURLs: []string{"http://i:2379"}}})
-	l.must(Command{Op: OpMemberAdd, Member: Member{ID: 5}})
-	l.must(Command{Op: OpMemberRemove, Member: Member{ID: 5}})
+	l.must(&SetClusterVersion{Version: "3.4.0"})
+	l.must(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{7}})
+	l.must(&AddMember{Member: Member{ID: 9, Name: "n", PeerURLs: []string{"http://h:2380"}}})
+	l.must(&AddMember{Member: Member{ID: 2, ClientURLs: []string{"http://i:2379"}}})
+	l.must(&AddMember{Member: Member{ID: 5}})
+	l.must(&RemoveMember{ID: 5})
 	l.must(sealed("s", "sealed"))
 	l.must(sealed("a-b", "sealed, too"))
 	off := someAccess()
@@ -37,14 +37,14 @@ func settled(t testing.TB) *leader {
 	l.must(withTTL(set("/d/e/k", "v"), 5))
 	l.must(withTTL(mkdir("/t"), 9))
 	l.must(set("/d/_h", strings.Repeat("h", 300)))
-	l.must(withTTL(Command{Op: OpUpdate, Path: "/d/e/k", Refresh: true}, 6))
+	l.must(withTTL(&KeyCommand{Op: OpUpdate, Path: "/d/e/k", Refresh: true}, 6))
 	l.must(set("/a", ""))
 	l.must(set("/a", "\xff"))
 	l.must(remove("/d/_h"))
 	l.do(remove("/nothing"))
 	l.open(ClockSession{Term: 4, ArchiveRestores: 2})
 	l.advance(Second)
-	l.must(Command{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "\xff"})
+	l.must(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "\xff"})
 	return l
 }
 
@@ -55,7 +55,7 @@ func TestRestoreThenApply(t *testing.T) {
 	snapshot := snapshotBytes(t, l.s)
 	other := &leader{t: t, s: restored(t, snapshot), index: l.index, session: l.session, elapsed: l.elapsed}
 	require.Equal(t, snapshot, snapshotBytes(t, other.s))
-	for step, c := range append(someCommands(), Command{Op: OpExpire}, set("/a", "1"), Command{Op: OpExpire}) {
+	for step, c := range append(someCommands(), &Expire{}, set("/a", "1"), &Expire{}) {
 		for _, x := range []*leader{l, other} {
 			x.advance(4 * Second)
 		}
@@ -97,7 +97,7 @@ func TestSnapshotIsImmutable(t *testing.T) {
 				l.do(withTTL(set(fmt.Sprintf("/new%d/k%d", round, i), ""), 1))
 			}
 		}
-		l.do(Command{Op: OpDelete, Path: fmt.Sprintf("/d%d", round), Recursive: true})
+		l.do(&KeyCommand{Op: OpDelete, Path: fmt.Sprintf("/d%d", round), Recursive: true})
 	}
 	for i, c := range copies {
 		var b bytes.Buffer
@@ -237,7 +237,7 @@ func withChecksums(snapshot []byte) []byte {
 // TestRestoreInvalidRecords: records that no state can have give an error, even with a correct
 // checksum.
 func TestRestoreInvalidRecords(t *testing.T) {
-	s := &State{index: 5, lastUID: 2, settings: Settings{HistoryEvents: 3}}
+	s := &State{index: 5, cluster: memberTable{lastUID: 2}, settings: Settings{HistoryEvents: 3}}
 	stateOf := func(change func(*State)) []byte {
 		c := *s
 		if change != nil {
@@ -488,7 +488,7 @@ func TestInspectSnapshot(t *testing.T) {
 	assert.Equal(t, l.s.index, found.Index)
 	assert.Equal(t, l.s.Snapshot().Index(), found.Index)
 	assert.EqualValues(t, sizes.Members, found.Members.Count)
-	assert.EqualValues(t, len(l.s.removed), found.Removed.Count)
+	assert.EqualValues(t, len(l.s.cluster.removed), found.Removed.Count)
 	assert.Equal(t, dirs, found.Dirs.Count)
 	assert.EqualValues(t, sizes.Nodes, found.Dirs.Count+found.Keys.Count)
 	assert.EqualValues(t, sizes.Deadlines, found.WithTTL.Count)

@@ -10,15 +10,15 @@ import (
 // Stager makes the commands of a restore. It needs memory for one chunk.
 type Stager struct {
 	id      string
-	propose func(*Command) error
+	propose func(Command) error
 	chunk   []byte
 	chunks  uint64
 	sum     [sha256.Size]byte
 }
 
 // NewStager returns a stager for a restore with a new id of at most MaxNameBytes. It calls propose for
-// each command, and returns its errors. propose must not keep the command.
-func NewStager(id string, propose func(*Command) error) *Stager {
+// each command, and returns its errors.
+func NewStager(id string, propose func(Command) error) *Stager {
 	return &Stager{id: id, propose: propose, chunk: make([]byte, 0, ChunkBytes)}
 }
 
@@ -38,7 +38,7 @@ func (s *Stager) add(record []byte) error {
 func (s *Stager) flush() error {
 	s.chunks++
 	s.sum = nextSum(s.sum, s.chunk)
-	err := s.propose(&Command{Op: OpStage, Path: s.id, PrevIndex: StoreIndex(s.chunks), Value: string(s.chunk)})
+	err := s.propose(&StageChunk{RestoreID: s.id, Number: s.chunks, Records: string(s.chunk)})
 	s.chunk = s.chunk[:0]
 	return err
 }
@@ -62,5 +62,5 @@ func (s *Stager) Swap(w Swap) error {
 		}
 	}
 	w.Chunks, w.Sum = s.chunks, s.sum
-	return s.propose(&Command{Op: OpSwap, Path: s.id, Value: w.encode()})
+	return s.propose(&CommitRestore{RestoreID: s.id, Swap: w})
 }

@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/tidwall/btree"
 )
@@ -95,35 +93,54 @@ func (l *nodeLoader) add(n *Node) (wrong string) {
 	return ""
 }
 
-// stage applies an OpStage. A chunk that is wrong ends the restore.
-func (s *State) stage(c *Command) *Error {
-	st, number := s.staging, uint64(c.PrevIndex)
+// StageChunk adds records to the staging area of a restore. A [Stager] creates these commands. An invalid chunk
+// (CodeInvalidField) or one that exceeds the quota (CodeQuotaExceeded) aborts the restore. The command also fails with
+// CodeRestoreRunning during another restore, and with CodeRestoreEnded if this one is no longer in progress.
+type StageChunk struct {
+	Authorization
+	RestoreID string
+	// Number counts the chunks from 1. The first one starts the restore.
+	Number uint64
+	// Records are snapshot records, each preceded by its length, at most MaxChunkBytes in total.
+	Records string
+}
+
+func (*StageChunk) opcode() opcode { return opStageChunk }
+
+func (k *StageChunk) fields(c *codec) {
+	number(c, &k.AccessRevision)
+	c.text("restore ID", &k.RestoreID, MaxNameBytes)
+	number(c, &k.Number)
+	c.text("chunk", &k.Records, MaxChunkBytes)
+}
+
+func (k *StageChunk) apply(s *State) Result {
+	st, id, first := s.staging, k.RestoreID, k.Number == 1
 	switch {
-	case st != nil && st.id == c.Path && number == st.chunks:
-		return nil // it was taken already
-	case number == 1 && s.job.Running() && !s.job.allows(c.Path):
-		return s.newError(CodeRestoreRunning, s.job.ID)
-	case number == 1 && !s.job.allows(c.Path):
-		return s.newError(CodeRestoreEnded, c.Path)
-	case st != nil && st.id != c.Path && number == 1:
-		return s.newError(CodeRestoreRunning, st.id)
-	case st == nil && number == 1 && s.swapped.id != c.Path:
-		st = &staging{id: strings.Clone(c.Path), nodeLoader: newNodeLoader()}
-	case st == nil || st.id != c.Path || number != st.chunks+1:
-		return s.newError(CodeRestoreEnded, c.Path)
+	case st != nil && st.id == id && k.Number == st.chunks:
+		return Result{} // a retry
+	case first && s.job.Running() && !s.job.allows(id):
+		return reject(CodeRestoreRunning, s.job.ID)
+	case first && !s.job.allows(id):
+		return reject(CodeRestoreEnded, id)
+	case first && st != nil && st.id != id:
+		return reject(CodeRestoreRunning, st.id)
+	case first && st == nil && s.swapped.id != id:
+		st = &staging{id: id, nodeLoader: newNodeLoader()}
+	case st == nil || st.id != id || k.Number != st.chunks+1:
+		return reject(CodeRestoreEnded, id)
 	}
-	if err := st.load([]byte(c.Value)); err != nil {
-		s.staging = nil
-		return s.newError(CodeInvalidField, "chunk "+strconv.FormatUint(number, 10)+": "+err.Error())
+	s.staging = nil
+	if err := st.load([]byte(k.Records)); err != nil {
+		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
 	// What the restore replaces is not known yet, so only its own size is checked.
 	if size, quota := st.tree.size+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
-		s.staging = nil
-		return s.newError(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
+		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
 	st.chunks, st.touched = st.chunks+1, s.clock.now
 	s.staging = st
-	return nil
+	return Result{}
 }
 
 func (st *staging) load(chunk []byte) error {
@@ -158,13 +175,18 @@ func (st *staging) load(chunk []byte) error {
 	return nil
 }
 
-// unstage applies an OpUnstage.
-func (s *State) unstage(c *Command) *Error {
-	if s.staging == nil || s.staging.id != c.Path {
-		return s.newError(CodeRestoreEnded, c.Path)
+// AbortRestore discards the staging area of a restore. It fails with CodeRestoreEnded if that restore is not in progress.
+type AbortRestore struct{ RestoreID string }
+
+func (*AbortRestore) opcode() opcode    { return opAbortRestore }
+func (a *AbortRestore) fields(c *codec) { c.text("restore ID", &a.RestoreID, MaxNameBytes) }
+
+func (a *AbortRestore) apply(s *State) Result {
+	if s.staging == nil || s.staging.id != a.RestoreID {
+		return reject(CodeRestoreEnded, a.RestoreID)
 	}
 	s.staging = nil
-	return nil
+	return Result{}
 }
 
 // Restoring describes a restore that has begun.
@@ -207,9 +229,7 @@ func (s *State) appendRestore(b []byte) []byte {
 	b = appendString(b, st.id)
 	b = binary.AppendUvarint(b, st.chunks)
 	b = append(b, st.sum[:]...)
-	if s.level >= RecoveryLevel {
-		b = binary.AppendUvarint(b, uint64(st.touched))
-	}
+	b = binary.AppendUvarint(b, uint64(st.touched))
 	hidden := uint64(len(st.secrets))
 	if st.access != nil {
 		hidden++
@@ -229,15 +249,9 @@ func (l *loader) restore(r *reader) {
 	if r.err != nil || id == "" {
 		return
 	}
-	s.staging = &staging{id: id, chunks: r.uvarint(), touched: s.clock.now, nodeLoader: newNodeLoader()}
-	if len(r.b) < len(s.staging.sum) {
-		r.fail("a restore cut short")
-		return
-	}
-	r.b = r.b[copy(s.staging.sum[:], r.b):]
-	if s.level >= RecoveryLevel {
-		s.staging.touched = r.time(s.clock.now)
-	}
+	s.staging = &staging{id: id, chunks: r.uvarint(), nodeLoader: newNodeLoader()}
+	r.read(s.staging.sum[:])
+	s.staging.touched = r.time(s.clock.now)
 	if l.hidden, l.staged = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
 		r.fail("a restore without chunks")
 	}

@@ -13,9 +13,9 @@ import (
 // stageInto returns a Stager whose commands a leader applies, and the last one.
 func stageInto(t *testing.T, l *leader, id string) (*Stager, *Command) {
 	last := new(Command)
-	return NewStager(id, func(c *Command) error {
-		*last = *c
-		if r := l.do(*c); r.Err != nil {
+	return NewStager(id, func(c Command) error {
+		*last = c
+		if r := l.do(c); r.Err != nil {
 			return r.Err
 		}
 		return nil
@@ -37,7 +37,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	from.must(sealed("a", "from"))
 	from.must(sealed("b", "from"))
 
-	to.must(Command{Op: OpMemberAdd, Member: Member{ID: 7}})
+	to.must(&AddMember{Member: Member{ID: 7}})
 	to.must(sealed("old", "to"))
 	for range 20 {
 		to.must(set("/old", ""))
@@ -74,12 +74,12 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 // Whatever ends a restore before its swap leaves the store as it was.
 func TestRestoreRefused(t *testing.T) {
 	good := string(appendRecord(nil, Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
-	stage := func(id string, number StoreIndex, value string) Command {
-		return Command{Op: OpStage, Path: id, PrevIndex: number, Value: value}
+	stage := func(id string, number uint64, value string) Command {
+		return &StageChunk{RestoreID: id, Number: number, Records: value}
 	}
 	swap := func(w Swap) Command {
 		w.HistoryEvents = 10
-		return Command{Op: OpSwap, Path: "r", Value: w.encode()}
+		return &CommitRestore{RestoreID: "r", Swap: w}
 	}
 	sum := nextSum([32]byte{}, []byte(good))
 	for _, c := range []struct {
@@ -100,9 +100,10 @@ func TestRestoreRefused(t *testing.T) {
 		{"a node newer than its store", swap(Swap{Chunks: 1, Sum: sum}), CodeInvalidField, "newer than the store"},
 		{"no table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}), CodeInvalidField, "name of a table"},
 		{"nodes of another table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}), CodeNodeExist, "/a is not of table b"},
-		{"bytes that are no swap", Command{Op: OpSwap, Path: "r", Value: "x"}, CodeInvalidField, "swap"},
-		{"a swap without chunks", Command{Op: OpSwap, Path: "other"}, CodeRestoreEnded, "other"},
-		{"another restore is given up", Command{Op: OpUnstage, Path: "other"}, CodeRestoreEnded, "other"},
+		{"a negative time", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), CodeInvalidField, "cluster time"},
+		{"no history capacity", &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}}, CodeInvalidField, "capacity"},
+		{"a swap without chunks", &CommitRestore{RestoreID: "other"}, CodeRestoreEnded, "other"},
+		{"another restore is given up", &AbortRestore{RestoreID: "other"}, CodeRestoreEnded, "other"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLeader(t)
@@ -119,7 +120,7 @@ func TestRestoreRefused(t *testing.T) {
 				assert.Zero(t, l.s.View().Restoring, "the memory is free again")
 				return
 			}
-			assert.Nil(t, l.do(Command{Op: OpUnstage, Path: "r"}).Err)
+			assert.Nil(t, l.do(&AbortRestore{RestoreID: "r"}).Err)
 			assert.Nil(t, l.do(stage("other", 1, good)).Err)
 		})
 	}
@@ -150,16 +151,16 @@ func TestRestoreTheDirectoryRoot(t *testing.T) {
 // The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
 func TestStagingIdle(t *testing.T) {
 	l := newLeader(t)
-	l.must(RaiseFeatureLevel(RecoveryLevel, Lineage{1}))
+	l.must(&RaiseFeatureLevel{Level: RecoveryLevel, Lineage: Lineage{1}})
 	l.expire(5 * Second)
 	require.Zero(t, l.s.StagingIdle())
-	l.must(Command{Op: OpStage, Path: "r", PrevIndex: 1})
+	l.must(&StageChunk{RestoreID: "r", Number: 1})
 	l.expire(100 * Second)
 	l.s = restored(t, snapshotBytes(t, l.s))
 	l.open(ClockSession{Term: 2})
 	l.expire(20 * Second)
 	require.Equal(t, 120*Second, l.s.StagingIdle())
-	l.must(Command{Op: OpStage, Path: "r", PrevIndex: 2})
+	l.must(&StageChunk{RestoreID: "r", Number: 2})
 	require.Zero(t, l.s.StagingIdle())
 }
 

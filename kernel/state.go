@@ -20,11 +20,8 @@ type State struct {
 	historyHash  uint64     // see HistoryHash
 
 	settings Settings
-	members  []Member // ordered by id; copied on write, because views share it
-	removed  []uint64 // ids of removed members, oldest first; append-only, because views share it
-	lastUID  uint64   // the last UID that a member was given
+	cluster  memberTable
 	version  string
-	labels   []Label  // ordered by member and name; copied on write, because views share it
 	secrets  []Secret // ordered by name; copied on write, because views share it
 	access   *Access  // replaced as a whole, because views share it
 	level    int      // see ClusterFeatureLevel
@@ -36,22 +33,10 @@ type State struct {
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
-	stats    Stats
-	digest   xxhash.Digest
-	commands []Command // buffer for the decoded commands of an entry
+	stats  Stats
+	digest xxhash.Digest
+	events []*Event // of the entry that is being applied
 }
-
-// Settings are the replicated settings. A flag can set an initial value when the cluster is
-// created. After that, only the log changes them.
-type Settings struct {
-	// HistoryEvents is the capacity of the event history.
-	HistoryEvents int
-	// QuotaBytes limits the size of the store: see Usage. It is 0 until it is set, which needs QuotaLevel.
-	QuotaBytes int64
-}
-
-// SettingHistoryEvents is the name of Settings.HistoryEvents in an OpSetting command.
-const SettingHistoryEvents = "history-events"
 
 // New returns the state of a new cluster: empty, at store index 0.
 func New() *State {
@@ -86,9 +71,9 @@ func (s *State) HistoryHash() uint64 { return s.historyHash }
 func (s *State) Settings() Settings { return s.settings }
 
 // Members returns the members, ordered by id. The slice is shared: do not modify it.
-func (s *State) Members() []Member { return s.members }
+func (s *State) Members() []Member { return s.cluster.members }
 
-// ClusterVersion returns what the last OpClusterVersion set, or "".
+// ClusterVersion returns what the last SetClusterVersion set, or "".
 func (s *State) ClusterVersion() string { return s.version }
 
 // NextDeadline returns the cluster time at which the next node expires. ok is false if no node
@@ -111,23 +96,14 @@ func newDeadlines() *btree.BTreeG[deadline] {
 	}, btree.Options{NoLocks: true})
 }
 
-func (s *State) memberAt(id uint64) (int, bool) {
-	return slices.BinarySearchFunc(s.members, id, func(m Member, id uint64) int {
-		switch {
-		case m.ID < id:
-			return -1
-		case m.ID > id:
-			return 1
-		}
-		return 0
-	})
-}
+// MemberRemoved reports whether id is among the last MaxRemovedMembers removed members.
+func (s *State) MemberRemoved(id uint64) bool { return slices.Contains(s.cluster.removed, id) }
 
 // Member returns the member with this id.
 func (s *State) Member(id uint64) (Member, bool) {
-	i, ok := s.memberAt(id)
+	i, ok := s.cluster.find(id)
 	if !ok {
 		return Member{}, false
 	}
-	return s.members[i], true
+	return s.cluster.members[i], true
 }

@@ -18,7 +18,7 @@ type Count struct{ Success, Fail uint64 }
 func (s *State) Stats() Stats { return s.stats }
 
 // count counts a command. failure is its error, or nil.
-func (st *Stats) count(c *Command, failure *Error) {
+func (st *Stats) count(c *KeyCommand, failure *Error) {
 	counts := [...]*Count{
 		OpSet: &st.Sets, OpCreate: &st.Creates, OpCreateInOrder: &st.Creates, OpUpdate: &st.Updates,
 		OpCompareAndSwap: &st.Swaps, OpDelete: &st.Deletes, OpCompareAndDelete: &st.CompareDeletes,

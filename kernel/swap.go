@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"strings"
 )
@@ -14,7 +13,7 @@ const RootTable = "_root"
 // RootDirTable is the table of the directory that has the name of RootTable.
 const RootDirTable = RootTable + "/"
 
-// Swap says what an OpSwap replaces. Its encoding is the Value of the command.
+// Swap specifies what a [CommitRestore] replaces.
 type Swap struct {
 	// Table is the table that is replaced, or "" for the whole store.
 	Table string
@@ -27,8 +26,7 @@ type Swap struct {
 	// not encoded: the proposer derives MinIndex from them.
 	Origin  Lineage
 	SavedAt int64
-	// MinIndex is a lower bound for the store index after the swap: see SuccessorIndex. A value other than 0
-	// requires RecoveryLevel.
+	// MinIndex is a lower bound for the store index after the swap: see SuccessorIndex.
 	MinIndex StoreIndex
 	// HistoryEvents is the setting of that state. Only a swap of the whole store uses it.
 	HistoryEvents int
@@ -37,53 +35,48 @@ type Swap struct {
 	Sum    [sha256.Size]byte
 }
 
-const (
-	swapOverwrite = 1
-	swapMinIndex  = 2
-	swapFlagsEnd  = 4
-	// maxSwapBytes is the length of the longest encoded Swap.
-	maxSwapBytes = MaxPathBytes + 128
-)
-
-func (w *Swap) encode() string {
-	flags := byte(0)
-	if w.Overwrite {
-		flags = swapOverwrite
-	}
-	b := []byte{flags}
-	if w.MinIndex != 0 {
-		b = binary.AppendUvarint([]byte{flags | swapMinIndex}, uint64(w.MinIndex))
-	}
-	b = appendString(b, w.Table)
-	b = binary.AppendUvarint(b, uint64(w.Index))
-	b = binary.AppendUvarint(b, uint64(w.Now))
-	b = binary.AppendUvarint(b, uint64(w.HistoryEvents))
-	b = binary.AppendUvarint(b, w.Chunks)
-	return string(append(b, w.Sum[:]...))
+// CommitRestore atomically replaces the store, or one table, with the staged data. Its event increments the store index
+// and clears the event history, so watchers must read the store again.
+//
+// It fails with CodeRestoreEnded if the restore is not in progress. Any other failure aborts the restore:
+// CodeInvalidField if Swap does not match the staged data, CodeNodeExist, or CodeQuotaExceeded.
+type CommitRestore struct {
+	Authorization
+	RestoreID string
+	Swap      Swap
 }
 
-func decodeSwap(value string) (w Swap, err error) {
-	r := reader{b: []byte(value)}
-	flags := r.byte()
-	w.Overwrite = flags&swapOverwrite != 0
-	if flags&swapMinIndex != 0 {
-		w.MinIndex = StoreIndex(r.uvarint())
+func (*CommitRestore) opcode() opcode { return opCommitRestore }
+
+func (r *CommitRestore) fields(c *codec) {
+	w := &r.Swap
+	number(c, &r.AccessRevision)
+	c.text("restore ID", &r.RestoreID, MaxNameBytes)
+	c.flags(&w.Overwrite)
+	c.text("table", &w.Table, MaxPathBytes)
+	number(c, &w.Index)
+	number(c, &w.MinIndex)
+	number(c, &w.Now)
+	number(c, &w.HistoryEvents)
+	number(c, &w.Chunks)
+	c.array(w.Sum[:])
+}
+
+// problem returns why the staged data cannot be committed as w specifies, or "".
+func (w *Swap) problem(st *staging) string {
+	switch {
+	case w.Now < 0 || w.Now > maxTime:
+		return "cluster time out of range"
+	case w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents):
+		return "event history capacity out of range"
+	case w.Table != "" && !validTable(w.Table):
+		return "the name of a table"
+	case w.Chunks != st.chunks || w.Sum != st.sum:
+		return "the chunks are not those that were sent"
+	case w.Table == "" && st.modified > w.Index:
+		return "a node is newer than the store"
 	}
-	w.Table = r.string(MaxPathBytes, true)
-	w.Index, w.Now = StoreIndex(r.uvarint()), r.time(maxTime)
-	w.HistoryEvents = int(r.uvarint())
-	w.Chunks = r.uvarint()
-	if flags >= swapFlagsEnd || len(r.b) < len(w.Sum) || w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents) {
-		r.fail("a swap")
-	}
-	r.b = r.b[copy(w.Sum[:], r.b):]
-	if w.Table != "" && !validTable(w.Table) {
-		r.fail("the name of a table")
-	}
-	if err := r.end(); err != nil {
-		return Swap{}, fmt.Errorf("swap: %w", err)
-	}
-	return w, nil
+	return ""
 }
 
 // validTable reports whether a name can be that of a table.
@@ -94,61 +87,49 @@ func validTable(name string) bool {
 // tableDir returns the directory of a table other than RootTable.
 func tableDir(table string) string { return "/" + strings.TrimSuffix(table, "/") }
 
-// swap applies an OpSwap. If it was applied before, nothing happens. Its event has a store index, but is
-// not in the event history, which is empty afterwards: clients that watch from an earlier index have to
-// read the store anew.
-func (s *State) swap(c *Command) (*Event, *Error) {
-	if s.swapped.id == c.Path {
-		return nil, nil
+func (r *CommitRestore) apply(s *State) Result {
+	if s.swapped.id == r.RestoreID {
+		return Result{} // a retry
 	}
-	st := s.staging
-	if st == nil || st.id != c.Path {
-		return nil, s.newError(CodeRestoreEnded, c.Path)
+	st, w := s.staging, &r.Swap
+	if st == nil || st.id != r.RestoreID {
+		return reject(CodeRestoreEnded, r.RestoreID)
 	}
-	w, err := decodeSwap(c.Value)
-	if err == nil && (w.Chunks != st.chunks || w.Sum != st.sum) {
-		err = fmt.Errorf("swap: the chunks are not those that were sent: %w", ErrMalformed)
-	}
-	if err == nil && w.Table == "" && st.modified > w.Index {
-		err = fmt.Errorf("swap: a node is newer than the store: %w", ErrMalformed)
-	}
-	if err != nil {
-		s.staging = nil
-		return nil, s.newError(CodeInvalidField, err.Error())
+	s.staging = nil
+	if problem := w.problem(st); problem != "" {
+		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}
 	highest := w.Index
 	if w.Table == "" {
-		s.swapStore(&w)
-	} else if failure := s.swapTable(&w); failure != nil {
-		s.staging = nil
-		return nil, failure
+		st.replaceStore(s, w)
+	} else if failure := st.replaceTable(s, w); failure != nil {
+		return Result{Err: failure}
 	} else {
 		highest = st.modified
 	}
 	s.index = max(s.index, highest, w.MinIndex) + 1
+	s.swapped = swapped{st.id, Swapped{s.index, w.Index, w.Table, w.Overwrite, w.Now}}
+	result := s.emit(s.event(ActionInternal, s.index, nil, nil))
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
-	s.staging, s.swapped = nil, swapped{st.id, Swapped{s.index, w.Index, w.Table, w.Overwrite, w.Now}}
-	return s.event(ActionInternal, s.index, nil, nil), nil
+	return result
 }
 
-// swapStore replaces all nodes and secrets, and continues with their cluster time. It replaces users and
-// roles if the other state ever had any: otherwise an old archive would open the store to everybody.
-func (s *State) swapStore(w *Swap) {
-	s.tree, s.deadlines, s.secrets = s.staging.tree, s.staging.deadlines, s.staging.secrets
-	if next := s.staging.access; next != nil {
-		replaced := *next
-		replaced.Revision = s.access.Revision + 1
-		s.access = &replaced
+// replaceStore replaces all nodes and secrets, and continues with their cluster time. It replaces users and
+// roles only if the source ever had any; otherwise an old archive would disable authentication.
+func (st *staging) replaceStore(s *State, w *Swap) {
+	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
+	if st.access != nil {
+		s.access = s.access.succeededBy(*st.access)
 	}
 	s.updateOtherSize()
 	s.settings.HistoryEvents = w.HistoryEvents // the quota stays: it depends on the memory of these members
 	s.clock.restart(w.Now)
 }
 
-// swapTable replaces a table. The times to live of its nodes go on as if no time had passed since the
+// replaceTable replaces a table. The times to live of its nodes go on as if no time had passed since the
 // backup.
-func (s *State) swapTable(w *Swap) *Error {
-	old, wrong := s.tableNodes(w.Table), ""
+func (st *staging) replaceTable(s *State, w *Swap) *Error {
+	old, wrong := s.tree.tableNodes(w.Table), ""
 	if len(old) > 0 && !w.Overwrite {
 		return s.newError(CodeNodeExist, w.Table)
 	}
@@ -156,7 +137,7 @@ func (s *State) swapTable(w *Swap) *Error {
 	for _, n := range old {
 		replaced[n.Path] = true
 	}
-	s.staging.tree.nodes.Scan(func(path string, n *Node) bool {
+	st.tree.nodes.Scan(func(path string, n *Node) bool {
 		switch {
 		case !inTable(n, w.Table):
 			wrong = path + " is not of table " + w.Table
@@ -168,13 +149,13 @@ func (s *State) swapTable(w *Swap) *Error {
 	if wrong != "" {
 		return s.newError(CodeNodeExist, wrong)
 	}
-	if failure := s.checkGrowth(s.staging.tree.size - nodesSize(old)); failure != nil {
+	if failure := s.checkGrowth(st.tree.size - nodesSize(old)); failure != nil {
 		return failure
 	}
 	for _, n := range old {
 		s.drop(n)
 	}
-	s.staging.tree.nodes.Scan(func(_ string, n *Node) bool {
+	st.tree.nodes.Scan(func(_ string, n *Node) bool {
 		if n.Deadline != 0 {
 			shifted := *n
 			shifted.Deadline = max(min(s.clock.now+max(n.Deadline-w.Now, 0), maxDeadline), 1)
@@ -196,9 +177,9 @@ func inTable(n *Node, table string) bool {
 }
 
 // tableNodes returns the nodes of a table. There are none if it does not exist.
-func (s *State) tableNodes(table string) (list []*Node) {
+func (t *tree) tableNodes(table string) (list []*Node) {
 	if table == RootTable {
-		v := View{tree: s.tree}
+		v := View{tree: *t}
 		v.Children("/", func(n *Node) bool {
 			if !n.Dir {
 				list = append(list, n)
@@ -207,9 +188,9 @@ func (s *State) tableNodes(table string) (list []*Node) {
 		})
 		return list
 	}
-	dir := s.tree.get(tableDir(table))
+	dir := t.get(tableDir(table))
 	if dir == nil || !dir.Dir {
 		return nil
 	}
-	return append(s.below(dir.Path), dir)
+	return append(t.below(dir.Path), dir)
 }

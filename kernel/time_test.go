@@ -146,8 +146,8 @@ func TestDirectoryExpiry(t *testing.T) {
 // TestRefreshAgainstExpiry: a refresh before the expire command in the log keeps the key; after it,
 // the refresh fails.
 func TestRefreshAgainstExpiry(t *testing.T) {
-	refresh := withTTL(Command{Op: OpUpdate, Path: "/k", Refresh: true}, 10)
-	expire := Command{Op: OpExpire}
+	refresh := withTTL(&KeyCommand{Op: OpUpdate, Path: "/k", Refresh: true}, 10)
+	expire := &Expire{}
 
 	l := newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))
@@ -174,7 +174,7 @@ func TestOverdueKeyIsReadable(t *testing.T) {
 	n, failure := l.s.View().Get("/k")
 	require.Nil(t, failure)
 	assert.EqualValues(t, -4, l.s.View().Clock.TTLSeconds(n.Deadline))
-	l.must(Command{Op: OpCompareAndSwap, Path: "/k", Value: "w", PrevValue: "v"})
+	l.must(&KeyCommand{Op: OpCompareAndSwap, Path: "/k", Value: "w", PrevValue: "v"})
 	assert.Empty(t, l.expire(0))
 }
 
@@ -183,12 +183,11 @@ func TestExpiryIsBounded(t *testing.T) {
 	const keys = 2*MaxExpirePerCommand + 1
 	list := make([]Command, keys)
 	for i := range list {
-		list[i] = withTTL(set(fmt.Sprintf("/d%d/k", i%7), ""), 1)
-		list[i].Path += fmt.Sprint(i)
+		list[i] = withTTL(set(fmt.Sprintf("/d%d/k%d", i%7, i), ""), 1)
 	}
 	l.batch(list...)
 	l.advance(Second)
-	out := l.batch(Command{Op: OpExpire}, set("/between", ""), Command{Op: OpExpire})
+	out := l.batch(&Expire{}, set("/between", ""), &Expire{})
 	assert.Len(t, out.Events, 2*MaxExpirePerCommand+1)
 	assert.Equal(t, "/between", out.Events[MaxExpirePerCommand].Node.Path)
 	assert.Equal(t, []Result{{}, {Event: out.Events[MaxExpirePerCommand]}, {}}, out.Results)

@@ -82,3 +82,9 @@ func (t tree) nearestAncestor(path string) (ancestor *Node, missing, missingByte
 	}
 	return nil, missing, missingBytes
 }
+
+func (t *tree) below(path string) []*Node {
+	var list []*Node
+	t.ascendBelow(path, func(n *Node) bool { list = append(list, n); return true })
+	return list
+}

@@ -43,8 +43,8 @@ type View struct {
 func (s *State) View() *View {
 	return &View{
 		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
-		Clock: s.clock.shown(), Members: s.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
-		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.removed, Secrets: s.secrets, Access: s.access, Labels: s.labels,
+		Clock: s.clock.shown(), Members: s.cluster.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
+		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.cluster.removed, Secrets: s.secrets, Access: s.access, Labels: s.cluster.labels,
 		Usage: s.Usage(),
 	}
 }

@@ -23,12 +23,12 @@ func archiveCommand(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	var wire [][]byte
 	for _, c := range []kernel.Command{
-		{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 1, Name: "one", PeerURLs: []string{"http://a:2380"}}},
-		{Op: kernel.OpSet, Path: "/d/a", Value: strings.Repeat("v", 300)},
-		{Op: kernel.OpSet, Path: "/d/b", Value: "2", HasTTL: true, TTLSeconds: 9},
-		{Op: kernel.OpSet, Path: "/c", Value: "3"},
+		&kernel.AddMember{Member: kernel.Member{ID: 1, Name: "one", PeerURLs: []string{"http://a:2380"}}},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/d/a", Value: strings.Repeat("v", 300)},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/d/b", Value: "2", HasTTL: true, TTLSeconds: 9},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/c", Value: "3"},
 	} {
-		w, err := kernel.AppendCommand(nil, &c)
+		w, err := kernel.AppendCommand(nil, c)
 		ts.Check(err)
 		wire = append(wire, w)
 	}

@@ -220,7 +220,7 @@ func moved(before, after figures, want map[string]float64, prefixes ...string) (
 
 // withFollower adds a member that never starts, because some metrics exist only for followers.
 func (f *fixture) withFollower() *fixture {
-	_, err := f.member.ProposeAs(f.t.Context(), &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 2, PeerURLs: []string{"http://n2:2380"}}})
+	_, err := f.member.Propose(f.t.Context(), &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://n2:2380"}}})
 	require.NoError(f.t, err)
 	return f
 }

@@ -309,12 +309,7 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, unkno
 		next = next.WithUser(kernel.User{Name: kernel.RootName, Password: unknown, Roles: roles})
 	}
 	next.Enabled = true
-	command := next.Replace()
-	wire, err := kernel.AppendCommand(nil, &command)
-	if err != nil {
-		return err
-	}
-	answer, err := r.Propose(ctx, wire)
+	answer, err := r.Propose(ctx, next.Replace())
 	if err == nil && answer.Err != nil {
 		err = answer.Err
 	}

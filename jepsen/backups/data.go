@@ -42,7 +42,7 @@ func (r *run) makeBackup(dir string) error {
 	for table := range tables {
 		for key := range r.Keys / tables {
 			_, _ = random.Read(value) // never fails
-			c, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: keyName(table, key), Value: hex.EncodeToString(value)})
+			c, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: keyName(table, key), Value: hex.EncodeToString(value)})
 			if err != nil {
 				return err
 			}

@@ -37,7 +37,7 @@ func stateOf(t testing.TB, commands ...kernel.Command) *kernel.State {
 	for at := 0; at < len(commands); at += each {
 		var wire [][]byte
 		for i := range commands[at:min(at+each, len(commands))] {
-			w, err := kernel.AppendCommand(nil, &commands[at+i])
+			w, err := kernel.AppendCommand(nil, commands[at+i])
 			require.NoError(t, err)
 			wire = append(wire, w)
 		}
@@ -54,11 +54,11 @@ func stateOf(t testing.TB, commands ...kernel.Command) *kernel.State {
 // time to live.
 func someState(t testing.TB) *kernel.State {
 	return stateOf(t,
-		kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: 1, Name: "one", PeerURLs: []string{"http://a:2380"}}},
-		kernel.Command{Op: kernel.OpSet, Path: "/d/e", Dir: true},
-		kernel.Command{Op: kernel.OpSet, Path: "/d/a", Value: "1"},
-		kernel.Command{Op: kernel.OpSet, Path: "/d/b", Value: "2", HasTTL: true, TTLSeconds: 9},
-		kernel.Command{Op: kernel.OpSet, Path: "/c", Value: strings.Repeat("v", 300)},
+		&kernel.AddMember{Member: kernel.Member{ID: 1, Name: "one", PeerURLs: []string{"http://a:2380"}}},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/d/e", Dir: true},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/d/a", Value: "1"},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/d/b", Value: "2", HasTTL: true, TTLSeconds: 9},
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/c", Value: strings.Repeat("v", 300)},
 	)
 }
 
@@ -213,7 +213,7 @@ func summed(list []part) []part {
 // wrong. The error names the file.
 func TestVerifyInvalidArchives(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
-	other := parts(t, write(t, stateOf(t, kernel.Command{Op: kernel.OpSet, Path: "/x", Value: "y"})))
+	other := parts(t, write(t, stateOf(t, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/x", Value: "y"})))
 	with := func(at int, content string) []part {
 		list := append([]part{}, whole...)
 		list[at].content = []byte(content)
@@ -371,7 +371,7 @@ func configuration(n int) []kernel.Command {
 func keys(n int, value func(int) string) []kernel.Command {
 	list := make([]kernel.Command, n)
 	for i := range list {
-		list[i] = kernel.Command{Op: kernel.OpSet, Path: fmt.Sprintf("/k/%05d/%08d", i/1000, i), Value: value(i)}
+		list[i] = &kernel.KeyCommand{Op: kernel.OpSet, Path: fmt.Sprintf("/k/%05d/%08d", i/1000, i), Value: value(i)}
 	}
 	return list
 }

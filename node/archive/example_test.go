@@ -17,7 +17,7 @@ func Example() {
 	if _, err := state.Apply(1, kernel.AppendOpening(nil, session, 0)); err != nil {
 		panic(err)
 	}
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/leader", Value: "n1"})
+	command, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/leader", Value: "n1"})
 	if err != nil {
 		panic(err)
 	}

@@ -30,7 +30,7 @@ func viewOf(t testing.TB, commands ...kernel.Command) *kernel.View {
 	_, err := s.Apply(1, kernel.AppendOpening(nil, session, 1e9))
 	require.NoError(t, err)
 	for i := range commands {
-		wire, err := kernel.AppendCommand(nil, &commands[i])
+		wire, err := kernel.AppendCommand(nil, commands[i])
 		require.NoError(t, err)
 		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, kernel.Second, [][]byte{wire}))
 		require.NoError(t, err)
@@ -39,8 +39,8 @@ func viewOf(t testing.TB, commands ...kernel.Command) *kernel.View {
 	return s.View()
 }
 
-func set(path, value string) kernel.Command {
-	return kernel.Command{Op: kernel.OpSet, Path: path, Value: value}
+func set(path, value string) *kernel.KeyCommand {
+	return &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
 }
 
 // someView has the tables _root, a, a-b and users.
@@ -48,7 +48,7 @@ func someView(t testing.TB) *kernel.View {
 	short := set("/users/short", "lived")
 	short.HasTTL, short.TTLSeconds = true, 100
 	return viewOf(t, set("/top", "1"), set("/users/a/b", "2"), short, set("/a/x", ""), set("/a-b/x", "3"),
-		kernel.Command{Op: kernel.OpSet, Path: "/users/empty", Dir: true})
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/empty", Dir: true})
 }
 
 // fixture makes backups in a directory.

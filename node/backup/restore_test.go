@@ -33,12 +33,12 @@ func newStore(t testing.TB, commands ...kernel.Command) *singleStore {
 	_, err := s.state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
 	require.NoError(t, err)
 	for i := range commands {
-		require.NoError(t, s.apply(&commands[i]))
+		require.NoError(t, s.apply(commands[i]))
 	}
 	return s
 }
 
-func (s *singleStore) apply(c *kernel.Command) error {
+func (s *singleStore) apply(c kernel.Command) error {
 	wire, err := kernel.AppendCommand(nil, c)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *singleStore) ID() uint64 { return 1 }
 var errKilled = errors.New("killed")
 
 // do applies a command of a restore, unless the member is killed before it.
-func (s *singleStore) do(c *kernel.Command) error {
+func (s *singleStore) do(c kernel.Command) error {
 	if s.commands++; s.killed >= 0 && s.commands > s.killed {
 		return errKilled
 	}
@@ -68,7 +68,7 @@ func (s *singleStore) do(c *kernel.Command) error {
 }
 
 // RestoreStep implements Store.
-func (s *singleStore) RestoreStep(_ context.Context, step kernel.Command) error { return s.do(&step) }
+func (s *singleStore) RestoreStep(_ context.Context, step kernel.Command) error { return s.do(step) }
 
 // Restore implements Store, as package replica does.
 func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
@@ -83,7 +83,7 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 	}
 	var refusal *kernel.Error
 	if err != nil && !errors.As(err, &refusal) {
-		_ = s.do(&kernel.Command{Op: kernel.OpUnstage, Path: id}) // there may be nothing to end
+		_ = s.do(&kernel.AbortRestore{RestoreID: id}) // there may be nothing to end
 	}
 	return err
 }
@@ -138,8 +138,8 @@ func TestRestoreModes(t *testing.T) {
 	_, err = f.restore(s, "replace")
 	assert.ErrorContains(t, err, "restore_mode")
 
-	for _, c := range []kernel.Command{set("/users/a/b", "changed"), set("/users/new", ""), set("/other/x", ""), {Op: kernel.OpDelete, Path: "/a", Dir: true, Recursive: true}} {
-		require.NoError(t, s.apply(&c))
+	for _, c := range []kernel.Command{set("/users/a/b", "changed"), set("/users/new", ""), set("/other/x", ""), &kernel.KeyCommand{Op: kernel.OpDelete, Path: "/a", Dir: true, Recursive: true}} {
+		require.NoError(t, s.apply(c))
 	}
 	p, err = f.restore(s, SkipIfExists)
 	require.NoError(t, err)
@@ -184,7 +184,7 @@ func TestRestoreRefused(t *testing.T) {
 		{"no table", newStore(t), "n", "none", `table "none" not found in backup "n"`},
 		{"a key in place of a directory", newStore(t, set("/users", "")), "n", "users", "/users is a key in the store but a directory in the backup"},
 		{"a directory in place of a key", newStore(t, set("/top/x", "")), "n", "_root", "/top is a directory in the store but a key in the backup"},
-		{"another restore", newStore(t, kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1}), "n", "", ErrRestoring.Error()},
+		{"another restore", newStore(t, &kernel.StageChunk{RestoreID: "r", Number: 1}), "n", "", ErrRestoring.Error()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before := allNodes(c.store.state.View())
@@ -231,7 +231,7 @@ func TestRestoreFails(t *testing.T) {
 		}
 		if number == 4 { // after the check, another client makes the table
 			c := set("/a-b/old", "")
-			return s.apply(&c)
+			return s.apply(c)
 		}
 		if number == 5 {
 			return os.Remove(filepath.Join(f.dir, "shard-1-users-n.tar.zst"))
@@ -361,7 +361,7 @@ func TestCancelFastJob(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
 	require.NoError(t, err)
-	s := newStore(t, kernel.RaiseFeatureLevel(kernel.RecoveryLevel, kernel.Lineage{1}))
+	s := newStore(t, &kernel.RaiseFeatureLevel{Level: kernel.RecoveryLevel, Lineage: kernel.Lineage{1}})
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
 	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
 	require.NoError(t, err)
@@ -391,7 +391,7 @@ func TestJobText(t *testing.T) {
 		level, tables, nameBytes int
 		fits                     bool
 	}{{4, 100, 10_000, true}, {4, 100, 10_400, false}, {5, 100, 10_400, true}, {5, 100, 10_500, false}} {
-		s := newStore(t, kernel.RaiseFeatureLevel(c.level, kernel.Lineage{1}))
+		s := newStore(t, &kernel.RaiseFeatureLevel{Level: c.level, Lineage: kernel.Lineage{1}})
 		p := &RestoreProgress{Status: Running}
 		for i := range c.tables {
 			p.Tables = append(p.Tables, TableProgress{Name: fmt.Sprintf("%0*d", c.nameBytes, i), State: Waiting})
@@ -417,7 +417,7 @@ func TestJobText(t *testing.T) {
 // A restore passes on the lineage of the cluster that created the backup.
 func TestRestoreOrigin(t *testing.T) {
 	f := newFixture(t)
-	s := newStore(t, kernel.RaiseFeatureLevel(kernel.RecoveryLevel, kernel.Lineage{1}))
+	s := newStore(t, &kernel.RaiseFeatureLevel{Level: kernel.RecoveryLevel, Lineage: kernel.Lineage{1}})
 	_, err := f.create("n", s.state.View())
 	require.NoError(t, err)
 	_, err = f.restore(s, Overwrite)

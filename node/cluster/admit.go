@@ -94,7 +94,7 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 		id = NewMemberID()
 	}
 	if err = m.removeReplaced(ctx, table, n); err == nil {
-		err = m.changeMembers(ctx, kernel.OpMemberAdd, kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}})
+		err = m.changeMembers(ctx, &kernel.AddMember{Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}}})
 	}
 	if err == nil {
 		a.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
@@ -117,7 +117,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced", k.ID, k.UID)
 			}
 		}
-		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
+		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: k.ID}); err != nil {
 			return err
 		}
 	}
@@ -125,14 +125,14 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 }
 
 // changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
-func (m *Member) changeMembers(ctx context.Context, op kernel.Op, member kernel.Member) error {
+func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
 	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never add an initial member that was removed
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
 	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
 		return errors.New("some members run an earlier version; upgrade all members before changing the membership")
 	}
-	result, err := m.replica.ProposeAs(ctx, &kernel.Command{Op: op, Member: member})
+	result, err := m.replica.Propose(ctx, change)
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -50,9 +50,7 @@ func (r *runningServer) enableAuth() *presented {
 	access := m.Access().WithUser(kernel.User{Name: kernel.RootName, Password: "hash", Roles: []string{kernel.RootName}})
 	access.Enabled = true
 	change := access.Replace()
-	command, err := kernel.AppendCommand(nil, &change)
-	require.NoError(t, err)
-	result, err := m.Propose(t.Context(), command)
+	result, err := m.Propose(t.Context(), change)
 	require.NoError(t, err)
 	require.Nil(t, result.Err)
 	return p
@@ -93,7 +91,7 @@ func TestAdmissionNeedsConsent(t *testing.T) {
 	e.awaitsConsent()
 	require.NoError(t, e.Join(t.Context(), "a", rootCredential))
 	e.votes(3)
-	require.NoError(t, a.Member().changeMembers(asRoot(t), kernel.OpMemberAdd, kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}}))
+	require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}}}))
 	b.votes(4)
 	require.Equal(t, uint64(7), b.Member().ID())
 	c.start("f", joining("a:2380", rootCredential)).votes(5)

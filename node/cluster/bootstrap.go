@@ -199,7 +199,7 @@ func (a *Agent) SetUnfinished(what string) error {
 }
 
 // labelCommand returns the command for the next label of this member that the log lacks, or nil.
-func (m *Member) labelCommand() *kernel.Command {
+func (m *Member) labelCommand() kernel.Command {
 	m.mu.Lock()
 	labels := m.identity.Labels
 	m.mu.Unlock()
@@ -212,8 +212,8 @@ func (m *Member) labelCommand() *kernel.Command {
 			l.Member = m.id
 		}
 		if state.Label(l.Member, l.Name) != l.Value {
-			c := kernel.SetLabel(l.Member, l.Name, l.Value)
-			return &c
+			c := &kernel.SetLabel{Member: l.Member, Name: l.Name, Value: l.Value}
+			return c
 		}
 	}
 	return nil

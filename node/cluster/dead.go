@@ -46,7 +46,7 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 		if time.Since(since) < limit {
 			continue
 		}
-		if err := m.changeMembers(replica.Internal(ctx), kernel.OpMemberRemove, kernel.Member{ID: k.ID}); err != nil {
+		if err := m.changeMembers(replica.Internal(ctx), &kernel.RemoveMember{ID: k.ID}); err != nil {
 			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.refused[k.ID] != reason {
 				d.refused[k.ID] = reason
 				a.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)

@@ -79,7 +79,7 @@ func TestNewServerIsRemoved(t *testing.T) {
 	id := c.interruptJoin("b", c.first("a"))
 	a := c.start("a", nil)
 	a.votes(1)
-	require.NoError(t, a.Member().changeMembers(t.Context(), kernel.OpMemberRemove, kernel.Member{ID: id}))
+	require.NoError(t, a.Member().changeMembers(t.Context(), &kernel.RemoveMember{ID: id}))
 	eventually(t, "the removal", func() bool { return len(a.Member().replica.Servers()) == 1 })
 
 	b := c.start("b", func(cfg *Config) { cfg.Fatal = func(error) {} })

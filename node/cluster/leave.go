@@ -70,7 +70,7 @@ func (m *Member) leave(ctx context.Context) error {
 	m.leaving.Store(true)
 	m.replica.WaitReady(readyTime) // if it has just started; the error comes from the change
 	m.replica.StopServing()        // a member that is removed does not learn the outcome of writes
-	err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: m.id})
+	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
 	if err == nil || errors.Is(err, replica.ErrUnknown) {
 		if m.awaitRemoval(ctx) {
 			return nil
@@ -151,7 +151,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	}
 	n := found[0]
 	if m != nil && m.lists(n.Member) {
-		if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: n.Member}); err != nil {
+		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
 	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) { // it may be a member all the same
@@ -181,7 +181,7 @@ func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 	if m == nil {
 		return fmt.Errorf("%w: this server is %s", replica.ErrNoLeader, NoCluster)
 	}
-	if err := m.changeMembers(ctx, kernel.OpMemberRemove, kernel.Member{ID: id}); err != nil {
+	if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: id}); err != nil {
 		return reasonOf(err)
 	}
 	return nil

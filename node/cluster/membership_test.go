@@ -43,10 +43,9 @@ func (c *growing) config(i int) Config {
 }
 
 // change makes a change of members on m, and returns the refusal.
-func change(t *testing.T, m *running, op kernel.Op, member kernel.Member) *kernel.Error {
+func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error {
 	t.Helper()
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: op, Member: member})
-	require.NoError(t, err)
+	var err error
 	var result replica.ProposeResult
 	unknown := false
 	eventually(t, "a change of members", func() bool {
@@ -55,7 +54,7 @@ func change(t *testing.T, m *running, op kernel.Op, member kernel.Member) *kerne
 		return err == nil
 	})
 	// A leader that is removed may hand over before its answer has arrived. The next attempt finds no such member.
-	if unknown && op == kernel.OpMemberRemove && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
+	if _, removes := command.(*kernel.RemoveMember); unknown && removes && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
 		return nil
 	}
 	return result.Err
@@ -70,7 +69,7 @@ func (c *growing) join(m *running, i int) *running {
 func (c *growing) joinAs(m *running, i int, id uint64) *running {
 	c.t.Helper()
 	url := fmt.Sprintf("http://n%d:2380", i)
-	require.Nil(c.t, change(c.t, m, kernel.OpMemberAdd, kernel.Member{ID: id, PeerURLs: []string{url}}))
+	require.Nil(c.t, change(c.t, m, &kernel.AddMember{Member: kernel.Member{ID: id, PeerURLs: []string{url}}}))
 	joined := start(c.t, c.config(i))
 	require.Equal(c.t, id, joined.ID())
 	voters(c.t, m, func(ids []uint64) bool { return slices.Contains(ids, id) })
@@ -113,12 +112,12 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 	put(t, third.Member, "/b", "2")
 	require.True(t, leads(first))
 
-	require.Nil(t, change(t, third, kernel.OpMemberRemove, kernel.Member{ID: first.ID()}))
+	require.Nil(t, change(t, third, &kernel.RemoveMember{ID: first.ID()}))
 	removed(t, c)
 	put(t, second.Member, "/c", "3")
 	first.end(t)
 	voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
-	require.Equal(t, kernel.CodeMemberExists, change(t, second, kernel.OpMemberAdd, kernel.Member{ID: first.ID()}).Code)
+	require.Equal(t, kernel.CodeMemberExists, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
 
 	c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
 	cfg := c.config(1)
@@ -137,7 +136,7 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 func TestReplaceAFollower(t *testing.T) {
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
-	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 	removed(t, c)
 	third.end(t)
 	put(t, second.Member, "/a", "1")
@@ -166,10 +165,9 @@ func TestRemovedMemberAnswers(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
 	third := c.join(first, 3)
-	write, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/a", Value: "1"})
-	require.NoError(t, err)
+	write := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
 	refused := make(chan *kernel.Error, 1)
-	go func() { refused <- change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 3}) }()
+	go func() { refused <- change(t, first, &kernel.RemoveMember{ID: 3}) }()
 	for noticed := false; !noticed; {
 		select {
 		case err := <-c.fatal:
@@ -177,11 +175,11 @@ func TestRemovedMemberAnswers(t *testing.T) {
 			noticed = true
 		default:
 		}
-		_, err := third.Replica().Propose(context.Background(), slices.Clone(write))
+		_, err := third.Replica().Propose(context.Background(), write)
 		require.NotErrorIs(t, err, replica.ErrUnknown)
 	}
 	require.Nil(t, <-refused)
-	_, err = third.Replica().Local()
+	_, err := third.Replica().Local()
 	require.ErrorIs(t, err, replica.ErrStopped)
 	require.True(t, third.Replica().NeedsProxy(), "others can answer")
 }
@@ -212,7 +210,7 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 	}
 	members[3].end(t)
 	eventually(t, "removed", func() bool {
-		refused := change(t, members[1], kernel.OpMemberRemove, kernel.Member{ID: members[3].ID()})
+		refused := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
 		return refused == nil
 	})
 	voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
@@ -225,7 +223,7 @@ func TestRemovedWhileDown(t *testing.T) {
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
 	third.end(t)
-	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 	voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
 	term := first.Replica().Status().Term
 	third = start(t, c.config(3))
@@ -239,14 +237,14 @@ func TestRemovedWhileDown(t *testing.T) {
 func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
-	require.Nil(t, change(t, first, kernel.OpMemberAdd, kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}))
+	require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
 	c.memory.Cut("n1", "n3")
 	cfg := c.config(3)
 	for i := range cfg.Initial {
 		cfg.Initial[i].PeerURL = strings.Replace(cfg.Initial[i].PeerURL, "n1", "n2", 1)
 	}
 	start(t, cfg)
-	require.Nil(t, change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 3}))
+	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
 	removed(t, c)
 }
 
@@ -266,14 +264,15 @@ func TestUnsafeChanges(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
 	put(t, first.Member, "/a", "1")
-	refused := change(t, first, kernel.OpMemberRemove, kernel.Member{ID: first.ID()})
+	refused := change(t, first, &kernel.RemoveMember{ID: first.ID()})
 	require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
 	require.Contains(t, refused.Cause, "only voter")
-	require.Equal(t, kernel.CodeKeyNotFound, change(t, first, kernel.OpMemberRemove, kernel.Member{ID: 77}).Code)
+	require.Equal(t, kernel.CodeKeyNotFound, change(t, first, &kernel.RemoveMember{ID: 77}).Code)
 
 	second, third := c.join(first, 2), c.join(first, 3)
-	for op, id := range map[kernel.Op]uint64{kernel.OpMemberAdd: 4, kernel.OpMemberUpdate: 3} {
-		refused = change(t, second, op, kernel.Member{ID: id, PeerURLs: []string{"http://n4:2380", "https://n2:2380"}})
+	urls := []string{"http://n4:2380", "https://n2:2380"}
+	for _, command := range []kernel.MemberChange{&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}}, &kernel.UpdateMember{ID: 3, PeerURLs: urls}} {
+		refused = change(t, second, command)
 		require.Equal(t, kernel.CodeMemberExists, refused.Code)
 		require.Equal(t, "http://n2:2380", refused.Cause, "one address, whatever the scheme")
 	}
@@ -283,16 +282,16 @@ func TestUnsafeChanges(t *testing.T) {
 		return first.Replica().PeerStats()[1].Fail > failures
 	})
 	for _, m := range []*running{first, second} { // on the leader, and through a follower
-		refused = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}})
+		refused = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
 		require.Contains(t, refused.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
 		require.Contains(t, refused.Cause, "3 at n3:2380")
-		refused = change(t, m, kernel.OpMemberRemove, kernel.Member{ID: 2})
+		refused = change(t, m, &kernel.RemoveMember{ID: 2})
 		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
 		require.Contains(t, refused.Cause, "1 of 2 voters")
 	}
-	require.Nil(t, change(t, second, kernel.OpMemberRemove, kernel.Member{ID: 3}))
-	require.Nil(t, change(t, second, kernel.OpMemberAdd, kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}))
+	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
+	require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))
 }
 
 // Of two members that are added at once with one URL only one is. Two with different URLs both are.
@@ -304,7 +303,7 @@ func TestChangesAtOnce(t *testing.T) {
 	for i, url := range []string{"http://n3:2380", "http://n3:2380", "http://n4:2380", "http://n5:2380"} {
 		wg.Go(func() {
 			m := []*running{first, second}[i%2]
-			results[i] = change(t, m, kernel.OpMemberAdd, kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}})
+			results[i] = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}}})
 		})
 	}
 	wg.Wait()

@@ -119,7 +119,7 @@ func TestRecoveryAfterOwnRemoval(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
 	before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
 	require.NoError(t, err)
-	remove, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: before.Member}})
+	remove, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: before.Member})
 	require.NoError(t, err)
 	log, err := wal.Open(filepath.Join(c.data(1), raftDir, logDir), wal.Options{})
 	require.NoError(t, err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
-	"strconv"
 	"time"
 
 	"holdfast/kernel"
@@ -38,7 +37,7 @@ func (m *Member) setUp(ctx context.Context) {
 	defer m.wg.Done()
 	for named := false; ctx.Err() == nil; {
 		next := m.nextCommand(ctx)
-		if next != nil && next.Op == kernel.OpMemberAttributes && !named {
+		if _, publish := next.(*kernel.PublishMember); publish && !named {
 			named = true
 			m.logRename()
 		}
@@ -68,13 +67,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (m *Member) propose(ctx context.Context, c *kernel.Command) error {
-	command, err := kernel.AppendCommand(nil, c)
-	if err != nil {
-		m.warnf("initialize cluster: %v", err)
-		return err
-	}
-	answer, err := m.replica.ProposeSetup(ctx, command)
+func (m *Member) propose(ctx context.Context, c kernel.Command) error {
+	answer, err := m.replica.Propose(replica.Internal(ctx), c)
 	if err == nil && answer.Err != nil && answer.Err.Code != kernel.CodeMemberExists {
 		m.warnf("initialize cluster: %v", answer.Err)
 		return answer.Err
@@ -84,7 +78,7 @@ func (m *Member) propose(ctx context.Context, c *kernel.Command) error {
 
 // nextCommand returns the next command that this member should propose, or nil if there is none
 // now.
-func (m *Member) nextCommand(ctx context.Context) *kernel.Command {
+func (m *Member) nextCommand(ctx context.Context) kernel.Command {
 	level := m.replica.FeatureLevel() // read before the table, which then is as new as the level or newer
 	known, version, settings := m.replica.Cluster()
 	leads := m.replica.Status().LeaderID == m.id
@@ -101,7 +95,7 @@ func (m *Member) nextCommand(ctx context.Context) *kernel.Command {
 		return c
 	}
 	if !m.attributesPublished(&known[i]) {
-		return &kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: m.id, Name: m.cfg.Name, ClientURLs: m.cfg.ClientURLs}}
+		return &kernel.PublishMember{ID: m.id, Name: m.cfg.Name, ClientURLs: m.cfg.ClientURLs}
 	}
 	if leads && level >= kernel.QuotaLevel && settings.QuotaBytes == 0 {
 		return m.quotaCommand()
@@ -114,17 +108,17 @@ func (m *Member) nextCommand(ctx context.Context) *kernel.Command {
 
 // membersCommand returns the command with which the leader raises the feature level or adds a
 // member of the initial configuration. It returns nil if there is nothing to raise or add.
-func (m *Member) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) *kernel.Command {
+func (m *Member) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
 	if next := m.nextFeatureLevel(ctx, level, len(known) == 0, creating); next > 0 {
-		c := kernel.RaiseFeatureLevel(next, newLineage())
-		return &c
+		c := &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
+		return c
 	}
 	if !creating {
 		return nil // from now on the configuration follows the table
 	}
 	for _, v := range m.replica.Servers() {
 		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
-			return &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: v.ID, UID: m.wantedUID(), PeerURLs: []string{m.peerURL(v)}}}
+			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: m.wantedUID(), PeerURLs: []string{m.peerURL(v)}}}
 		}
 	}
 	return nil
@@ -132,19 +126,19 @@ func (m *Member) membersCommand(ctx context.Context, level int, known []kernel.M
 
 // versionCommand returns the command that completes a new cluster: it sets the cluster version.
 // Before that, the capacity of the event history is set if --history-events asks for another one.
-func (m *Member) versionCommand(settings kernel.Settings) *kernel.Command {
+func (m *Member) versionCommand(settings kernel.Settings) kernel.Command {
 	if n := m.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
-		return &kernel.Command{Op: kernel.OpSetting, Path: kernel.SettingHistoryEvents, Value: strconv.Itoa(n)}
+		return &kernel.SetHistoryEvents{Events: n}
 	}
-	return &kernel.Command{Op: kernel.OpClusterVersion, Value: apiVersion}
+	return &kernel.SetClusterVersion{Version: apiVersion}
 }
 
 // quotaCommand returns the command that gives the cluster its first quota. Unless the operator has specified one, it
 // leaves room for the existing data to grow by half, so that an upgrade does not make a cluster reject writes.
-func (m *Member) quotaCommand() *kernel.Command {
+func (m *Member) quotaCommand() kernel.Command {
 	size := m.replica.Usage().Size
-	c := kernel.InitQuota(cmp.Or(m.cfg.QuotaBytes, max(cmp.Or(m.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), size+size/2)))
-	return &c
+	c := &kernel.SetQuota{Bytes: cmp.Or(m.cfg.QuotaBytes, max(cmp.Or(m.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), size+size/2)), IfUnset: true}
+	return c
 }
 
 // attributesPublished reports whether the log has this member's current name and client URLs.

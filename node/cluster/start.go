@@ -88,7 +88,7 @@ func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transpo
 
 // checkLimits returns an error if the name or URLs are too long to be published.
 func checkLimits(cfg Config) error {
-	_, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{
+	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
 		ID: 1, Name: cfg.Name, PeerURLs: []string{cfg.PeerURL}, ClientURLs: cfg.ClientURLs,
 	}})
 	if err != nil {

@@ -28,8 +28,7 @@ func config(t *testing.T, nw transport.Network, dir, addr string) Config {
 
 func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 	t.Helper()
-	c, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: path, Value: value})
-	require.NoError(t, err)
+	c := &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
 	deadline := time.Now().Add(20 * time.Second)
 	for {
 		a, err := m.Replica().Propose(context.Background(), c)
@@ -109,9 +108,9 @@ func TestFirstQuota(t *testing.T) {
 	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))
 	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
 	upgraded := &Member{replica: m.Replica(), cfg: Config{DefaultQuotaBytes: 2000}}
-	require.Equal(t, kernel.InitQuota(6000), *upgraded.quotaCommand())
+	require.Equal(t, &kernel.SetQuota{Bytes: 6000, IfUnset: true}, upgraded.quotaCommand())
 	upgraded.cfg.QuotaBytes = 3000
-	require.Equal(t, kernel.InitQuota(3000), *upgraded.quotaCommand())
+	require.Equal(t, &kernel.SetQuota{Bytes: 3000, IfUnset: true}, upgraded.quotaCommand())
 }
 
 // --history-events sets the capacity of the event history when the cluster is created. Later it

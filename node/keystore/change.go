@@ -52,7 +52,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 		created = h.created
 	}
 	sealed := c.keys[0].seal(name, value, created, now)
-	if err := c.propose(ctx, kernel.Command{Op: kernel.OpSecretSet, Path: name, Value: sealed.Sealed}); err != nil {
+	if err := c.propose(ctx, name, &kernel.SetSecret{Name: name, Sealed: sealed.Sealed}); err != nil {
 		return Entry{}, err
 	}
 	return k.describe(sealed, c.keys, nil), nil
@@ -71,7 +71,7 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 	if _, exists := c.view.Secret(name); !exists {
 		return refuse(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
 	}
-	return c.propose(ctx, kernel.Command{Op: kernel.OpSecretDelete, Path: name})
+	return c.propose(ctx, name, &kernel.DeleteSecret{Name: name})
 }
 
 // Rotate makes a new key and encrypts all secrets again. It returns their number. The old key stays in the key file
@@ -113,7 +113,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 			continue
 		}
 		sealed := c.keys[0].seal(s.Name, value, h.created, h.updated)
-		if err := c.propose(ctx, kernel.Command{Op: kernel.OpSecretSet, Path: s.Name, Value: sealed.Sealed}); err != nil {
+		if err := c.propose(ctx, s.Name, &kernel.SetSecret{Name: s.Name, Sealed: sealed.Sealed}); err != nil {
 			return fmt.Errorf("secret %s: %w", s.Name, err)
 		}
 	}
@@ -179,13 +179,13 @@ func (k *Keystore) readable(c *change) error {
 	return nil
 }
 
-func (c *change) propose(ctx context.Context, command kernel.Command) error {
-	result, err := c.replica.ProposeAs(ctx, &command)
+func (c *change) propose(ctx context.Context, name string, command kernel.Command) error {
+	result, err := c.replica.Propose(ctx, command)
 	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
-		return refuse(Invalid, "secret %s: %s; delete keys, or raise the quota", command.Path, result.Err.Cause)
+		return refuse(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
 	}
 	if err == nil && result.Err != nil {
-		return refuse(Unavailable, "secret %s: %s", command.Path, strings.ToLower(result.Err.Cause))
+		return refuse(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
 	}
 	return err
 }

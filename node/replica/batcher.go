@@ -13,7 +13,7 @@ import (
 // proposal is a command to be proposed.
 type proposal struct {
 	command []byte
-	decoded *kernel.Command // only of conditional commands
+	decoded *kernel.KeyCommand // only of conditional commands
 	// done receives the result or the error. It is called exactly once and must not block.
 	done func(ProposeResult, error)
 }
@@ -237,13 +237,7 @@ func (b *batcher) expire() {
 	}
 	b.expiring = true
 	b.mu.Unlock()
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpExpire})
-	if err == nil {
-		err = b.submit(proposal{command: command, done: func(_ ProposeResult, err error) { b.onExpireDone(err == nil) }})
-	}
-	if err != nil {
-		b.onExpireDone(false)
-	}
+	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) { b.onExpireDone(err == nil) })
 }
 
 // onExpireDone is called when an expire command is done. One command removes a limited number of

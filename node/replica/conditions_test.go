@@ -18,16 +18,12 @@ import (
 	"holdfast/kernel"
 )
 
-func swap(path, value string, index kernel.StoreIndex) []byte {
-	c, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpCompareAndSwap, Path: path, Value: value, PrevIndex: index})
-	if err != nil {
-		panic(err)
-	}
-	return c
+func swap(path, value string, index kernel.StoreIndex) kernel.Command {
+	return &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, Path: path, Value: value, PrevIndex: index}
 }
 
 func conditional(path string) proposal {
-	command := swap(path, "x", 1)
+	command := encoded(swap(path, "x", 1))
 	c, _ := kernel.DecodeConditional(command)
 	return proposal{command: command, decoded: c}
 }
@@ -225,7 +221,7 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 			fsm{r, new(atomic.Bool)}.ApplyBatch([]*raft.Log{{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}})
 		}
 		var got error
-		p := proposal{command: swap("/k", "3", second)}
+		p := proposal{command: encoded(swap("/k", "3", second))}
 		p.decoded, _ = kernel.DecodeConditional(p.command)
 		p.done = func(_ ProposeResult, err error) { got = err }
 		r.batcher.bytes += len(p.command)

@@ -15,8 +15,7 @@ import (
 func TestKeysExpireAfterFailover(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2})
-	require.NoError(t, err)
+	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2}
 	lead := c.leader()
 	c.propose(c.live[lead], command)
 	next := c.live[(lead+1)%3]
@@ -122,7 +121,7 @@ func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
 		for range 2 {
 			before := r.currentRaft().CommitIndex()
 			go func() {
-				_, err := r.ProposeSetup(context.Background(), set("/k", "v"))
+				_, err := r.Propose(Internal(context.Background()), set("/k", "v"))
 				asked <- err
 			}()
 			c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })

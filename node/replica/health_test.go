@@ -74,9 +74,8 @@ func TestHealthDuringRestore(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.raiseLevel()
 	r := c.live[0]
-	stage, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1})
-	require.NoError(t, err)
-	_, err = r.Propose(t.Context(), stage)
+	stage := &kernel.StageChunk{RestoreID: "r", Number: 1}
+	_, err := r.Propose(t.Context(), stage)
 	require.NoError(t, err)
 	c.says(r, Degraded, "a restore is in progress: 0 keys and directories received")
 	require.NoError(t, r.endRestore(t.Context(), "r"))
@@ -145,8 +144,7 @@ func TestLearnerIsNotReady(t *testing.T) {
 		leader := c.leader()
 		r, learner := c.live[leader], c.live[(leader+1)%3]
 		publish := func(clientURLs ...string) { // a member without client URLs is not promoted
-			command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: learner.cfg.ID, ClientURLs: clientURLs}})
-			require.NoError(t, err)
+			command := &kernel.PublishMember{ID: learner.cfg.ID, ClientURLs: clientURLs}
 			c.propose(r, command)
 		}
 		publish()

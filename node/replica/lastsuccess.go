@@ -26,12 +26,8 @@ func (r *Replica) LastSuccess(task Task) time.Time {
 
 // RecordSuccess records that a task succeeded at the given time. The errors are those of Propose.
 func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
-	label := kernel.SetLabel(0, string(task), at.UTC().Format(time.RFC3339Nano))
-	command, err := kernel.AppendCommand(nil, &label)
-	if err != nil {
-		return fmt.Errorf("record %s: %w", task, err)
-	}
-	result, err := r.Propose(Internal(ctx), command)
+	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
+	result, err := r.Propose(Internal(ctx), label)
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -96,24 +96,24 @@ func TestNoPartWithoutTheLog(t *testing.T) {
 	notes.hadLog.members.Store(new([]uint64))
 	k := kernel.New()
 	apply := func(cmd kernel.Command) {
-		command, err := kernel.AppendCommand(nil, &cmd)
+		command, err := kernel.AppendCommand(nil, cmd)
 		require.NoError(t, err)
 		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, [][]byte{command}))
 		require.NoError(t, err)
 		require.NoError(t, notes.noteMembers(k))
 	}
-	apply(kernel.RaiseFeatureLevel(1, kernel.Lineage{1}))
+	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
 	for i, p := range c.peers {
-		apply(kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{ID: p.ID, PeerURLs: []string{"http://" + p.Addr}}})
+		apply(&kernel.AddMember{Member: kernel.Member{ID: p.ID, PeerURLs: []string{"http://" + p.Addr}}})
 		if i < 2 {
-			apply(kernel.Command{Op: kernel.OpMemberAttributes, Member: kernel.Member{ID: p.ID, Name: "n", ClientURLs: []string{"http://c"}}})
+			apply(&kernel.PublishMember{ID: p.ID, Name: "n", ClientURLs: []string{"http://c"}})
 		}
 	}
 	require.Empty(t, saved, "they may be older than the lineage")
-	apply(kernel.RaiseFeatureLevel(lineageKnownLevel, kernel.Lineage{1}))
+	apply(&kernel.RaiseFeatureLevel{Level: lineageKnownLevel, Lineage: kernel.Lineage{1}})
 	require.Equal(t, []uint64{c.peers[0].ID, c.peers[1].ID}, saved)
 	k = kernel.New()
-	apply(kernel.RaiseFeatureLevel(lineageKnownLevel, kernel.Lineage{1})) // a log that is read again
+	apply(&kernel.RaiseFeatureLevel{Level: lineageKnownLevel, Lineage: kernel.Lineage{1}}) // a log that is read again
 	require.Len(t, saved, 2)
 
 	r, lineage := c.live[0], kernel.Lineage{1}

@@ -131,7 +131,8 @@ func (r *Replica) changeMembers(p proposal) {
 	}
 	// A member is usually moved as soon as its update succeeds. Until the configuration has followed, its vote may be needed.
 	c, _ := kernel.DecodeCommand(p.command) // checkMemberChange has reported any error
-	moves, applied := c.Op == kernel.OpMemberUpdate, make(chan proposalOutcome, 1)
+	update, moves := c.(*kernel.UpdateMember)
+	applied := make(chan proposalOutcome, 1)
 	if err == nil {
 		err = r.batcher.submit(proposal{command: p.command, done: func(result ProposeResult, err error) {
 			if !moves {
@@ -149,7 +150,7 @@ func (r *Replica) changeMembers(p proposal) {
 	if !moves {
 		return
 	}
-	for deadline := time.Now().Add(2 * r.cfg.ElectionTimeout); o.err == nil && o.result.Err == nil && r.votesAtOldAddress(&c.Member); r.alignConfiguration() {
+	for deadline := time.Now().Add(2 * r.cfg.ElectionTimeout); o.err == nil && o.result.Err == nil && r.votesAtOldAddress(new(update.Target())); r.alignConfiguration() {
 		if time.Now().After(deadline) || !r.pause(alignPause) {
 			o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
 		}

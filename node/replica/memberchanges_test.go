@@ -124,8 +124,7 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
 	leader := c.leader()
 	removed := c.live[(leader+1)%3]
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: removed.cfg.ID}})
-	require.NoError(t, err)
+	command := &kernel.RemoveMember{ID: removed.cfg.ID}
 	c.eventually("the removal is reported", func() bool {
 		_, _ = c.live[leader].Propose(t.Context(), command) // refused until all have answered, and after it is done
 		return len(reported) > 0
@@ -147,7 +146,7 @@ func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	r, removed, failed := c.live[leader], c.peers[(leader+1)%3], (leader+2)%3
 	c.stop(failed)
 	c.eventually("the leader notices that one does not answer", func() bool { return !r.answers(serverID(c.peers[failed].ID)) })
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: removed.ID}})
+	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
 	require.NoError(t, err)
 	inTable := make(chan error, 1)
 	// Past the check, which would refuse it.
@@ -180,13 +179,13 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 
 	// An unreadable change is refused by the goroutine that would change the configuration.
 	held, release := make(chan struct{}), make(chan struct{})
-	require.NoError(t, r.submit(proposal{command: []byte{byte(kernel.OpMemberRemove)}, done: func(_ ProposeResult, err error) {
+	require.NoError(t, r.submit(proposal{command: encoded(&kernel.RemoveMember{ID: 1})[:2], done: func(_ ProposeResult, err error) {
 		assert.ErrorIs(t, err, ErrUnreadable)
 		close(held)
 		<-release
 	}}))
 	<-held
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: removed.ID}})
+	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
 	require.NoError(t, err)
 	inTable := make(chan error, 1)
 	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
@@ -211,7 +210,7 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 
 // A change that takes a vote away is rejected even if another voter has died only a moment ago, without a failed request.
 func TestChangesNeedFreshResponses(t *testing.T) {
-	for name, op := range map[string]kernel.Op{"update": kernel.OpMemberUpdate, "remove": kernel.OpMemberRemove} {
+	for _, name := range []string{"update", "remove"} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newCluster(t, 3, nil)
@@ -220,11 +219,11 @@ func TestChangesNeedFreshResponses(t *testing.T) {
 				time.Sleep(time.Millisecond) // the clock of a bubble stands still otherwise
 				c.memory.Cut(fmt.Sprint("n", leader), fmt.Sprint("n", (leader+2)%3))
 				for _, i := range []int{(leader + 1) % 3, leader} {
-					change := kernel.Member{ID: c.peers[i].ID}
-					if op == kernel.OpMemberUpdate {
-						change.PeerURLs = []string{"http://elsewhere:2380"}
+					var change kernel.Command = &kernel.RemoveMember{ID: c.peers[i].ID}
+					if name == "update" {
+						change = &kernel.UpdateMember{ID: c.peers[i].ID, PeerURLs: []string{"http://elsewhere:2380"}}
 					}
-					result, err := r.ProposeAs(t.Context(), &kernel.Command{Op: op, Member: change})
+					result, err := r.Propose(t.Context(), change)
 					require.NoError(t, err)
 					require.NotNil(t, result.Err)
 					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would be reachable")

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,10 +25,12 @@ const alignPause = 20 * time.Millisecond
 // through it, whichever API or background task requested it. It waits up to two election timeouts for the previous change
 // to complete and for the voters to respond. The result is a rejection with the reason, or nil.
 func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
-	c, err := kernel.DecodeCommand(command)
-	if err != nil {
-		return nil, fmt.Errorf("%w (%w)", ErrUnreadable, err)
+	decoded, err := kernel.DecodeCommand(command)
+	c, ok := decoded.(kernel.MemberChange)
+	if !ok {
+		return nil, errors.Join(ErrUnreadable, err)
 	}
+	member := c.Target()
 	deadline, responded := time.Now().Add(2*r.cfg.ElectionTimeout), r.pollVoters()
 	for {
 		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
@@ -38,11 +41,11 @@ func (r *Replica) checkMemberChange(command []byte) (*ProposeResult, error) {
 			}
 			table, _, _ := r.Cluster()
 			// If a member was seen at an address, the table's owner of that address has left it.
-			seen := r.addresses.get(serverID(c.Member.ID)).to
-			if url := urlInUse(&c.Member, table); url != "" && peerAddr(url) != seen {
+			seen := r.addresses.get(serverID(member.ID)).to
+			if url := urlInUse(&member, table); url != "" && peerAddr(url) != seen {
 				return r.refuseMemberChange(kernel.CodeMemberExists, url)
 			}
-			if reason = unsafeChange(&c, current.servers, r.currentAddress, responded); reason == "" {
+			if reason = unsafeChange(c, current.servers, r.currentAddress, responded); reason == "" {
 				return nil, nil
 			}
 		}
@@ -115,17 +118,19 @@ func (r *Replica) awaitCondition(holds func() bool) bool {
 // A server is added as a learner, which costs nothing until it votes. But then the quorum is larger, and a cluster that
 // already lacks a voter could not lose the new one. So, as in etcd, the responding voters must also be a majority of the
 // larger cluster. A single voter is exempt.
-func unsafeChange(c *kernel.Command, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
-	id, voters := serverID(c.Member.ID), votersOf(raft.Configuration{Servers: servers})
-	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(peerAddrs(&c.Member), at(s)) }
-	switch {
-	case c.Op == kernel.OpMemberRemove:
+func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
+	member := c.Target()
+	id, voters := serverID(member.ID), votersOf(raft.Configuration{Servers: servers})
+	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(peerAddrs(&member), at(s)) }
+	switch c.(type) {
+	case *kernel.RemoveMember:
 		return whyNeeded(id, servers, responded)
-	case len(voters) == 1:
-	case c.Op == kernel.OpMemberAdd:
-		return missingQuorum("after adding a voter,", voters, len(voters)+1, responded)
-	case c.Op == kernel.OpMemberUpdate && slices.ContainsFunc(voters, moves):
-		if reason := whyNeeded(id, servers, responded); reason != "" {
+	case *kernel.AddMember:
+		if len(voters) != 1 {
+			return missingQuorum("after adding a voter,", voters, len(voters)+1, responded)
+		}
+	case *kernel.UpdateMember:
+		if reason := whyNeeded(id, servers, responded); reason != "" && len(voters) != 1 && slices.ContainsFunc(voters, moves) {
 			return "a member cannot vote while its address is changing, and " + reason
 		}
 	}

@@ -21,9 +21,9 @@ var ErrStillThere = errors.New("a member with this ID is still running at the ol
 // AnnounceMove tells the leader that this member has new peer URLs. The leader cannot reach it at its old address, so
 // this member does not know the leader, and sends the request to all others. The error is the leader's, if it responds.
 func (r *Replica) AnnounceMove(ctx context.Context, peerURLs []string) error {
-	move := &kernel.Command{Op: kernel.OpMemberUpdate, Member: kernel.Member{ID: r.cfg.ID, PeerURLs: peerURLs}}
+	move := &kernel.UpdateMember{ID: r.cfg.ID, PeerURLs: peerURLs}
 	if r.batcher.isLeading() {
-		return moveOutcome(r.ProposeAs(Internal(ctx), move))
+		return moveOutcome(r.Propose(Internal(ctx), move))
 	}
 	command, err := kernel.AppendCommand(nil, move)
 	if err != nil {
@@ -115,20 +115,21 @@ func moveOutcome(result ProposeResult, err error) error {
 	return err
 }
 
-// checkMove returns the command to propose for a member that announces a move. It is encoded here because the member
-// may not know the current feature level. Only a member of this cluster's lineage may move. If the member still responds
+// checkMove returns the command to propose for a member that announces a move.
+// Only a member of this cluster's lineage may move. If the member still responds
 // to this leader at its old address, one of the two is a copy of the other's directory, and both could vote in one term.
 func (r *Replica) checkMove(from net.Conn, command []byte) ([]byte, error) {
 	if r.cfg.Mux.Peer(from).Lineage != r.cfg.Mux.Identity().Lineage {
 		return nil, transport.ErrForeign
 	}
-	c, err := kernel.DecodeCommand(command)
-	if err != nil || c.Op != kernel.OpMemberUpdate {
+	decoded, err := kernel.DecodeCommand(command)
+	c, ok := decoded.(*kernel.UpdateMember)
+	if !ok {
 		return nil, fmt.Errorf("%w (%w)", ErrUnreadable, errors.Join(err, errFrame))
 	}
-	id, addrs := serverID(c.Member.ID), peerAddrs(&c.Member)
+	id, addrs := serverID(c.ID), peerAddrs(new(c.Target()))
 	if len(addrs) > 0 {
-		r.noteAnnounced(c.Member.ID, addrs[0])
+		r.noteAnnounced(c.ID, addrs[0])
 	}
 	at := r.locate(id, r.transport.Progress(id).Addr)
 	if r.batcher.isLeading() && r.answers(id) && !slices.Contains(addrs, at) {

@@ -72,10 +72,10 @@ func TestBatcherWithoutAReplica(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(b.run)
 		w := newWaiter()
-		require.ErrorIs(t, b.submit(proposal{command: set("/k", "v"), done: w.done}), ErrNoLeader)
+		require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}), ErrNoLeader)
 		fake := &fakeRaft{entries: make(chan []byte, 1), err: c.err}
 		b.setLeadership(&leadership{raft: fake, sealedAt: time.Now()})
-		require.NoError(t, b.submit(proposal{command: set("/k", "v"), done: w.done}))
+		require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}))
 		require.NotEmpty(t, <-fake.entries)
 		_, err := w.wait(t.Context(), limit)
 		require.ErrorIs(t, err, c.want)
@@ -142,7 +142,7 @@ func TestForwarderWithoutAReplica(t *testing.T) {
 		},
 	})
 	defer f.close()
-	result, err := f.propose(t.Context(), set("/k", "v"))
+	result, err := f.propose(t.Context(), encoded(set("/k", "v")))
 	require.NoError(t, err)
 	require.EqualValues(t, 9, result.LogIndex)
 }

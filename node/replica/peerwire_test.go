@@ -49,7 +49,7 @@ func TestHostileFrames(t *testing.T) {
 }
 
 func FuzzPeerFrames(f *testing.F) {
-	f.Add(appendFrame(nil, frame{framePropose, 7, set("/a", "v")}))
+	f.Add(appendFrame(nil, frame{framePropose, 7, encoded(set("/a", "v"))}))
 	f.Add(appendFrame(nil, frame{frameResult, 7, appendResult(nil, ProposeResult{LogIndex: 3, Term: 2})}))
 	f.Add(appendFrame(nil, frame{frameIndex, 7, appendIndex(nil, 3, 2)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -81,8 +81,10 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()
 	before := c.live[lead].currentRaft().LastIndex()
-	_, err := c.live[(lead+1)%3].Propose(context.Background(), []byte{99, 0, 0, 0})
+	_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
 	require.ErrorIs(t, err, ErrUnreadable)
+	_, err = c.live[lead].Propose(context.Background(), set("no slash", ""))
+	require.ErrorIs(t, err, kernel.ErrMalformed)
 	require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
 }
 

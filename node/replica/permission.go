@@ -92,39 +92,18 @@ func Permitted(ctx context.Context, a *kernel.Access) bool {
 	return c.internal || !a.Enabled || c.allowed != nil && c.allowed(a)
 }
 
-// ProposeAs proposes a privileged command (see [kernel.Op.Privileged]) for the caller in ctx. The command carries the
-// access revision that permitted it, so it takes effect only if the caller is still permitted when it is applied.
-//
-// It returns ErrForbidden if the caller is not [Permitted], the errors of [kernel.AppendCommand], and those of
-// [Replica.Propose]. Unlike Propose, it also works on a member that does not serve clients, such as one that is leaving.
-func (r *Replica) ProposeAs(ctx context.Context, c *kernel.Command) (ProposeResult, error) {
-	for range maxAccessRetries {
-		command, err := r.encodeAs(ctx, *c)
-		if err != nil {
-			return ProposeResult{}, err
-		}
-		result, err := r.propose(ctx, command)
-		r.counters.proposals[outcomeOf(err)].Add(1)
-		if err != nil || result.Err == nil || result.Err.Code != kernel.CodeAccessChanged {
-			return result, err
-		}
-	}
-	return ProposeResult{}, ErrBusy
-}
-
-// encodeAs checks the caller's permission and encodes a command with the access revision that grants it. The applied
-// state may be stale: the state machine then rejects the revision.
+// encodeAs encodes a command. For a privileged one, it first checks the caller's permission and sets the access
+// revision that grants it. The applied state may be stale: the state machine then rejects the revision.
 func (r *Replica) encodeAs(ctx context.Context, c kernel.Command) ([]byte, error) {
-	a := r.Access()
-	switch {
-	case !Permitted(ctx, a):
-		return nil, ErrForbidden
-	case !c.Op.Privileged() || r.FeatureLevel() < kernel.PrivilegedLevel:
-		c.AccessRevision = 0
-	case callerOf(ctx).internal:
-		c.AccessRevision = kernel.InternalRevision
-	default:
-		c.AccessRevision = a.Revision
+	if p, ok := c.(kernel.Privileged); ok {
+		switch a := r.Access(); {
+		case !Permitted(ctx, a):
+			return nil, ErrForbidden
+		case callerOf(ctx).internal:
+			p.Authorize(kernel.InternalRevision)
+		default:
+			p.Authorize(a.Revision)
+		}
 	}
-	return kernel.AppendCommand(nil, &c)
+	return kernel.AppendCommand(nil, c)
 }

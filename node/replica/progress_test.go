@@ -55,8 +55,7 @@ func TestAwaitProgress(t *testing.T) {
 
 	hang := make(chan struct{})
 	log.release.Store(&hang)
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/a", Value: "1"})
-	require.NoError(t, err)
+	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
 	answered := make(chan error)
 	go func() {
 		_, err := r.Propose(context.Background(), command)

@@ -22,25 +22,47 @@ type ProposeResult struct {
 	Unlogged bool
 }
 
-// Propose proposes a command (see kernel.AppendCommand). If another member is the leader, it is
-// forwarded there. Propose returns the result once this member has applied the command. The caller
-// must not use the slice afterwards.
+// Propose validates a command, replicates it through the leader, and returns its result once this member has applied
+// it. A rejection by the state machine is a result, not an error. Propose does not retain c.
 //
-// After ErrUnknown the command may or may not be applied. After ErrNoLeader, ErrBusy and ErrStopped
-// it is not, and will not be. A refusal by the state machine is a result, not an error.
-func (r *Replica) Propose(ctx context.Context, command []byte) (ProposeResult, error) {
-	result, err := ProposeResult{}, r.checkServing()
-	if err == nil {
-		result, err = r.propose(ctx, command)
+// A [kernel.Privileged] command is authorized for the caller in ctx (see [Permitted]), which overwrites its access
+// revision. It takes effect only if the caller is still permitted when it is applied. Privileged commands and
+// [Internal] callers also work on a member that does not serve clients, such as one that is starting or leaving.
+//
+// After ErrUnknown the command may or may not be applied. After any other error it is not, and never will be. These
+// include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden and the errors of [kernel.AppendCommand].
+func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult, error) {
+	_, privileged := c.(kernel.Privileged)
+	for range maxAccessRetries {
+		command, err := r.encodeAs(ctx, c)
+		if err != nil {
+			return ProposeResult{}, err
+		}
+		var result ProposeResult
+		if !privileged && !callerOf(ctx).internal {
+			err = r.checkServing()
+		}
+		if err == nil {
+			result, err = r.propose(ctx, command)
+		}
+		r.counters.proposals[outcomeOf(err)].Add(1)
+		if !privileged || result.Err == nil || result.Err.Code != kernel.CodeAccessChanged {
+			return result, err
+		}
 	}
-	r.counters.proposals[outcomeOf(err)].Add(1)
-	return result, err
+	return ProposeResult{}, ErrBusy
 }
 
-// ProposeSetup is Propose for the commands that set up a cluster. Members serve clients only after
-// these commands, so ProposeSetup does not check that this member serves clients.
-func (r *Replica) ProposeSetup(ctx context.Context, command []byte) (ProposeResult, error) {
-	return r.propose(ctx, command)
+// proposeInBackground queues a command of the leader's own without forwarding it. done receives the outcome, also if the
+// command could not be queued, and must not block.
+func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult, error)) {
+	command, err := kernel.AppendCommand(nil, c)
+	if err == nil {
+		err = b.submit(proposal{command: command, done: done})
+	}
+	if err != nil {
+		done(ProposeResult{}, err)
+	}
 }
 
 // propose gives a command to this member's batcher. On a follower the batcher returns ErrNoLeader at

@@ -160,8 +160,7 @@ func TestConcurrentWriters(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1})
-	require.NoError(t, err)
+	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1}
 	called := time.Now()
 	c.propose(c.live[0], command)
 	for _, r := range c.live {

@@ -45,7 +45,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	if err != nil {
 		return err
 	}
-	s := kernel.NewStager(id, func(c *kernel.Command) error { return r.proposeStep(ctx, c) })
+	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, c) })
 	w, err := stage(s)
 	if err == nil {
 		switch {
@@ -75,11 +75,11 @@ func (r *Replica) RestoreStep(ctx context.Context, step kernel.Command) error {
 	if r.FeatureLevel() < restoreLevel {
 		return ErrOldMembers
 	}
-	return r.proposeStep(ctx, &step)
+	return r.proposeStep(ctx, step)
 }
 
 func (r *Replica) endRestore(ctx context.Context, id string) error {
-	err := r.proposeStep(ctx, &kernel.Command{Op: kernel.OpUnstage, Path: id})
+	err := r.proposeStep(ctx, &kernel.AbortRestore{RestoreID: id})
 	var ended *kernel.Error
 	if errors.As(err, &ended) && ended.Code == kernel.CodeRestoreEnded {
 		return nil // nothing was staged
@@ -89,29 +89,27 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 
 // proposeStep proposes a command of a restore. It repeats the command until its outcome is known: the state
 // machine applies each step once.
-func (r *Replica) proposeStep(ctx context.Context, c *kernel.Command) error {
-	if _, err := kernel.AppendCommand(nil, c); err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
+func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
 	unknown := false // whether an earlier try may have been carried out
 	for {
-		result, err := r.ProposeAs(ctx, c)
+		result, err := r.Propose(ctx, c)
 		if err == nil {
-			return stepError(c.Op, result.Err, unknown)
+			return stepError(c, result.Err, unknown)
 		}
 		if errors.Is(err, ErrForbidden) {
-			if c.Op == kernel.OpSwap && r.Applied().Restored == c.Path {
+			if commit, ok := c.(*kernel.CommitRestore); ok && r.Applied().Restored == commit.RestoreID {
 				return nil // an earlier attempt succeeded, and replaced the caller's permissions
 			}
-			if !unknown || c.Op == kernel.OpStage {
+			if _, isChunk := c.(*kernel.StageChunk); !unknown || isChunk {
 				return err
 			}
 			return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
 		}
 		unknown = unknown || errors.Is(err, ErrUnknown)
-		if errors.Is(err, ErrStopped) || errors.Is(err, ErrUnreadable) || ctx.Err() != nil || !r.pause(restoreRetryPause) {
+		invalid := errors.Is(err, ErrUnreadable) || errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed)
+		if invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil || !r.pause(restoreRetryPause) {
 			if unknown && !errors.Is(err, ErrUnknown) {
 				err = fmt.Errorf("%w (%w)", ErrUnknown, err)
 			}
@@ -123,11 +121,13 @@ func (r *Replica) proposeStep(ctx context.Context, c *kernel.Command) error {
 // stepError returns the error for the result of a step. The state machine knows only the last restore, and the
 // last job. So if an earlier try of a swap, or of the beginning of a job, was carried out, and another one has
 // followed, the next try is refused.
-func stepError(op kernel.Op, refusal *kernel.Error, unknown bool) error {
+func stepError(c kernel.Command, refusal *kernel.Error, unknown bool) error {
+	_, isCommit := c.(*kernel.CommitRestore)
+	_, isJobStep := c.(*kernel.AdvanceJob)
 	switch {
 	case refusal == nil:
 		return nil
-	case unknown && (op == kernel.OpSwap && refusal.Code == kernel.CodeRestoreEnded || op == kernel.OpRestoreStep && refusal.Code == kernel.CodeRestoreRunning):
+	case unknown && (isCommit && refusal.Code == kernel.CodeRestoreEnded || isJobStep && refusal.Code == kernel.CodeRestoreRunning):
 		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
 	}
 	return refusal
@@ -157,15 +157,11 @@ func (r *Replica) superviseRestore() {
 		r.batcher.expire() // only entries advance cluster time
 		return
 	}
-	command, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpUnstage, Path: staged.ID})
-	if err == nil {
-		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
-			if err == nil && result.Err == nil {
-				r.warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
-			}
-		}})
-	}
-	if err != nil {
-		r.warnf("restore: %v; will retry", err)
-	}
+	r.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {
+		if err != nil {
+			r.warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			r.warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
+		}
+	})
 }

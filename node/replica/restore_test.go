@@ -17,11 +17,9 @@ import (
 )
 
 func (c *trio) raiseLevel() {
-	raise := kernel.RaiseFeatureLevel(kernel.BuildFeatureLevel, kernel.Lineage{9})
-	command, err := kernel.AppendCommand(nil, &raise)
-	require.NoError(c.t, err)
+	raise := &kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{9}}
 	c.eventually("the feature level", func() bool {
-		_, err := c.live[0].Propose(context.Background(), bytes.Clone(command))
+		_, err := c.live[0].Propose(context.Background(), raise)
 		return err == nil && c.live[1].FeatureLevel() == kernel.BuildFeatureLevel && c.live[2].FeatureLevel() == kernel.BuildFeatureLevel
 	})
 }
@@ -57,9 +55,8 @@ func TestRestoreWhileTheLeaderStops(t *testing.T) {
 	}
 	lead := c.leader()
 	follower := c.live[(lead+1)%3]
-	soon, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/soon", HasTTL: true, TTLSeconds: 1})
-	require.NoError(t, err)
-	_, err = follower.Propose(context.Background(), soon)
+	soon := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/soon", HasTTL: true, TTLSeconds: 1}
+	_, err := follower.Propose(context.Background(), soon)
 	require.NoError(t, err)
 	saved := archiveOf(t, follower)
 
@@ -136,13 +133,13 @@ func TestRestoreWithoutQuorum(t *testing.T) {
 // place: another restore may have followed it.
 func TestRestoreThatAnotherFollows(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
-	require.NoError(t, stepError(kernel.OpSwap, nil, true))
-	require.ErrorIs(t, stepError(kernel.OpSwap, ended, true), ErrUnknown)
-	require.NotErrorIs(t, stepError(kernel.OpSwap, ended, false), ErrUnknown)
-	require.NotErrorIs(t, stepError(kernel.OpStage, ended, true), ErrUnknown, "nothing was changed")
+	require.NoError(t, stepError(&kernel.CommitRestore{}, nil, true))
+	require.ErrorIs(t, stepError(&kernel.CommitRestore{}, ended, true), ErrUnknown)
+	require.NotErrorIs(t, stepError(&kernel.CommitRestore{}, ended, false), ErrUnknown)
+	require.NotErrorIs(t, stepError(&kernel.StageChunk{}, ended, true), ErrUnknown, "nothing was changed")
 	running := &kernel.Error{Code: kernel.CodeRestoreRunning}
-	require.ErrorIs(t, stepError(kernel.OpRestoreStep, running, true), ErrUnknown)
-	require.NotErrorIs(t, stepError(kernel.OpRestoreStep, running, false), ErrUnknown)
+	require.ErrorIs(t, stepError(&kernel.AdvanceJob{}, running, true), ErrUnknown)
+	require.NotErrorIs(t, stepError(&kernel.AdvanceJob{}, running, false), ErrUnknown)
 }
 
 // The leader advances cluster time while data is staged, and aborts a restore that makes no progress.
@@ -150,11 +147,11 @@ func TestIdleRestore(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.raiseLevel()
 	lead := c.live[c.leader()]
-	require.NoError(t, lead.proposeStep(context.Background(), &kernel.Command{Op: kernel.OpStage, Path: "r", PrevIndex: 1}))
+	require.NoError(t, lead.proposeStep(context.Background(), &kernel.StageChunk{RestoreID: "r", Number: 1}))
 	staged := lead.state.view().Clock.Now
 	c.eventually("cluster time advances without clients", func() bool { return lead.state.view().Clock.Now > staged })
 	require.Equal(t, kernel.Restoring{ID: "r", Chunks: 1}, lead.state.view().Restoring, "it has just begun")
-	expire, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpExpire})
+	expire, err := kernel.AppendCommand(nil, &kernel.Expire{})
 	require.NoError(t, err)
 	c.eventually("it is aborted", func() bool {
 		lead = c.live[c.leader()]

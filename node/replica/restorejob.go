@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"time"
 
 	"holdfast/kernel"
@@ -35,15 +34,12 @@ func (r *Replica) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 		return
 	}
 	step := job.Next(kernel.RestoreStep{Member: r.cfg.ID, Anywhere: job.Anywhere})
-	command, err := r.encodeAs(Internal(context.Background()), step)
-	if err == nil {
-		err = r.batcher.submit(proposal{command: command, done: func(result ProposeResult, err error) {
-			if err == nil && result.Err == nil {
-				r.warnf("restore: member %s is unreachable; resuming the restore on this member", serverID(job.Member))
-			}
-		}})
-	}
-	if err != nil {
-		r.warnf("restore: %v; will retry", err)
-	}
+	step.Authorize(kernel.InternalRevision)
+	r.batcher.proposeInBackground(step, func(result ProposeResult, err error) {
+		if err != nil {
+			r.warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			r.warnf("restore: member %s is unreachable; resuming the restore on this member", serverID(job.Member))
+		}
+	})
 }

@@ -36,7 +36,7 @@ func TestRestoreJobIsTakenOver(t *testing.T) {
 			c.start(other)
 			<-c.live[other].OwnRestoreJob()
 			c.stop(other)
-			propose(c.live[lead], kernel.Command{Op: kernel.OpMemberRemove, Member: kernel.Member{ID: c.peers[other].ID}})
+			propose(c.live[lead], &kernel.RemoveMember{ID: c.peers[other].ID})
 		}
 		<-c.live[lead].OwnRestoreJob()
 		require.Equal(t, c.peers[lead].ID, owner())

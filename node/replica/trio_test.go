@@ -79,15 +79,13 @@ func (c *trio) setUp() {
 	c.t.Helper()
 	var commands []kernel.Command
 	for _, p := range c.peers {
-		commands = append(commands, kernel.Command{Op: kernel.OpMemberAdd, Member: kernel.Member{
+		commands = append(commands, &kernel.AddMember{Member: kernel.Member{
 			ID: p.ID, Name: p.Addr, PeerURLs: []string{"http://" + p.Addr}, ClientURLs: []string{"http://" + p.Addr},
 		}})
 	}
-	for _, next := range append(commands, kernel.Command{Op: kernel.OpClusterVersion, Value: "3.4.0"}) {
-		command, err := kernel.AppendCommand(nil, &next)
-		require.NoError(c.t, err)
+	for _, command := range append(commands, &kernel.SetClusterVersion{Version: "3.4.0"}) {
 		c.eventually("set up", func() bool {
-			_, err := c.live[0].ProposeSetup(context.Background(), command)
+			_, err := c.live[0].Propose(Internal(context.Background()), command)
 			return err == nil
 		})
 	}
@@ -120,12 +118,16 @@ func (c *trio) leader() int {
 	return found
 }
 
-func set(path, value string) []byte {
-	c, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: path, Value: value})
+func set(path, value string) kernel.Command {
+	return &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
+}
+
+func encoded(c kernel.Command) []byte {
+	b, err := kernel.AppendCommand(nil, c)
 	if err != nil {
 		panic(err)
 	}
-	return c
+	return b
 }
 
 // put writes until the write is acknowledged. After an unknown outcome it writes the same value
@@ -136,7 +138,7 @@ func (c *trio) put(r *Replica, path, value string) ProposeResult {
 }
 
 // propose repeats a command until it is confirmed: a busy machine has elections that no test asked for.
-func (c *trio) propose(r *Replica, command []byte) ProposeResult {
+func (c *trio) propose(r *Replica, command kernel.Command) ProposeResult {
 	c.t.Helper()
 	var result ProposeResult
 	c.eventually("a write", func() bool {

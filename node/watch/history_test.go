@@ -32,11 +32,11 @@ func newStore(t *testing.T, events int) (*store, *Hub) {
 	s := &store{t: t, state: kernel.New()}
 	s.hub = NewHub(s, func() uint64 { return 1 })
 	t.Cleanup(s.hub.Close)
-	s.apply(&kernel.Command{Op: kernel.OpSetting, Path: kernel.SettingHistoryEvents, Value: fmt.Sprint(events)})
+	s.apply(&kernel.SetHistoryEvents{Events: events})
 	return s, s.hub
 }
 
-func (s *store) apply(c *kernel.Command) kernel.StoreIndex {
+func (s *store) apply(c kernel.Command) kernel.StoreIndex {
 	command, err := kernel.AppendCommand(nil, c)
 	require.NoError(s.t, err)
 	k := s.Acquire()
@@ -51,7 +51,7 @@ func (s *store) apply(c *kernel.Command) kernel.StoreIndex {
 // write sets a key n times, and returns the last store index.
 func (s *store) write(path string, n int, value string) (last kernel.StoreIndex) {
 	for range n {
-		last = s.apply(&kernel.Command{Op: kernel.OpSet, Path: path, Value: value})
+		last = s.apply(&kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value})
 	}
 	return last
 }

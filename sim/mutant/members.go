@@ -60,8 +60,8 @@ var members = []Mutant{
 			"from 0x26900000 caught the mutant.",
 		Edits: []patch.Edit{{
 			File: "httpd/member_changes.go",
-			Old:  "	case err != nil:\n		sendChangeError(ctx, err)\n	case answer.Err == nil && c.Op == kernel.OpMemberAdd:\n",
-			New:  "	case err != nil && !errors.Is(err, replica.ErrUnknown):\n		sendChangeError(ctx, err)\n	case answer.Err == nil && c.Op == kernel.OpMemberAdd:\n",
+			Old:  "	case err != nil:\n		sendChangeError(ctx, err)\n	case answer.Err == nil && adds:\n",
+			New:  "	case err != nil && !errors.Is(err, replica.ErrUnknown):\n		sendChangeError(ctx, err)\n	case answer.Err == nil && adds:\n",
 		}},
 	},
 	{
@@ -80,7 +80,7 @@ var members = []Mutant{
 		Known: "synthetic: removed members that return",
 		Edits: []patch.Edit{{
 			File: "kernel/members.go",
-			Old:  "		s.rememberRemoved(c.Member.ID)\n",
+			Old:  "	t.removed = append(slices.Clip(t.removed[max(0, len(t.removed)+1-MaxRemovedMembers):]), id)\n",
 			New:  "",
 		}},
 	},

@@ -89,18 +89,18 @@ var replication = []Mutant{
 			},
 			{
 				File: "httpd/keys.go",
-				Old:  "	answer, err := s.replica.Propose(context.Background(), wire)\n",
+				Old:  "	answer, err := s.replica.Propose(context.Background(), &q.command)\n",
 				New: `	if refused := s.compareHere(&q.command); refused != nil {
 		s.sendError(ctx, x, refused)
 		return
 	}
-	answer, err := s.replica.Propose(context.Background(), wire)
+	answer, err := s.replica.Propose(context.Background(), &q.command)
 `,
 			},
 			{
 				File: "httpd/keys.go",
 				Old:  "func (s *Server) sendEvent(",
-				New: `func (s *Server) compareHere(c *kernel.Command) *kernel.Error {
+				New: `func (s *Server) compareHere(c *kernel.KeyCommand) *kernel.Error {
 	if c.Op != kernel.OpCompareAndSwap && c.Op != kernel.OpCompareAndDelete {
 		return nil
 	}

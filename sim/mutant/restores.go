@@ -14,11 +14,6 @@ var restores = []Mutant{
 				Old:  "	s.eventHistory = newEventHistory(s.settings, s.index+1)\n",
 				New:  "",
 			},
-			{
-				File: "kernel/apply.go",
-				Old:  "		if c.Op != OpSwap {\n			s.eventHistory.add(ev)\n		}\n",
-				New:  "		s.eventHistory.add(ev)\n",
-			},
 		},
 	},
 	{
@@ -28,13 +23,13 @@ var restores = []Mutant{
 		Edits: []patch.Edit{
 			{
 				File: "kernel/swap.go",
-				Old:  "	if s.swapped.id == c.Path {\n		return nil, nil\n	}\n	st := s.staging\n",
-				New:  "	if s.swapped.id == c.Path {\n		s.staging = done\n	}\n	st := s.staging\n	done = st\n",
+				Old:  "		return Result{} // a retry\n	}\n	st, w := s.staging, &r.Swap\n",
+				New:  "		s.staging = done\n	}\n	st, w := s.staging, &r.Swap\n	done = st\n",
 			},
 			{
 				File: "kernel/swap.go",
-				Old:  "// swapStore replaces",
-				New:  "var done *staging\n\n// swapStore replaces",
+				Old:  "// replaceStore replaces",
+				New:  "var done *staging\n\n// replaceStore replaces",
 			},
 		},
 	},

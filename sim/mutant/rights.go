@@ -10,8 +10,8 @@ var rights = []Mutant{
 		Known: "synthetic: permission changes",
 		Edits: []patch.Edit{{
 			File: "kernel/access.go",
-			Old:  "if !s.access.Enabled || c.AccessRevision == s.access.Revision {",
-			New:  "if !s.access.Enabled || c.AccessRevision != 0 {",
+			Old:  "if !a.Enabled || revision == a.Revision {",
+			New:  "if !a.Enabled || revision != 0 {",
 		}},
 	},
 	{

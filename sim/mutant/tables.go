@@ -11,7 +11,7 @@ var tables = []Mutant{
 		Edits: []patch.Edit{{
 			File: "kernel/swap.go",
 			Old:  "	for _, n := range old {\n		s.drop(n)\n	}\n",
-			New:  "	for _, n := range old {\n		if s.staging.tree.get(n.Path) != nil {\n			s.drop(n)\n		}\n	}\n",
+			New:  "	for _, n := range old {\n		if st.tree.get(n.Path) != nil {\n			s.drop(n)\n		}\n	}\n",
 		}},
 	},
 	{

@@ -269,7 +269,7 @@ func TestBackup(t *testing.T) {
 	state := kernel.New()
 	_, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
 	require.NoError(t, err)
-	wire, err := kernel.AppendCommand(nil, &kernel.Command{Op: kernel.OpSet, Path: "/users/a", Value: "1"})
+	wire, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/a", Value: "1"})
 	require.NoError(t, err)
 	_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, [][]byte{wire}))
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package kernel
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,33 +15,43 @@ import (
 func someCommands() []Command {
 	return []Command{
 		set("/a", "v"),
-		withTTL(Command{Op: OpSet, Path: "/d/e", Dir: true}, 60),
-		withTTL(Command{Op: OpSet, Path: "/a", Refresh: true}, 0),
+		withTTL(&KeyCommand{Op: OpSet, Path: "/d/e", Dir: true}, 60),
+		withTTL(&KeyCommand{Op: OpSet, Path: "/a", Refresh: true}, 0),
 		create("/ü/\xff", "\x00"),
-		{Op: OpCreateInOrder, Path: "/", Value: "v"},
-		withTTL(Command{Op: OpUpdate, Path: "/a", Value: "w"}, MaxTTLSeconds),
-		{Op: OpCompareAndSwap, Path: "/a", Value: "x", PrevValue: "w", PrevIndex: 1<<64 - 1},
-		{Op: OpDelete, Path: "/d", Dir: true, Recursive: true},
-		{Op: OpCompareAndDelete, Path: "/a", PrevIndex: 7},
-		{Op: OpExpire},
-		{Op: OpMemberAdd, Member: Member{ID: 1 << 63, UID: 3, PeerURLs: []string{"http://h:2380", ""}}},
-		{Op: OpMemberAttributes, Member: Member{ID: 1 << 63, Name: "n", ClientURLs: []string{"http://h:2379"}}},
-		{Op: OpMemberUpdate, Member: Member{ID: 1 << 63}},
-		{Op: OpMemberRemove, Member: Member{ID: 1 << 63}},
-		{Op: OpClusterVersion, Value: "3.4.0"},
-		{Op: OpSetting, Path: SettingHistoryEvents, Value: "10"},
-		RaiseFeatureLevel(BuildFeatureLevel, Lineage{1, 0xab}),
-		{Op: OpSecretSet, Path: "aws.access_key_id", Value: "\x01sealed"},
-		{Op: OpSecretSet, Path: "s", Value: "\xff"},
-		{Op: OpSecretDelete, Path: "s"},
-		{Op: OpSet, Path: "/a", AccessRevision: 300},
+		&KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"},
+		withTTL(&KeyCommand{Op: OpUpdate, Path: "/a", Value: "w"}, MaxTTLSeconds),
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "x", PrevValue: "w", PrevIndex: 1<<64 - 1},
+		&KeyCommand{Op: OpDelete, Path: "/d", Dir: true, Recursive: true},
+		&KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevIndex: 7},
+		&Expire{},
+		&AddMember{Member: Member{ID: 1 << 63, UID: 3, PeerURLs: []string{"http://h:2380", ""}}},
+		&PublishMember{ID: 1 << 63, Name: "n", ClientURLs: []string{"http://h:2379"}},
+		&UpdateMember{ID: 1 << 63},
+		&RemoveMember{ID: 1 << 63},
+		&SetClusterVersion{Version: "3.4.0"},
+		&SetHistoryEvents{Events: 10},
+		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},
+		&SetSecret{Name: "aws.access_key_id", Sealed: "\x01sealed"},
+		&SetSecret{Name: "s", Sealed: "\xff"},
+		&DeleteSecret{Name: "s"},
+		&KeyCommand{Op: OpSet, Path: "/a", AccessRevision: 300},
+		&SetQuota{Authorization{7}, 1 << 30, true},
+		&SetLabel{Name: "name", Value: "v"},
+		&StageChunk{Authorization{7}, "r", 1, "\x0bN\x00\x04/new\x01v\x02\x02"},
+		&CommitRestore{Authorization{7}, "other", Swap{Table: "t", Overwrite: true, Index: 1, MinIndex: 2, Now: 3, HistoryEvents: 4, Chunks: 5, Sum: [32]byte{6}}},
+		&AbortRestore{"r"},
+		&AdvanceJob{Authorization{7}, "j", 1, RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"}},
 		someAccess().Replace(),
 	}
 }
 
 func TestCommandRoundTrip(t *testing.T) {
+	for op, create := range newCommand {
+		assert.Equal(t, op, create().opcode())
+		assert.True(t, slices.ContainsFunc(someCommands(), func(c Command) bool { return c.opcode() == op }), "someCommands lacks %T", create())
+	}
 	for _, c := range someCommands() {
-		b, err := AppendCommand([]byte("before"), &c)
+		b, err := AppendCommand([]byte("before"), c)
 		require.NoError(t, err)
 		require.Equal(t, "before", string(b[:6]))
 		got, err := DecodeCommand(b[6:])
@@ -55,29 +66,9 @@ func TestCommandRoundTrip(t *testing.T) {
 	}
 }
 
-// unchecked encodes a command without the checks of AppendCommand.
-func unchecked(c Command) []byte {
-	flags := byte(0)
-	if c.HasTTL {
-		flags |= flagTTL
-	}
-	if c.PrevValue != "" {
-		flags |= flagPrevValue
-	}
-	if c.Op.onMember() {
-		flags |= flagMember
-	}
-	b := appendString(appendString([]byte{byte(c.Op), flags}, c.Path), c.Value)
-	if c.HasTTL {
-		b = binary.AppendUvarint(b, c.TTLSeconds)
-	}
-	if c.PrevValue != "" {
-		b = appendString(b, c.PrevValue)
-	}
-	if c.Op.onMember() {
-		b = AppendMember(b, &c.Member)
-	}
-	return b
+// unchecked encodes a command even if it is invalid.
+func unchecked(cmd Command) []byte {
+	return codec{out: binary.BigEndian.AppendUint16(nil, uint16(cmd.opcode()))}.run(cmd).out
 }
 
 // TestLimits: each limit allows its own value and no more, both when a command is encoded and
@@ -93,7 +84,7 @@ func TestLimits(t *testing.T) {
 		}
 		return list
 	}
-	member := func(m Member) Command { m.ID = 1; return Command{Op: OpMemberAdd, Member: m} }
+	member := func(m Member) Command { m.ID = 1; return &AddMember{Member: m} }
 	for _, test := range []struct {
 		name      string
 		good, bad Command
@@ -101,11 +92,9 @@ func TestLimits(t *testing.T) {
 		{"path", set(path(MaxPathBytes), ""), set(path(MaxPathBytes+1), "")},
 		{"depth", set(deep(MaxDepth), ""), set(deep(MaxDepth+1), "")},
 		{"value", set("/a", value(MaxValueBytes)), set("/a", value(MaxValueBytes+1))},
-		{"previous value", Command{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes)}, Command{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes + 1)}},
+		{"previous value", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes)}, &KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes + 1)}},
 		{"time to live", withTTL(set("/a", ""), MaxTTLSeconds), withTTL(set("/a", ""), MaxTTLSeconds+1)},
-		{"setting's name", Command{Op: OpSetting, Path: value(MaxNameBytes)}, Command{Op: OpSetting, Path: value(MaxNameBytes + 1)}},
-		{"setting's value", Command{Op: OpSetting, Value: value(MaxNameBytes)}, Command{Op: OpSetting, Value: value(MaxNameBytes + 1)}},
-		{"cluster version", Command{Op: OpClusterVersion, Value: value(MaxNameBytes)}, Command{Op: OpClusterVersion, Value: value(MaxNameBytes + 1)}},
+		{"cluster version", &SetClusterVersion{Version: value(MaxNameBytes)}, &SetClusterVersion{Version: value(MaxNameBytes + 1)}},
 		{"secret's name", sealed(value(MaxNameBytes), "v"), sealed(value(MaxNameBytes+1), "v")},
 		{"secret", sealed("s", value(MaxSecretBytes)), sealed("s", value(MaxSecretBytes+1))},
 		{"member's name", member(Member{Name: value(MaxNameBytes)}), member(Member{Name: value(MaxNameBytes + 1)})},
@@ -115,7 +104,7 @@ func TestLimits(t *testing.T) {
 		{"a client URL", member(Member{ClientURLs: urls(1, MaxURLBytes)}), member(Member{ClientURLs: urls(1, MaxURLBytes+1)})},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			b, err := AppendCommand(nil, &test.good)
+			b, err := AppendCommand(nil, test.good)
 			require.NoError(t, err)
 			require.LessOrEqual(t, len(b), MaxCommandBytes)
 			assert.Equal(t, unchecked(test.good), b)
@@ -128,7 +117,7 @@ func TestLimits(t *testing.T) {
 			snapshot := snapshotBytes(t, l.s)
 			assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)), "what may be written can be restored")
 
-			b, err = AppendCommand([]byte{1}, &test.bad)
+			b, err = AppendCommand([]byte{1}, test.bad)
 			assert.ErrorIs(t, err, ErrLimit)
 			assert.Equal(t, []byte{1}, b)
 			_, err = DecodeCommand(unchecked(test.bad))
@@ -139,8 +128,8 @@ func TestLimits(t *testing.T) {
 
 func TestTheLongestCommandFits(t *testing.T) {
 	big := strings.Repeat("v", MaxValueBytes)
-	c := withTTL(Command{Op: OpCompareAndSwap, Path: "/" + big[:MaxPathBytes-1], Value: big, PrevValue: big, PrevIndex: 1<<64 - 1}, MaxTTLSeconds)
-	b, err := AppendCommand(nil, &c)
+	c := withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/" + big[:MaxPathBytes-1], Value: big, PrevValue: big, PrevIndex: 1<<64 - 1}, MaxTTLSeconds)
+	b, err := AppendCommand(nil, c)
 	require.NoError(t, err)
 	assert.LessOrEqual(t, len(b), MaxCommandBytes)
 	l := newLeader(t)
@@ -155,7 +144,7 @@ func TestTheLongestCommandFits(t *testing.T) {
 
 func TestEntryLimits(t *testing.T) {
 	session := ClockSession{Term: 1<<64 - 1, ArchiveRestores: 1<<64 - 1}
-	tiny, err := AppendCommand(nil, &Command{Op: OpExpire})
+	tiny, err := AppendCommand(nil, &Expire{})
 	require.NoError(t, err)
 	many := func(n int) [][]byte {
 		list := make([][]byte, n)
@@ -172,7 +161,7 @@ func TestEntryLimits(t *testing.T) {
 	assert.ErrorIs(t, err, ErrMalformed)
 	_, err = New().Apply(1, make([]byte, MaxBatchEntryBytes+1))
 	assert.ErrorIs(t, err, ErrLimit)
-	_, err = New().Apply(1, AppendBatch(nil, session, 0, [][]byte{make([]byte, MaxCommandBytes+1)}))
+	_, err = New().Apply(1, AppendBatch(nil, session, 0, [][]byte{make([]byte, MaxCommandBytes+2)}))
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 
@@ -187,31 +176,32 @@ func TestInvalidEncodings(t *testing.T) {
 		want  error
 	}{
 		{"empty", nil, ErrMalformed},
-		{"version alone", entry(1), ErrMalformed},
+		{"version alone", entry(2), ErrMalformed},
 		{"version 0", entry(0, 0, 1, 0, 0, 0), ErrMalformed},
-		{"newer version", entry(2, 0), ErrNewerVersion},
-		{"newer kind", entry(1, 2), ErrNewerVersion},
-		{"no session", entry(1, 0), ErrMalformed},
-		{"opening of term 0", entry(1, 1, 0, 0, 0), ErrMalformed},
-		{"opening with bytes left over", entry(1, 1, 1, 0, 0, 0), ErrMalformed},
-		{"a number too long", entry(1, 0, 0x81, 0x00, 0, 0, 0), ErrMalformed},
-		{"a number over 64 bits", entry(1, 0, 255, 255, 255, 255, 255, 255, 255, 255, 255, 2, 0, 0, 0), ErrMalformed},
-		{"more commands than bytes", entry(1, 0, 1, 0, 0, 200, 1), ErrMalformed},
-		{"command longer than the entry", entry(1, 0, 1, 0, 0, 1, 9, 8), ErrMalformed},
-		{"empty command", command(), ErrMalformed},
-		{"operation alone", command(8), ErrMalformed},
-		{"operation 0", command(0, 0, 0, 0), ErrMalformed},
-		{"newer operation, of a form unknown", command(9, 0, 1, 2, 3), ErrNewerVersion},
-		{"newer operation on the cluster", command(31, 0, 0, 0), ErrNewerVersion},
-		{"access revision 0", command(1, flagAccess, 2, '/', 'a', 0, 0), ErrMalformed},
-		{"an access revision where none belongs", command(8, flagAccess, 0, 0, 1), ErrMalformed},
-		{"empty path", command(1, 0, 0, 0), ErrMalformed},
-		{"path without its slash", command(1, 0, 1, 'a', 0), ErrMalformed},
-		{"an empty value to compare with", command(5, flagPrevValue, 2, '/', 'a', 0, 0), ErrMalformed},
-		{"an index 0 to compare with", command(5, flagPrevIndex, 2, '/', 'a', 0, 0), ErrMalformed},
-		{"a member where none belongs", command(8, flagMember, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0), ErrMalformed},
-		{"no member where one belongs", command(19, 0, 0, 0), ErrMalformed},
-		{"member 0", command(19, flagMember, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0), ErrMalformed},
+		{"older version", entry(1, 0, 1, 0, 0, 0), ErrMalformed},
+		{"newer version", entry(3, 0), ErrNewerVersion},
+		{"newer kind", entry(2, 2), ErrNewerVersion},
+		{"no session", entry(2, 0), ErrMalformed},
+		{"opening of term 0", entry(2, 1, 0, 0, 0), ErrMalformed},
+		{"opening with bytes left over", entry(2, 1, 1, 0, 0, 0), ErrMalformed},
+		{"a number too long", entry(2, 0, 0x81, 0x00, 0, 0, 0), ErrMalformed},
+		{"a number over 64 bits", entry(2, 0, 255, 255, 255, 255, 255, 255, 255, 255, 255, 2, 0, 0, 0), ErrMalformed},
+		{"more commands than bytes", entry(2, 0, 1, 0, 0, 200, 1), ErrMalformed},
+		{"command longer than the entry", entry(2, 0, 1, 0, 0, 1, 1, 9, 8), ErrMalformed},
+		{"empty payload", command(1), ErrMalformed},
+		{"operation alone", command(1, 1), ErrMalformed},
+		{"family 0", command(0, 1), ErrMalformed},
+		{"operation 0", command(1, 0), ErrMalformed},
+		{"newer family", command(9, 1, 1, 2, 3), ErrNewerVersion},
+		{"newer key operation", command(1, 9, 1, 2, 3), ErrNewerVersion},
+		{"newer cluster operation", command(2, 31), ErrNewerVersion},
+		{"a field where none belongs", command(1, 8, 1), ErrMalformed},
+		{"unknown flags", command(1, 1, 0, 16, 2, '/', 'a', 0, 0, 0, 0), ErrMalformed},
+		{"empty path", command(unchecked(set("", ""))...), ErrMalformed},
+		{"path without its slash", command(unchecked(set("a", ""))...), ErrMalformed},
+		{"no member", command(2, 4, 0), ErrMalformed},
+		{"member 0", command(unchecked(&RemoveMember{})...), ErrMalformed},
+		{"job without an ID", command(unchecked(&AdvanceJob{})...), ErrMalformed},
 		{"time to live over the limit", command(unchecked(withTTL(set("/a", ""), MaxTTLSeconds+1))...), ErrLimit},
 		{"too deep", command(unchecked(set(strings.Repeat("/n", MaxDepth+1), ""))...), ErrLimit},
 	} {
@@ -252,14 +242,14 @@ func TestValidPath(t *testing.T) {
 	}
 	for _, p := range []string{"", "a", "a/b", "//", "/a/", "/a//b", "//a", "/.", "/..", "/a/./b", "/a/..", "/../a"} {
 		assert.False(t, ValidPath(p), "%q", p)
-		_, err := AppendCommand(nil, &Command{Op: OpSet, Path: p})
+		_, err := AppendCommand(nil, &KeyCommand{Op: OpSet, Path: p})
 		assert.ErrorIs(t, err, ErrMalformed, "%q", p)
 	}
 	assert.False(t, ValidPath("/"+strings.Repeat("a", MaxPathBytes)))
 	assert.False(t, ValidPath(strings.Repeat("/a", MaxDepth+1)))
-	_, err := AppendCommand(nil, &Command{Op: OpMemberAdd})
+	_, err := AppendCommand(nil, &AddMember{})
 	assert.ErrorIs(t, err, ErrMalformed)
-	_, err = AppendCommand(nil, &Command{})
+	_, err = AppendCommand(nil, nil)
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 

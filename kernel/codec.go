@@ -1,0 +1,124 @@
+package kernel
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// codec encodes or decodes the fields of a command. One description serves both directions, so a command that can be
+// encoded can also be decoded. An encoding codec never modifies a field. The first error is kept in err.
+type codec struct {
+	reader
+	decoding bool
+	borrow   bool   // decoded strings point into the input
+	out      []byte // the encoding so far
+}
+
+// run takes the codec by value, so that only its copy escapes to the heap.
+func (c codec) run(cmd Command) codec {
+	cmd.fields(&c)
+	return c
+}
+
+// check records err, if it is the first error.
+func (c *codec) check(err error) {
+	if c.err == nil {
+		c.err = err
+	}
+}
+
+// require fails with ErrMalformed unless ok is true.
+func (c *codec) require(ok bool, problem string) {
+	if !ok {
+		c.fail(problem)
+	}
+}
+
+func (c *codec) limit(name string, size, limit int) {
+	if size > limit {
+		c.check(fmt.Errorf("%s of %d bytes is %w of %d", name, size, ErrLimit, limit))
+	}
+}
+
+// number codes an integer as an unsigned varint.
+func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
+	if !c.decoding {
+		c.out = binary.AppendUvarint(c.out, uint64(*v))
+		return
+	}
+	n := c.uvarint()
+	*v = T(n)
+	c.require(uint64(*v) == n, "number out of range")
+}
+
+// flags codes up to eight booleans in one byte, starting with the lowest bit.
+func (c *codec) flags(list ...*bool) {
+	var bits byte
+	if c.decoding {
+		bits = c.byte()
+		c.require(bits>>len(list) == 0, "unknown flags")
+		for i, f := range list {
+			*f = bits&(1<<i) != 0
+		}
+		return
+	}
+	for i, f := range list {
+		if *f {
+			bits |= 1 << i
+		}
+	}
+	c.out = append(c.out, bits)
+}
+
+// text codes a string of at most limit bytes. name is for the error.
+func (c *codec) text(name string, v *string, limit int) {
+	if c.decoding {
+		*v = c.string(len(c.b), !c.borrow)
+	} else {
+		c.out = appendString(c.out, *v)
+	}
+	c.limit(name, len(*v), limit)
+}
+
+// array codes a fixed number of bytes.
+func (c *codec) array(v []byte) {
+	if c.decoding {
+		c.read(v)
+	} else {
+		c.out = append(c.out, v...)
+	}
+}
+
+func (c *codec) memberID(id *uint64) {
+	if c.decoding {
+		*id = c.uint64()
+	} else {
+		c.out = binary.BigEndian.AppendUint64(c.out, *id)
+	}
+}
+
+func (c *codec) urls(list *[]string) {
+	if c.decoding {
+		*list = c.strings(MaxURLs, MaxURLBytes)
+		return
+	}
+	if len(*list) > MaxURLs {
+		c.check(fmt.Errorf("member: URL count of %d is %w of %d", len(*list), ErrLimit, MaxURLs))
+	}
+	for _, u := range *list {
+		c.limit("member: URL", len(u), MaxURLBytes)
+	}
+	c.out = appendStrings(c.out, *list)
+}
+
+func appendString(dst []byte, s string) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
+}
+
+func appendStrings(dst []byte, list []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	for _, s := range list {
+		dst = appendString(dst, s)
+	}
+	return dst
+}

@@ -1,0 +1,86 @@
+package kernel
+
+import "fmt"
+
+// Settings are the replicated settings. A flag can set an initial value when the cluster is
+// created. After that, only the log changes them.
+type Settings struct {
+	// HistoryEvents is the capacity of the event history.
+	HistoryEvents int
+	// QuotaBytes limits the size of the store: see Usage. It is 0 until it is set.
+	QuotaBytes int64
+}
+
+// The names of the settings in flags and errors.
+const (
+	SettingHistoryEvents = "history-events"
+	SettingQuota         = "quota-backend-bytes"
+)
+
+// historyBytes returns the size limit of the event history, or 0 if there is none.
+func (s Settings) historyBytes() int64 {
+	if s.QuotaBytes == 0 {
+		return 0
+	}
+	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
+}
+
+// SetHistoryEvents sets Settings.HistoryEvents. It fails with CodeInvalidField outside MinHistoryEvents to MaxHistoryEvents.
+type SetHistoryEvents struct {
+	Authorization
+	Events int
+}
+
+func (*SetHistoryEvents) opcode() opcode { return opSetHistoryEvents }
+
+func (h *SetHistoryEvents) fields(c *codec) {
+	number(c, &h.AccessRevision)
+	number(c, &h.Events)
+}
+
+func (h *SetHistoryEvents) apply(s *State) Result {
+	if h.Events < MinHistoryEvents || h.Events > MaxHistoryEvents {
+		return reject(CodeInvalidField, fmt.Sprintf("%s: %d to %d", SettingHistoryEvents, MinHistoryEvents, MaxHistoryEvents))
+	}
+	s.settings.HistoryEvents = h.Events
+	s.eventHistory.resize(s.settings)
+	return Result{}
+}
+
+// SetQuota sets Settings.QuotaBytes. It fails with CodeInvalidField outside MinQuotaBytes to MaxQuotaBytes.
+type SetQuota struct {
+	Authorization
+	Bytes int64
+	// IfUnset makes the command a no-op if the cluster already has a quota.
+	IfUnset bool
+}
+
+func (*SetQuota) opcode() opcode { return opSetQuota }
+
+func (q *SetQuota) fields(c *codec) {
+	number(c, &q.AccessRevision)
+	c.flags(&q.IfUnset)
+	number(c, &q.Bytes)
+}
+
+func (q *SetQuota) apply(s *State) Result {
+	if q.Bytes < MinQuotaBytes || q.Bytes > MaxQuotaBytes {
+		return reject(CodeInvalidField, fmt.Sprintf("%s: %d to %d", SettingQuota, MinQuotaBytes, int64(MaxQuotaBytes)))
+	}
+	if !q.IfUnset || s.settings.QuotaBytes == 0 {
+		s.settings.QuotaBytes = q.Bytes
+		s.eventHistory.resize(s.settings)
+	}
+	return Result{}
+}
+
+// SetClusterVersion sets the etcd API version that the cluster reports, at most MaxNameBytes.
+type SetClusterVersion struct{ Version string }
+
+func (*SetClusterVersion) opcode() opcode    { return opSetClusterVersion }
+func (v *SetClusterVersion) fields(c *codec) { c.text("version", &v.Version, MaxNameBytes) }
+
+func (v *SetClusterVersion) apply(s *State) Result {
+	s.version = v.Version
+	return s.emitInternal()
+}
