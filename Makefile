@@ -13,7 +13,7 @@ PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 WAITING   = ./node/replica ./node/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
-RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/load ./cmd/holdfast ./cmd/holdfast/internal/...
+RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/bench ./cmd/holdfast ./cmd/holdfast/internal/...
 # What the simulator's guest is made of: it must build for WebAssembly too.
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/...
 
@@ -88,7 +88,7 @@ guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to i
 	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
 bench: build ## benchmark against etcd (about 15 minutes)
-	bin/holdfast-bench floors
+	bin/holdfast-bench run
 
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	CGO_ENABLED=0 $(GO) build -trimpath -tags faults -o bin/holdfast-faults ./cmd/holdfast
@@ -107,10 +107,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	bin/holdfast-jepsen all
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
-	bin/holdfast-bench floors
-	bin/holdfast-bench returning
-	bin/holdfast-bench steady
-	bin/holdfast-bench curves
+	bin/holdfast-bench run --only .
 
 clean: ## remove bin/ and .cache/, including the data of make cluster
 	rm -rf bin .cache

@@ -2,11 +2,20 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
+	"os"
+	"regexp"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
+	"holdfast/cmd/internal/experiment"
 	"holdfast/cmd/internal/program"
+	"holdfast/jepsen/bench"
 )
 
 func main() { program.Main(run) }
@@ -15,27 +24,92 @@ func main() { program.Main(run) }
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return program.Run(ctx, &cli.Command{
 		Name:   "holdfast-bench",
-		Usage:  "benchmark a store and compare it with other stores",
+		Usage:  "benchmark a store and compare it with another",
 		Writer: stdout, ErrWriter: stderr,
-		Description: "Without a command, holdfast-bench generates load against stores that are already running.\nThe commands start " +
-			"their own stores.\n\nBy default, each client sends a request as soon as it receives the previous response. " +
-			"With\n--rate, requests follow a fixed schedule, and latency is measured from the scheduled time.\nThe --target " +
-			"and --against stores are measured in short, alternating time slices. Each pair\nof slices yields a ratio, " +
-			"which is greater than 1 if the target was faster. The result is\nthe median ratio. With --pid, the CPU time " +
-			"and memory of the servers are also measured.\n\nKeys are created in a new directory, which is deleted afterward " +
-			"unless you use --keep.\nPress Ctrl-C to stop early and print partial results.\n\nURLs may use https:// and may " +
-			"include credentials: http://NAME:PASSWORD@HOST:PORT.\n\nWorkloads:\n  put          replace the value of a random " +
-			"key\n  get          read a random key\n  quorum-get   read a random key with quorum=true\n  mixed        get and " +
-			"put; see --read-percent\n  cas          compare-and-swap with prevIndex on --hot-keys keys shared by all " +
-			"clients\n  watch        write one key from one client while --watchers clients watch it\n  ttl          put a " +
-			"key with a TTL\n  list         list a directory of 100 keys\n\nRates count operations, except that cas counts " +
-			"successful swaps (wins) and watch counts\ndelivered events.",
+		Description: loadDescription,
 		// The values contain commas.
 		DisableSliceFlagSeparator: true,
 		Flags:                     loadFlags(),
-		Action:                    loadStores,
-		Commands: []*cli.Command{
-			floorsCommand(), steadyCommand(), versusCommand(), returningCommand(), curvesCommand(), bareCommand(), parkCommand(),
-		},
+		Action:                    measure,
+		Commands: []*cli.Command{runCommand(), {
+			Name: "helper", Hidden: true, Usage: "run a helper process for the run command",
+			Action: func(ctx context.Context, cmd *cli.Command) error { return bench.Helper(ctx, cmd.Args().Slice()) },
+		}},
 	}, args)
+}
+
+// commonFlags returns the flags that apply to running stores and to the run command.
+func commonFlags(slices int, slice time.Duration) []cli.Flag {
+	return []cli.Flag{
+		program.Int("slices", slices, 1, 1000, "`COUNT` of time slices per store and load"),
+		program.Duration("slice", slice, 10*time.Millisecond, 10*time.Minute, "`DURATION` of each time slice"),
+		&cli.FloatFlag{
+			Name: "min-ratio", Local: true, HideDefault: true,
+			Usage:     "fail if throughput, per second or per CPU second, is below `RATIO` times that of the --against store",
+			Validator: func(r float64) error { return program.InBounds(r, 0, 1000) },
+		},
+		program.Text("json", "", "write all samples as JSON to `FILE`, or - for standard output"),
+	}
+}
+
+func runCommand() *cli.Command {
+	sizes := bench.FullSizes()
+	return experiment.Experiment{
+		Name:  "run",
+		Usage: "start stores, run benchmarks, and check their thresholds",
+		Description: `Runs the benchmarks that match --only and support the --against store. The thresholds for ratios
+apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
+
+  ` + strings.Join(bench.Names(), "\n  "),
+		Flags: append(commonFlags(9, 2*time.Second),
+			program.Text("against", "etcd", "executable `FILE` to compare with: etcd, etcd35, etcd36, consul, or another holdfast; empty for none"),
+			program.Text("only", "^load/", "run the benchmarks whose names match `REGEXP`"),
+			&cli.BoolFlag{Name: "tls", Usage: "use TLS for the client connections of the load benchmarks"},
+			&cli.BoolFlag{Name: "auth", Usage: "authenticate Holdfast's clients in the load benchmarks with a password"},
+			program.Int("rounds", sizes.Rounds, 1, 1000, "`COUNT` of leader failures and of empty starts per store"),
+			program.Int("keys", sizes.LargeKeys, 1, maxKeys, "`COUNT` of keys in the large-store benchmark"),
+		),
+		Others: []string{"against"},
+		Do: func(ctx context.Context, r *experiment.Run) error {
+			only, err := regexp.Compile(r.String("only"))
+			if err != nil {
+				return program.Usage(r.Command, "--only: %v", err)
+			}
+			self, err := os.Executable()
+			if err != nil {
+				return err
+			}
+			sizes.Rounds, sizes.LargeKeys = r.Int("rounds"), r.Int("keys")
+			config := bench.Config{
+				Program: r.Program, Against: r.Others["against"], Dir: r.Dir, Only: only,
+				MinRatio: r.Float("min-ratio"), TLS: r.Bool("tls"), Auth: r.Bool("auth"),
+				Slices: r.Int("slices"), Slice: r.Duration("slice"), Sizes: sizes, Helper: []string{self, "helper"}, Progress: r.Progress,
+			}
+			if err := config.Validate(); err != nil {
+				return program.Usage(r.Command, "%v", err)
+			}
+			report, err := bench.Run(ctx, config)
+			return errors.Join(err, writeReport(r.Command, report), report.Err())
+		},
+	}.Command()
+}
+
+// writeReport prints the table and writes the file that --json specifies.
+func writeReport(cmd *cli.Command, report *bench.Report) error {
+	out, name := cmd.Root().Writer, cmd.String("json")
+	if name != "-" {
+		if err := report.WriteText(out); err != nil || name == "" {
+			return err
+		}
+	}
+	text, err := json.MarshalIndent(report, "", "  ")
+	if err != nil {
+		return fmt.Errorf("--json: %w", err)
+	}
+	if text = append(text, '\n'); name == "-" {
+		_, err = out.Write(text)
+	} else if err = os.WriteFile(name, text, 0o644); err != nil {
+		err = fmt.Errorf("--json: %w; specify a writable file", err)
+	}
+	return err
 }

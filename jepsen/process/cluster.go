@@ -167,6 +167,10 @@ func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 		leader, err := m.consulLeader(ctx)
 		return port(leader) == port(m.PeerURL), err
 	}
+	if m.program.V3 {
+		metrics, err := m.Metrics(ctx)
+		return metrics["etcd_server_is_leader"] == 1, err
+	}
 	body, status, err := Fetch(ctx, m.ClientURL+"/v2/stats/self")
 	if err != nil {
 		return false, err

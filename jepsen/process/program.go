@@ -22,9 +22,9 @@ type Program struct {
 	Lead []string
 	// Ops reports whether the program has the flag --listen-ops-urls.
 	Ops bool
-	// V3 reports that the program has only etcd's v3 API. Then this package cannot find the leader.
+	// V3 reports that the program has only etcd's v3 API.
 	V3 bool
-	// Consul reports that the program is Consul, whose API package load knows in part.
+	// Consul reports that the program is Consul, whose API package bench supports in part.
 	Consul bool
 	// Other reports that the program is not a store. It only gets its own arguments.
 	Other bool

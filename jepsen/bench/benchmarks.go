@@ -1,0 +1,193 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A benchmark is an entry of the table.
+type benchmark struct {
+	name string
+	// against lists the protocols of the other products that the benchmark can compare with. If it is
+	// empty, the benchmark measures Holdfast alone. Otherwise it can also compare two Holdfast builds.
+	against []Protocol
+	run     func(context.Context, *runner) error
+}
+
+var (
+	v2Only  = []Protocol{EtcdV2}
+	v3Only  = []Protocol{EtcdV3}
+	anyEtcd = []Protocol{EtcdV2, EtcdV3}
+)
+
+// benchmarks is the table of all benchmarks and their thresholds.
+//
+// The thresholds catch regressions. Ratios to etcd are set to about 0.8 of the measurements in
+// docs/performance.md (1/0.8 where less is better). Times of a few milliseconds have more margin.
+var benchmarks = slices.Concat(
+	loadBenchmarks([]loadCase{
+		{members: 1, workload: Put, clients: 1, minRate: 0.85},
+		{members: 1, workload: Put, clients: 8, minRate: 1.0},
+		{members: 1, workload: Put, clients: 64, minRate: 1.7, minPerCPU: 2.0},
+		{members: 1, workload: Put, clients: 256, minRate: 2.0},
+		{members: 3, workload: Put, clients: 64, minRate: 1.8},
+		{members: 3, workload: Put, clients: 256, minRate: 2.15},
+		{members: 3, workload: Put, clients: 1, follower: true, minRate: 0.85},
+		{members: 3, workload: Put, clients: 64, rate: 4000, maxP99: 1.15},
+		{members: 1, workload: Get, clients: 64, minRate: 1.0},
+		{members: 1, workload: QuorumGet, clients: 64, minRate: 2.25},
+		{members: 3, workload: QuorumGet, clients: 1, minRate: 2.0},
+		{members: 3, workload: QuorumGet, clients: 64, minRate: 3.2},
+		{members: 1, workload: TTL, clients: 32, minRate: 1.5},
+		{members: 1, workload: CAS, clients: 16, minRate: 1.5},
+		{members: 1, workload: Watch, minRate: 1.6},
+		{members: 1, workload: WatchStream, minRate: 1.1},
+	}),
+	[]benchmark{
+		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.6})},
+
+		{"recovery/failover", anyEtcd, failover(Threshold{MaxRatio: 0.1})},
+		{"recovery/start", anyEtcd, emptyStart(Threshold{MaxRatio: 0.2})},
+		{"recovery/rejoin", v2Only, rejoin(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
+		{"recovery/catch-up", v2Only, catchUp(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
+
+		{"cluster/replication-lag", v2Only, replicationLag(Threshold{MaxRatio: 2})},
+		{"cluster/idle", anyEtcd, idleCost},
+		{"cluster/stable-leader", nil, stableLeader},
+
+		{"large-store", v3Only, largeStore(largeStoreLimits{loaded: 1.3, restarted: 0.85, restart: 0.9, snapshot: 0.45})},
+
+		// A put copies one page per level of the tree. Starts and snapshots have a fixed cost, which
+		// dominates in small stores.
+		{"scaling/keys", nil, scaleKeys(growth{max: 2}, growth{from: 100_000, max: 1.5, perUnit: true})},
+		// With fewer than 64 clients, batches and wake-ups are not fully shared.
+		{"scaling/clients", nil, scaleClients(growth{from: 64, max: 1.5})},
+		// For small values, the cost of the request outweighs the cost of the bytes.
+		{"scaling/values", nil, scaleValues(growth{from: 64 << 10, max: 1.5, perUnit: true})},
+		{"scaling/idle-watches", nil, scaleIdleWatches(growth{max: 1.3}, growth{from: 10_000, max: 1.3, perUnit: true})},
+		// With few watchers, the cost of the write outweighs the cost of the events.
+		{"scaling/watchers", nil, scaleWatchers(growth{from: 100, max: 1.5})},
+	},
+)
+
+// Sizes holds the sizes and durations of the benchmarks other than load/.
+type Sizes struct {
+	Rounds       int             // leader failures and empty starts per store
+	Rejoins      int             // repetitions of each downtime, and of the catch-up
+	Downtimes    []time.Duration // how long a follower stays down
+	MissedKeys   int             // written while a follower is down
+	SingleWrites int             // for the replication lag
+	StableFor    time.Duration   // how long the leader must survive a full load
+	LargeKeys    int             // keys in the large store
+	Restarts     int             // restarts of the large store
+	Settle       time.Duration   // how long a store is idle while, or before, its usage is measured
+
+	// The points of the scaling benchmarks, in increasing order. ClusterWatches are spread over four
+	// members, because a member accepts only 16,384 connections.
+	Keys, Clients, ValueBytes, MemberWatches, ClusterWatches, Watchers []int
+}
+
+// FullSizes returns the sizes for which the thresholds are set.
+func FullSizes() Sizes {
+	return Sizes{
+		Rounds: 20, Rejoins: 3, Downtimes: []time.Duration{30 * time.Second, 75 * time.Second, 130 * time.Second},
+		MissedKeys: 100_000, SingleWrites: 100, StableFor: 5 * time.Minute, LargeKeys: 1_000_000, Restarts: 5, Settle: 20 * time.Second,
+
+		Keys:           []int{10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000},
+		Clients:        []int{1, 8, 64, 256, 1000, 2000},
+		ValueBytes:     []int{16, 256, 4 << 10, 64 << 10, 1 << 20},
+		MemberWatches:  []int{1, 100, 1000, 10_000, 16_000},
+		ClusterWatches: []int{4, 1000, 10_000, 50_000},
+		Watchers:       []int{1, 10, 100, 1000},
+	}
+}
+
+// A loadCase compares two stores under one load.
+type loadCase struct {
+	members       int
+	follower      bool // the clients connect to a follower instead of the leader
+	workload      Workload
+	clients, rate int
+	// The limits of the ratios to etcd's throughput, throughput per CPU second and p99 latency.
+	minRate, minPerCPU, maxP99 float64
+}
+
+func loadBenchmarks(cases []loadCase) (list []benchmark) {
+	for _, c := range cases {
+		l := c.apply(DefaultLoad())
+		b := benchmark{name: "load/" + strings.Replace(l.name(), "/", "/"+plural(c.members, "member")+"/", 1), against: v2Only, run: c.run}
+		if c.follower {
+			b.name += "/follower"
+		}
+		if c.rate == 0 && slices.Contains([]Workload{Put, Get, QuorumGet}, c.workload) {
+			b.against = []Protocol{EtcdV2, Consul}
+		}
+		list = append(list, b)
+	}
+	return list
+}
+
+func (c loadCase) apply(l Load) Load {
+	l.Workload, l.Clients, l.Rate = c.workload, c.clients, c.rate
+	return l
+}
+
+func (c loadCase) run(ctx context.Context, r *runner) error {
+	rows := loadRows(c.workload)
+	switch {
+	case r.MinRatio > 0:
+		if rows.perCPU.MinRatio = r.MinRatio; c.rate == 0 {
+			rows.rate.MinRatio = r.MinRatio
+		}
+	case !r.againstEtcd():
+	case r.TLS: // encryption costs both stores the same, which moves the ratios toward 1
+		rows.rate.MinRatio, rows.perCPU.MinRatio = min(c.minRate, 1), 1
+	default:
+		rows.rate.MinRatio, rows.perCPU.MinRatio, rows.p99.MaxRatio = c.minRate, c.minPerCPU, c.maxP99
+	}
+	r.addRows(rows.rate, rows.perCPU, rows.p99)
+	stores, err := r.startAll(ctx, c.members)
+	if err != nil {
+		return err
+	}
+	var generators []*generator
+	for _, s := range stores {
+		t, err := r.clientTarget(ctx, s, c.follower)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.Title, err)
+		}
+		generators = append(generators, newGenerator(t))
+	}
+	results, err := measure(ctx, c.apply(r.load()), generators...)
+	rows.record(results)
+	return err
+}
+
+// bareHTTP compares reads with a server that returns a constant response, which is the upper limit
+// for the HTTP library.
+func bareHTTP(perCPU Threshold) func(context.Context, *runner) error {
+	return func(ctx context.Context, r *runner) error {
+		l, rows := r.load(), loadRows(Get)
+		l.Workload, rows.perCPU.Threshold = Get, perCPU
+		r.addRows(rows.rate, rows.perCPU)
+		rows.rate.Against, rows.perCPU.Against = "bare HTTP", "bare HTTP"
+		s, err := r.start(ctx, ours, 1)
+		if err != nil {
+			return err
+		}
+		g := newGenerator(s.target(s.Members...))
+		if err := g.fill(ctx, l); err != nil {
+			return err
+		}
+		bare, err := r.startBareServer(ctx, s.Members[0].ClientURL+dialects[EtcdV2].root+string(g.client(0, l).key(0)))
+		if err != nil {
+			return err
+		}
+		results, err := measure(ctx, l, g, newGenerator(bare))
+		rows.record(results)
+		return err
+	}
+}

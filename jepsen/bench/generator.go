@@ -1,0 +1,379 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+	"golang.org/x/sync/errgroup"
+
+	"holdfast/jepsen/process"
+)
+
+const (
+	// keysPerDir is the number of keys in each directory.
+	keysPerDir = 100
+	// fillClients is the number of clients that write the initial keys.
+	fillClients = 256
+	// errorBackoff keeps a client from flooding a store that rejects its requests.
+	errorBackoff = 10 * time.Millisecond
+	// maxIdle is how long connections are reused after a slice. Some servers close idle
+	// connections, which must not count as a failure.
+	maxIdle = time.Minute
+	// maxLatencyMicros is the limit of the histograms. Longer latencies are recorded as this value.
+	maxLatencyMicros = 100_000_000
+)
+
+// A generator owns a directory of keys in one store, which successive loads reuse.
+type generator struct {
+	Target
+	dir    string
+	filled int  // the number of keys that exist
+	dirty  bool // the directory may exist
+}
+
+func newGenerator(t Target) *generator { return &generator{Target: t, dir: randomDir()} }
+
+// fill creates the keys of l that do not exist yet.
+func (g *generator) fill(ctx context.Context, l Load) error {
+	var next atomic.Int64
+	next.Store(int64(g.filled))
+	group, ctx := errgroup.WithContext(ctx)
+	for i := range min(fillClients, l.Keys-g.filled) {
+		c := g.client(i, l)
+		group.Go(func() error {
+			defer c.close()
+			for ctx.Err() == nil {
+				key := int(next.Add(1)) - 1
+				if key >= l.Keys {
+					break
+				}
+				c.setDeadline(time.Now().Add(l.Timeout))
+				if err := c.put(c.key(key), c.nextValue(), 0); err != nil {
+					return fmt.Errorf("create keys: %w", err)
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	g.filled = max(g.filled, l.Keys)
+	return nil
+}
+
+// removeKeys removes the directory. It also runs after an interruption, so it takes no context.
+func (g *generator) removeKeys() error {
+	if !g.dirty {
+		return nil
+	}
+	if err := g.call(context.Background(), 0, recoveryTimeout, func(s session) error { return s.removeAll([]byte(g.dir)) }); err != nil {
+		return fmt.Errorf("%s: remove /%s: %w", g.Name, g.dir, err)
+	}
+	return nil
+}
+
+// usage returns the total resource usage of the store's processes.
+func (t Target) usage() (sum process.Usage, err error) {
+	for _, pid := range t.PIDs {
+		u, err := process.UsageOf(pid)
+		if err != nil {
+			return sum, err
+		}
+		sum.CPU += u.CPU
+		sum.Resident += u.Resident
+	}
+	return sum, nil
+}
+
+// A client generates the requests of a load on one session.
+type client struct {
+	session
+	dir     string
+	load    Load
+	random  *rand.Rand
+	name    []byte // reused for keys
+	value   []byte
+	puts    uint64
+	indexes map[int]uint64 // the last known index of each hot key
+}
+
+func (g *generator) client(n int, l Load) *client {
+	c := &client{
+		session: g.session(n, l.Timeout), dir: g.dir, load: l,
+		random: rand.New(rand.NewPCG(uint64(n), 0)), value: make([]byte, l.ValueBytes), indexes: map[int]uint64{},
+	}
+	const alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+	for i := range c.value {
+		c.value[i] = alphabet[c.random.IntN(len(alphabet))]
+	}
+	return c
+}
+
+// path returns dir, infix and the zero-padded n. The result is valid until the next call.
+func (c *client) path(infix string, n, width int) []byte {
+	c.name = appendPadded(append(append(c.name[:0], c.dir...), infix...), n, width)
+	return c.name
+}
+
+func (c *client) key(n int) []byte {
+	c.name = appendPadded(append(c.path("/d", n/keysPerDir, 6), "/k"...), n, 8)
+	return c.name
+}
+
+func (c *client) watchedKey() []byte { return c.path("/watched", 0, 0) }
+
+func appendPadded(dst []byte, n, width int) []byte {
+	dst = append(dst, "00000000"[:width]...)
+	for i := len(dst) - 1; i >= len(dst)-width; i, n = i-1, n/10 {
+		dst[i] += byte(n % 10)
+	}
+	return dst
+}
+
+// nextValue returns a value that differs from the previous one.
+func (c *client) nextValue() []byte {
+	c.puts++
+	for i := range min(8, len(c.value)) {
+		c.value[i] = "0123456789abcdef"[c.puts>>(4*i)&15]
+	}
+	return c.value
+}
+
+// request sends one request. A compare-and-swap that loses to another client does not count.
+func (c *client) request() (counts bool, err error) {
+	switch w, n := c.load.Workload, c.random.IntN(c.load.Keys); {
+	case w == CAS:
+		return c.swapHotKey(c.random.IntN(c.load.HotKeys))
+	case w == TTL:
+		return true, c.put(c.path("/ttl/k", n, 8), c.nextValue(), c.load.TTLSeconds)
+	case w == List:
+		return true, c.list(c.path("/d", n/keysPerDir, 6))
+	case w == Put, w == Mixed && c.random.IntN(100) >= c.load.ReadPercent:
+		return true, c.put(c.key(n), c.nextValue(), 0)
+	default:
+		return true, c.get(c.key(n), w == QuorumGet)
+	}
+}
+
+func (c *client) swapHotKey(n int) (swapped bool, err error) {
+	index := c.indexes[n]
+	if index == 0 {
+		if index, err = c.index(c.key(n)); err != nil {
+			return false, err
+		}
+	}
+	c.indexes[n], swapped, err = c.swap(c.key(n), c.nextValue(), index)
+	return swapped, err
+}
+
+// A tally counts the results of requests.
+type tally struct {
+	count     int64 // in the workload's unit
+	requests  int64 // successful ones; for the watch workloads, the writes
+	failures  int64
+	lastError error
+}
+
+func (t *tally) add(u tally) {
+	t.count += u.count
+	t.requests += u.requests
+	t.failures += u.failures
+	if u.lastError != nil {
+		t.lastError = u.lastError
+	}
+}
+
+func (t *tally) fail(err error) {
+	t.add(tally{failures: 1, lastError: err})
+	time.Sleep(errorBackoff)
+}
+
+// A slice is the result of one time slice.
+type slice struct {
+	tally
+	elapsed, cpu            time.Duration // cpu is 0 if the processes are unknown
+	resident                int64         // bytes at the end of the slice
+	p50, p99, p999, slowest float64       // latencies in milliseconds
+}
+
+func (s slice) rate() float64 { return float64(s.count) / s.elapsed.Seconds() }
+
+// A pool is the set of clients that apply one load to one store.
+type pool struct {
+	*generator
+	load      Load
+	clients   []*client
+	latencies []*hdrhistogram.Histogram // one per client
+	watchers  *watchers
+	lastUsed  time.Time
+}
+
+// prepare checks that the store is reachable, creates the keys and warms up.
+func (p *pool) prepare(ctx context.Context) error {
+	err := p.call(ctx, 0, p.load.Timeout, func(s session) error { return s.get([]byte(p.dir), false) })
+	if err != nil && !errors.Is(err, errNotFound) {
+		return fmt.Errorf("%w; check that the store is running at this address", err)
+	}
+	p.dirty = true
+	if p.load.Workload.needsKeys() {
+		if err := p.fill(ctx, p.load); err != nil {
+			return err
+		}
+	}
+	if p.load.Warmup == 0 {
+		return nil
+	}
+	_, err = p.run(ctx, p.load.Warmup)
+	return err
+}
+
+func (p *pool) open() {
+	n := p.load.Clients
+	if p.load.Workload.Watches() {
+		n = 1
+	}
+	for i := range n {
+		p.clients = append(p.clients, p.client(i, p.load))
+		p.latencies = append(p.latencies, newHistogram())
+	}
+}
+
+func (p *pool) close() {
+	p.stopWatchers()
+	for _, c := range p.clients {
+		c.close()
+	}
+	p.clients, p.latencies = nil, nil
+}
+
+func (p *pool) setDeadline(at time.Time) {
+	for _, c := range p.clients {
+		c.setDeadline(at)
+	}
+}
+
+// run generates load for one slice. Failed requests are counted in the result.
+func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err error) {
+	if time.Since(p.lastUsed) > maxIdle {
+		p.close()
+		p.open()
+	}
+	before, err := p.usage()
+	if err != nil {
+		return s, err
+	}
+	start := time.Now()
+	if p.load.Workload.Watches() {
+		s.tally = p.runWatchers(ctx, length)
+	} else {
+		s.tally = p.runClients(ctx, length)
+	}
+	p.lastUsed, s.elapsed = time.Now(), time.Since(start)
+	after, err := p.usage()
+	if err != nil {
+		return slice{}, err
+	}
+	s.cpu, s.resident = after.CPU-before.CPU, after.Resident
+	all := newHistogram()
+	for _, h := range p.latencies {
+		all.Merge(h)
+		h.Reset()
+	}
+	at := func(percentile float64) float64 { return float64(all.ValueAtPercentile(percentile)) / 1000 }
+	s.p50, s.p99, s.p999, s.slowest = at(50), at(99), at(99.9), at(100)
+	return s, ctx.Err()
+}
+
+// runClients runs the clients for the length of a slice. At a fixed rate, they may take up to the
+// timeout longer to send the requests that are overdue.
+func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally) {
+	var schedule chan time.Time
+	limit := length
+	if p.load.Rate > 0 {
+		schedule, limit = make(chan time.Time, len(p.clients)), length+p.load.Timeout
+	}
+	p.setDeadline(time.Time{})
+	running, cancel := context.WithTimeout(ctx, limit)
+	var watchdog, group sync.WaitGroup
+	defer watchdog.Wait()
+	defer cancel()
+	watchdog.Go(func() {
+		<-running.Done()
+		p.setDeadline(time.Now().Add(p.load.Timeout))
+	})
+	tallies := make([]tally, len(p.clients))
+	for i, c := range p.clients {
+		group.Go(func() { tallies[i] = c.run(running, schedule, p.latencies[i]) })
+	}
+	if schedule != nil {
+		if unsent := pace(running, schedule, p.load.Rate, length); unsent > 0 && ctx.Err() == nil {
+			sum = tally{failures: unsent, lastError: fmt.Errorf("the store cannot sustain %d requests per second", p.load.Rate)}
+		}
+	}
+	group.Wait()
+	for _, t := range tallies {
+		sum.add(t)
+	}
+	return sum
+}
+
+// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back
+// until ctx is done, and at least one.
+func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hdrhistogram.Histogram) (t tally) {
+	for more := true; more; more = schedule != nil || ctx.Err() == nil {
+		start := time.Now()
+		if schedule != nil {
+			if start, more = <-schedule; !more {
+				break
+			}
+		}
+		counts, err := c.request()
+		if err != nil {
+			t.fail(err)
+			continue
+		}
+		record(latency, time.Since(start))
+		t.requests++
+		if counts {
+			t.count++
+		}
+	}
+	return t
+}
+
+// pace sends the scheduled time of each request when it is due, and closes schedule at the end of
+// the slice. It returns the number of requests that were left when ctx was done.
+func pace(ctx context.Context, schedule chan<- time.Time, rate int, length time.Duration) (unsent int64) {
+	defer close(schedule)
+	start, total := time.Now(), int64(float64(rate)*length.Seconds())
+	for i := range total {
+		due := start.Add(time.Duration(float64(i) / float64(rate) * float64(time.Second)))
+		// The runtime's timers can fire a millisecond late, which would count as latency.
+		for wait := time.Until(due); wait > 0 && ctx.Err() == nil; wait = time.Until(due) {
+			preciseSleep(min(wait, pollInterval))
+		}
+		if ctx.Err() != nil {
+			return total - i
+		}
+		select {
+		case schedule <- due:
+		case <-ctx.Done():
+			return total - i
+		}
+	}
+	_ = sleep(ctx, time.Until(start.Add(length))) // the caller checks ctx
+	return 0
+}
+
+func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, maxLatencyMicros, 3) }
+
+func record(h *hdrhistogram.Histogram, d time.Duration) {
+	_ = h.RecordValue(min(max(d.Microseconds(), 0), maxLatencyMicros)) // fails only out of range
+}

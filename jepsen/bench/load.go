@@ -1,0 +1,218 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Workload is the kind of request that clients send.
+type Workload string
+
+// The workloads. Rates count operations, except for CAS and the watch workloads.
+const (
+	Put         Workload = "put"          // replace the value of a random key
+	Get         Workload = "get"          // read a random key without a quorum
+	QuorumGet   Workload = "quorum-get"   // read a random key with a quorum
+	Mixed       Workload = "mixed"        // Get or Put, according to Load.ReadPercent
+	CAS         Workload = "cas"          // compare-and-swap one of Load.HotKeys keys; counts successful swaps
+	Watch       Workload = "watch"        // write one key that Load.Watchers clients poll; counts delivered events
+	WatchStream Workload = "watch-stream" // like Watch, with one stream per watcher
+	TTL         Workload = "ttl"          // put a random key that expires
+	List        Workload = "list"         // list a directory of 100 keys
+)
+
+// Workloads lists all workloads.
+var Workloads = []Workload{Put, Get, QuorumGet, Mixed, CAS, Watch, WatchStream, TTL, List}
+
+// Watches reports whether w has a single writer and many watchers.
+func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
+
+// needsKeys reports whether the keys must exist in advance. Put needs them so that every write
+// replaces a value.
+func (w Workload) needsKeys() bool { return w != TTL && !w.Watches() }
+
+// unit returns what the rate of w counts.
+func (w Workload) unit() string {
+	switch {
+	case w == CAS:
+		return "swaps"
+	case w.Watches():
+		return "events"
+	}
+	return "ops"
+}
+
+// Load describes the requests and the duration of one measurement. Start from [DefaultLoad].
+type Load struct {
+	Workload Workload
+	Clients  int // each has a connection; the watch workloads always have one writer
+	// Rate is the total number of requests per second, or 0 for a closed loop.
+	Rate int
+
+	Slices int // per store
+	Slice  time.Duration
+	Warmup time.Duration // per store, before the first slice
+	// Timeout limits the wait for a response after the end of a slice, and the wait for an event.
+	Timeout time.Duration
+
+	Keys, ValueBytes int
+	HotKeys          int // for CAS; at most Keys
+	Watchers         int // for Watch and WatchStream
+	TTLSeconds       int // for TTL
+	ReadPercent      int // for Mixed
+}
+
+// DefaultLoad returns a load of 64 clients that put 256-byte values for five slices of one second.
+func DefaultLoad() Load {
+	return Load{
+		Workload: Put, Clients: 64, Slices: 5, Slice: time.Second, Warmup: time.Second, Timeout: 5 * time.Second,
+		Keys: 10_000, ValueBytes: 256, HotKeys: 1, Watchers: 1000, TTLSeconds: 2, ReadPercent: 90,
+	}
+}
+
+// Validate returns an error if fields of l contradict each other.
+func (l Load) Validate() error {
+	switch {
+	case l.HotKeys > l.Keys:
+		return fmt.Errorf("the number of hot keys (%d) exceeds the number of keys (%d)", l.HotKeys, l.Keys)
+	case l.Rate > 0 && (l.Workload == CAS || l.Workload.Watches()):
+		return fmt.Errorf("the %s workload does not support a fixed rate", l.Workload)
+	case l.Rate > 0 && float64(l.Rate)*l.Slice.Seconds() < 1:
+		return fmt.Errorf("at %d requests per second, a slice of %v contains no requests", l.Rate, l.Slice)
+	}
+	return nil
+}
+
+// name returns a name such as "put/64-clients".
+func (l Load) name() string {
+	name := fmt.Sprintf("%s/%s", l.Workload, plural(l.Clients, "client"))
+	if l.Workload.Watches() {
+		name = fmt.Sprintf("%s/%s", l.Workload, plural(l.Watchers, "watcher"))
+	}
+	if l.Rate > 0 {
+		name += fmt.Sprintf("/%d-per-second", l.Rate)
+	}
+	return name
+}
+
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1-" + noun
+	}
+	return fmt.Sprintf("%d-%ss", n, noun)
+}
+
+// Measure applies each load to one running store, or alternately to two. It writes to a new
+// directory in each store and removes that directory afterward. If minRatio is not 0, the first
+// store's throughput must be at least that multiple of the second's, both per second and, if their
+// processes are known, per CPU second.
+//
+// Measure stops at the first load with a failed request, or when ctx is done, and returns the
+// results up to that point along with the error. For missed thresholds, see [Report.Err].
+func Measure(ctx context.Context, loads []Load, minRatio float64, targets ...Target) (report *Report, err error) {
+	report = newReport()
+	var generators []*generator
+	for _, t := range targets {
+		generators = append(generators, newGenerator(t))
+	}
+	defer func() {
+		for _, g := range generators {
+			err = errors.Join(err, g.removeKeys())
+		}
+	}()
+	for _, l := range loads {
+		results, err := measure(ctx, l, generators...)
+		rows := loadRows(l.Workload)
+		rows.rate.MinRatio = minRatio
+		if len(targets) > 1 && len(targets[0].PIDs) > 0 && len(targets[1].PIDs) > 0 {
+			rows.perCPU.MinRatio = minRatio
+		}
+		rows.record(results)
+		for _, row := range []*Row{rows.rate, rows.perCPU, rows.p50, rows.p99, rows.p999, rows.slowest, rows.memory} {
+			if row.Benchmark = l.name(); len(targets) > 1 {
+				row.Against = targets[1].Name
+			}
+			if len(row.Samples[ours]) > 0 || row.MinRatio > 0 {
+				report.Rows = append(report.Rows, row)
+			}
+		}
+		if err != nil {
+			return report, fmt.Errorf("%s: %w", l.name(), err)
+		}
+	}
+	return report, nil
+}
+
+// sliceRows holds a row for each quantity that is measured in a slice.
+type sliceRows struct{ rate, perCPU, p50, p99, p999, slowest, memory *Row }
+
+func loadRows(w Workload) sliceRows {
+	return sliceRows{
+		rate:    &Row{Name: "throughput", Unit: w.unit() + "/s"},
+		perCPU:  &Row{Name: "efficiency", Unit: w.unit() + "/CPU s"},
+		p50:     &Row{Name: "p50 latency", Unit: "ms"},
+		p99:     &Row{Name: "p99 latency", Unit: "ms"},
+		p999:    &Row{Name: "p99.9 latency", Unit: "ms"},
+		slowest: &Row{Name: "maximum latency", Unit: "ms"},
+		memory:  &Row{Name: "resident memory", Unit: "MB"},
+	}
+}
+
+// record adds the slices of each store to the rows.
+func (r sliceRows) record(results [][]slice) {
+	for side, slices := range results {
+		for _, s := range slices {
+			r.rate.add(side, s.rate())
+			r.p50.add(side, s.p50)
+			r.p99.add(side, s.p99)
+			r.p999.add(side, s.p999)
+			r.slowest.add(side, s.slowest)
+			if s.cpu > 0 {
+				r.perCPU.add(side, float64(s.count)/s.cpu.Seconds())
+				r.memory.add(side, megabytes(s.resident))
+			}
+		}
+	}
+}
+
+func megabytes(bytes int64) float64 { return float64(bytes) / 1e6 }
+
+// measure applies a load to the stores alternately and returns the slices of each. Failed requests
+// do not end the measurement, but are reported in the error.
+func measure(ctx context.Context, l Load, generators ...*generator) (results [][]slice, err error) {
+	if err := l.Validate(); err != nil {
+		return nil, err
+	}
+	var pools []*pool
+	for _, g := range generators {
+		p := &pool{generator: g, load: l}
+		defer p.close()
+		pools = append(pools, p)
+		if err := p.prepare(ctx); err != nil {
+			return nil, fmt.Errorf("%s: %w", g.Name, err)
+		}
+	}
+	results = make([][]slice, len(pools))
+	totals := make([]tally, len(pools))
+	for i := 0; i < l.Slices*len(pools) && err == nil; i++ {
+		side := i % len(pools)
+		var s slice
+		// An interrupted slice still counts if it has completed any request.
+		if s, err = pools[side].run(ctx, l.Slice); err == nil || s.requests > 0 {
+			results[side] = append(results[side], s)
+			totals[side].add(s.tally)
+		}
+	}
+	for side, t := range totals {
+		if t.failures > 0 {
+			err = errors.Join(err, fmt.Errorf("%s: %d requests failed, for example: %w", pools[side].Name, t.failures, t.lastError))
+		}
+	}
+	return results, err
+}
+
+// randomDir returns a name for a directory of keys that no store uses yet.
+func randomDir() string { return "holdfast-bench-" + rand.Text()[:8] }

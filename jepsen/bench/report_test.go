@@ -1,0 +1,93 @@
+package bench
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestSpread(t *testing.T) {
+	assert.Nil(t, SpreadOf(nil))
+	assert.Equal(t, &Spread{Min: 1, Median: 2.5, Max: 9}, SpreadOf([]float64{9, 1, 2, 3}))
+}
+
+func TestRowThresholds(t *testing.T) {
+	type values = []float64
+	for name, c := range map[string]struct {
+		ours, theirs values
+		threshold    Threshold
+		want         string // empty if the row passes
+	}{
+		"no threshold":           {nil, nil, Threshold{}, ""},
+		"at the minimum":         {values{1, 4, 18}, values{2, 2, 2}, Threshold{MinRatio: 2}, ""},
+		"below the minimum":      {values{1, 3.98, 18}, values{2, 2, 2}, Threshold{MinRatio: 2}, "the ratio is 1.990; want ratio >= 2"},
+		"ratios of pairs":        {values{1, 10, 100}, values{1, 10, 1}, Threshold{MaxRatio: 1}, ""},
+		"above the maximum":      {values{3}, values{2}, Threshold{MaxRatio: 1}, "the ratio is 1.500; want ratio <= 1"},
+		"sample without partner": {values{2, 900}, values{2}, Threshold{MaxRatio: 1}, ""},
+		"small excess":           {values{1.5}, values{1}, Threshold{MaxExcess: 0.5}, ""},
+		"large excess":           {values{1.6}, values{1}, Threshold{MaxExcess: 0.5}, "the excess is 0.600 s"},
+		"within the limit":       {values{0, 0.5}, nil, Threshold{Max: 0.5}, ""},
+		"one sample over":        {values{0, 0, 0.6}, nil, Threshold{Max: 0.5}, "the maximum is 0.600 s"},
+		"no samples":             {nil, nil, Threshold{Max: 1}, "not measured"},
+		"no baseline":            {values{1}, nil, Threshold{MaxExcess: 1}, "not measured"},
+		"zero baseline":          {values{1}, values{0}, Threshold{MinRatio: 1}, "not measured"},
+		"zero cost":              {values{0}, values{1}, Threshold{MaxRatio: 1}, "not measured"},
+	} {
+		report := Report{Rows: []*Row{{Unit: "s", Samples: [2]values{c.ours, c.theirs}, Threshold: c.threshold}}}
+		var text strings.Builder
+		require.NoError(t, report.WriteText(&text))
+		assert.Equal(t, c.want != "", strings.Contains(text.String(), "FAILED"), name)
+		if c.want == "" {
+			assert.NoError(t, report.Err(), name)
+		} else {
+			assert.ErrorIs(t, report.Err(), ErrThreshold, name)
+			assert.ErrorContains(t, report.Err(), c.want, name)
+		}
+	}
+}
+
+func TestSeriesDetectsGrowth(t *testing.T) {
+	check := func(g growth, costs ...float64) error {
+		r := &runner{report: newReport()}
+		s := r.cpuSeries("put", "key", g)
+		for i, x := range []int{1, 10, 100} {
+			s.add(x, costs[i])
+		}
+		return r.report.Err()
+	}
+	assert.NoError(t, check(growth{max: 2}, 5, 7, 10))
+	assert.ErrorContains(t, check(growth{max: 2}, 5, 11, 5), "put, 10 keys")
+	assert.NoError(t, check(growth{from: 10, max: 2}, 1, 10, 20), "points before the baseline are ignored")
+	assert.NoError(t, check(growth{max: 1.5, perUnit: true}, 1, 10, 100))
+	assert.ErrorContains(t, check(growth{max: 1.5, perUnit: true}, 1, 10, 200), "put, 100 keys")
+}
+
+func ExampleReport_WriteText() {
+	report := Report{Rows: []*Row{{
+		Benchmark: "load/put", Name: "throughput", Unit: "ops/s", Against: "etcd",
+		Samples: [2][]float64{{900, 1000, 1200}, {500, 500, 400}}, Threshold: Threshold{MinRatio: 1.7},
+	}}}
+	_ = report.WriteText(os.Stdout)
+	// Output:
+	// benchmark  quantity    unit       median (range)  against  baseline                ratio  threshold
+	// load/put   throughput  ops/s  1000 (900 to 1200)  etcd          500  2.00 (1.80 to 3.00)  ratio >= 1.7  ok
+}
+
+func ExampleTable() {
+	t := Table{Heads: []string{"store", "per second", "response"}}
+	t.Add("new", 1200, "a|b")
+	t.Add("previous build", 90, Code("a`b\nc"))
+	_ = t.WriteText(os.Stdout)
+	_ = t.WriteMarkdown(os.Stdout)
+	// Output:
+	// store           per second  response
+	// new                   1200  a|b
+	// previous build          90  `a'b c`
+	// | store | per second | response |
+	// | --- | ---: | --- |
+	// | new | 1200 | a\|b |
+	// | previous build | 90 | `a'b c` |
+}

@@ -1,0 +1,322 @@
+package bench
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/jepsen/process"
+)
+
+// Config configures [Run].
+type Config struct {
+	// Program is the Holdfast build to measure. Against is the store to compare it with. If Against
+	// has no Path, only the benchmarks that need no second store run.
+	Program, Against process.Program
+	// Dir is an existing directory for data and logs.
+	Dir string
+	// Only selects benchmarks by name. Those that do not support Against are left out.
+	Only *regexp.Regexp
+	// MinRatio, if not 0, replaces the thresholds of the load benchmarks that compare two stores:
+	// throughput, per second and per CPU second, must be at least this multiple of the other store's.
+	// It is meant for comparing two builds, since the table's ratios apply only to etcd.
+	MinRatio float64
+	// TLS encrypts the client connections of the load benchmarks that compare two stores. Auth makes
+	// their clients authenticate to Program with a password.
+	TLS, Auth bool
+	// Slices is the number of time slices per store and load, and Slice is their length.
+	Slices int
+	Slice  time.Duration
+	Sizes  Sizes
+	// Helper is a command line that calls [Helper] with the arguments that are appended to it.
+	Helper []string
+	// Progress receives a line for each benchmark.
+	Progress io.Writer
+}
+
+func protocolOf(p process.Program) Protocol {
+	switch {
+	case p.V3:
+		return EtcdV3
+	case p.Consul:
+		return Consul
+	}
+	return EtcdV2
+}
+
+// isHoldfast relies on the fact that no other store has an operations port.
+func isHoldfast(p process.Program) bool { return p.Ops }
+
+func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) && !c.Against.Consul }
+
+func (c Config) selected() []benchmark {
+	return slices.DeleteFunc(slices.Clone(benchmarks), func(b benchmark) bool {
+		supported := b.against == nil || isHoldfast(c.Against) || c.Against.Path != "" && slices.Contains(b.against, protocolOf(c.Against))
+		return !supported || !c.Only.MatchString(b.name)
+	})
+}
+
+// Names returns the names of all benchmarks.
+func Names() (names []string) {
+	for _, b := range benchmarks {
+		names = append(names, b.name)
+	}
+	return names
+}
+
+// Validate returns an error if c selects no benchmark or combines unsupported options.
+func (c Config) Validate() error {
+	switch {
+	case len(c.selected()) == 0:
+		return fmt.Errorf("no benchmark matches %q and supports the store to compare with", c.Only)
+	case c.TLS && protocolOf(c.Against) != EtcdV2:
+		return fmt.Errorf("TLS is not supported with %s", c.Against.Title)
+	}
+	return nil
+}
+
+// Run runs the selected benchmarks, each with new processes, and continues after a failure. The
+// error describes the benchmarks that could not be completed. For missed thresholds, see [Report.Err].
+func Run(ctx context.Context, c Config) (*Report, error) {
+	report := newReport()
+	err := c.Validate()
+	if err != nil {
+		return report, err
+	}
+	for _, b := range c.selected() {
+		fmt.Fprintf(c.Progress, "%6.0fs  %s\n", time.Since(report.Started).Seconds(), b.name)
+		r := &runner{Config: c, name: b.name, report: report, programs: []process.Program{c.Program}}
+		if b.against != nil {
+			r.programs = append(r.programs, c.Against)
+		}
+		if failure := errors.Join(b.run(ctx, r), r.stop()); failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", b.name, failure))
+		}
+		if ctx.Err() != nil {
+			return report, errors.Join(err, ctx.Err())
+		}
+	}
+	return report, err
+}
+
+// A runner runs one benchmark and owns its processes.
+type runner struct {
+	Config
+	name     string
+	report   *Report
+	programs []process.Program // indexed by side
+
+	mu        sync.Mutex
+	processes []*process.Member
+}
+
+// addRows adds rows to the report. Benchmarks add their rows first, so that a threshold fails if
+// the measurement does.
+func (r *runner) addRows(rows ...*Row) {
+	for _, row := range rows {
+		if row.Benchmark = r.name; len(r.programs) > 1 {
+			row.Against = r.Against.Title
+		}
+	}
+	r.report.Rows = append(r.report.Rows, rows...)
+}
+
+// row adds a row. The maximum ratio applies only to a comparison with etcd.
+func (r *runner) row(name, unit string, t Threshold) *Row {
+	if !r.againstEtcd() {
+		t.MaxRatio = 0
+	}
+	row := &Row{Name: name, Unit: unit, Threshold: t}
+	r.addRows(row)
+	return row
+}
+
+// load returns the default load with the configured slices.
+func (r *runner) load() Load {
+	l := DefaultLoad()
+	l.Slices, l.Slice, l.Warmup, l.Timeout = r.Slices, r.Slice, min(r.Slice, l.Warmup), time.Minute
+	return l
+}
+
+// newDir creates a directory for one cluster or helper process.
+func (r *runner) newDir(title string) (string, error) {
+	return os.MkdirTemp(r.Dir, strings.NewReplacer("/", "-", " ", "-").Replace(r.name+"-"+title+"-"))
+}
+
+// own registers processes for stop.
+func (r *runner) own(members ...*process.Member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.processes = append(r.processes, members...)
+}
+
+// unexpectedExits returns an error for each process that has exited on its own.
+func (r *runner) unexpectedExits() (err error) {
+	for _, m := range r.processes {
+		err = errors.Join(err, m.Unexpected())
+	}
+	return err
+}
+
+// stop kills all processes and removes their data, which may be large. It keeps the logs.
+func (r *runner) stop() error {
+	err := errors.Join(r.unexpectedExits(), (&process.Cluster{Members: r.processes}).KillAll())
+	for _, m := range r.processes {
+		err = errors.Join(err, os.RemoveAll(m.DataDir))
+	}
+	r.processes = nil
+	return err
+}
+
+// A store is a running cluster of one side.
+type store struct {
+	*process.Cluster
+	process.Program
+	side int
+	dir  string
+}
+
+func (r *runner) start(ctx context.Context, side, members int, flags ...string) (s *store, err error) {
+	s = &store{Program: r.programs[side], side: side}
+	if s.dir, err = r.newDir(s.Title); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, flags...); err != nil {
+		return nil, err
+	}
+	r.own(s.Members...)
+	return s, nil
+}
+
+// startAll starts a cluster for each side.
+func (r *runner) startAll(ctx context.Context, members int) (stores []*store, err error) {
+	for side := range r.programs {
+		s, err := r.start(ctx, side, members)
+		if err != nil {
+			return nil, err
+		}
+		stores = append(stores, s)
+	}
+	return stores, nil
+}
+
+// alternate calls f for each store in each round. The stores take turns going first.
+func alternate(stores []*store, rounds int, f func(s *store, round int) error) error {
+	for round := range rounds {
+		for i := range stores {
+			s := stores[(i+round)%len(stores)]
+			if err := f(s, round); err != nil {
+				return fmt.Errorf("%s: round %d: %w", s.Title, round+1, err)
+			}
+		}
+	}
+	return nil
+}
+
+// target returns a target that connects to the given members and measures the whole cluster.
+func (s *store) target(members ...*process.Member) Target {
+	t := Target{Name: s.Title, Protocol: protocolOf(s.Program), PIDs: s.PIDs()}
+	for _, m := range members {
+		t.Addresses = append(t.Addresses, strings.TrimPrefix(m.ClientURL, "http://"))
+	}
+	return t
+}
+
+// roles waits for a leader, and returns it with the running followers.
+func (s *store) roles(ctx context.Context) (leader *process.Member, followers []*process.Member, err error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	if leader, err = s.Leader(ctx); err != nil {
+		return nil, nil, err
+	}
+	followers = slices.DeleteFunc(slices.Clone(s.Members), func(m *process.Member) bool { return m == leader || !m.Running() })
+	if len(s.Members) > 1 && len(followers) == 0 {
+		return nil, nil, errors.New("no follower is running")
+	}
+	return leader, followers, nil
+}
+
+// rootPassword is the password for Config.Auth.
+const rootPassword = "only-for-this-test"
+
+// clientTarget applies Config.TLS and Config.Auth to a store, and returns a target for its leader
+// or for a follower.
+func (r *runner) clientTarget(ctx context.Context, s *store, follower bool) (t Target, err error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	command := func(args ...string) error { return process.Command(ctx, r.Program.Path, s.dir, rootPassword, args...) }
+	var httpsURLs []string
+	if r.TLS {
+		if err := errors.Join(command("cert", "init"), command("cert", "issue", "server", "127.0.0.1")); err != nil {
+			return t, err
+		}
+		httpsURLs, err = s.ServeTLS(ctx, "--cert-file", filepath.Join(s.dir, "server.crt"), "--key-file", filepath.Join(s.dir, "server.key"))
+		if err != nil {
+			return t, err
+		}
+	}
+	m, followers, err := s.roles(ctx)
+	if err != nil {
+		return t, err
+	}
+	if follower {
+		m = followers[0]
+	}
+	if t = s.target(m); r.TLS {
+		ca, err := os.ReadFile(filepath.Join(s.dir, "ca.crt"))
+		if err != nil {
+			return t, err
+		}
+		t.Addresses[0] = strings.TrimPrefix(httpsURLs[slices.Index(s.Members, m)], "https://")
+		t.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		t.TLS.RootCAs.AppendCertsFromPEM(ca)
+	}
+	if !r.Auth || s.side != ours {
+		return t, nil
+	}
+	t.Authorization = basicAuth("root:" + rootPassword)
+	return t, errors.Join(command("--endpoints", m.ClientURL, "user", "add", "root"), command("--endpoints", m.ClientURL, "auth", "enable"))
+}
+
+func basicAuth(credentials string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
+}
+
+// metric returns the sum of the given metrics of a member. A name that does not match a series
+// exactly matches all series that start with it.
+func metric(ctx context.Context, m *process.Member, names ...string) (sum float64, err error) {
+	metrics, err := m.Metrics(ctx)
+	for i := 0; i < len(names) && err == nil; i++ {
+		value, exact := metrics[names[i]]
+		if !exact {
+			value, err = metrics.Sum(names[i])
+		}
+		sum += value
+	}
+	return sum, err
+}
+
+// clusterMetric returns the sum of metric over all members.
+func (s *store) clusterMetric(ctx context.Context, names ...string) (sum float64, err error) {
+	for _, m := range s.Members {
+		value, err := metric(ctx, m, names...)
+		if err != nil {
+			return 0, err
+		}
+		sum += value
+	}
+	return sum, nil
+}

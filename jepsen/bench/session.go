@@ -1,0 +1,190 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Protocol is the client API of a store.
+type Protocol int
+
+// The protocols.
+const (
+	EtcdV2 Protocol = iota
+	EtcdV3          // gRPC without TLS or authentication; only puts, gets and lists
+	Consul          // only puts and gets
+)
+
+// Target is a running store.
+type Target struct {
+	Name     string
+	Protocol Protocol
+	// Addresses holds the host:port of each member to use. Connections are distributed over them.
+	Addresses []string
+	// TLS configures HTTPS. If it is nil, requests are not encrypted.
+	TLS *tls.Config
+	// Authorization is the value of the Authorization header, if any.
+	Authorization string
+	// PIDs are the store's local processes. Without them, CPU time and memory are not measured.
+	PIDs []int
+}
+
+// errNotFound is returned for a key that does not exist.
+var errNotFound = errors.New("key not found")
+
+// A session sends one request at a time over its own connection, which it opens on demand. It is
+// all that the benchmarks know of a protocol. Keys have no leading slash, and neither keys nor
+// values need escaping. Operations that a protocol lacks return errors.ErrUnsupported.
+type session interface {
+	// put sets a key, which expires after ttl seconds unless ttl is 0.
+	put(key, value []byte, ttl int) error
+	get(key []byte, quorum bool) error
+	list(dir []byte) error
+	removeAll(dir []byte) error
+	// index returns the index of a key's last change.
+	index(key []byte) (uint64, error)
+	// swap sets a key if its last change has the given index. Whether or not the comparison
+	// succeeds, it returns the key's current index, or 0 if that is unknown.
+	swap(key, value []byte, index uint64) (current uint64, swapped bool, err error)
+	// watch calls registered once, and then event for each change after the given index, or for
+	// each future change if the index is 0. It runs until it fails or the session is closed.
+	watch(key []byte, after uint64, stream bool, registered, event func()) error
+	snapshot(w io.Writer) error
+
+	// setDeadline and close may be called during a request. The zero time means no deadline.
+	setDeadline(time.Time)
+	close()
+}
+
+// session returns the n-th session with the target. timeout limits each attempt to connect.
+func (t Target) session(n int, timeout time.Duration) session {
+	s := &socket{address: t.Addresses[n%len(t.Addresses)], tls: t.TLS, timeout: timeout}
+	if t.Protocol == EtcdV3 {
+		return newGRPCSession(s)
+	}
+	return newHTTPSession(s, t)
+}
+
+// call runs f with a new session, which is closed when f returns, ctx is done or the timeout expires.
+func (t Target) call(ctx context.Context, n int, timeout time.Duration, f func(session) error) error {
+	s := t.session(n, timeout)
+	defer s.close()
+	defer context.AfterFunc(ctx, s.close)()
+	s.setDeadline(time.Now().Add(timeout))
+	return f(s)
+}
+
+const (
+	// maxAttempts limits the number of concurrent attempts in firstSuccess.
+	maxAttempts = 1024
+	// attemptTimeout is longer than any of the stores lets a write wait.
+	attemptTimeout = 10 * time.Second
+	// recoveryTimeout limits a start, an election or a wait for the first successful request.
+	recoveryTimeout = 2 * time.Minute
+)
+
+// firstSuccess starts attempts, numbered from 0, at a fixed interval and returns the time of the
+// first success. It does not wait for earlier attempts, because that would measure their timeout: a
+// write that was forwarded to a dead leader can hang for seconds while the next one succeeds.
+func firstSuccess(ctx context.Context, interval time.Duration, attempt func(ctx context.Context, n int) error) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer cancel()
+	type result struct {
+		at  time.Time
+		err error
+	}
+	results := make(chan result, maxAttempts)
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	var last error
+	started, running := 0, 0
+	start := func() {
+		n := started
+		started, running = started+1, running+1
+		group.Go(func() {
+			err := attempt(ctx, n)
+			results <- result{time.Now(), err}
+		})
+	}
+	for start(); ; {
+		select {
+		case r := <-results:
+			if r.err == nil {
+				return r.at, nil
+			}
+			running, last = running-1, r.err
+		case <-ticker.C:
+			if running < maxAttempts {
+				start()
+			}
+		case <-ctx.Done():
+			return time.Time{}, fmt.Errorf("no request succeeded: %w", errors.Join(context.Cause(ctx), last))
+		}
+	}
+}
+
+// sleep waits for d, or returns an error when ctx is done.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// poll calls done until it returns true or an error, for at most recoveryTimeout.
+func poll(ctx context.Context, done func() (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+const pollInterval = 20 * time.Millisecond
+
+// ParseTarget parses a list of client URLs of the form [NAME=]URL[,URL...]. The default scheme is
+// http, and the default name is the first address. The first URL may contain USER:PASSWORD@.
+// loadTLS is called if the scheme is https.
+func ParseTarget(text string, loadTLS func() (*tls.Config, error)) (t Target, err error) {
+	if name, urls, ok := strings.Cut(text, "="); ok && !strings.Contains(name, "://") {
+		t.Name, text = name, urls
+	}
+	scheme := ""
+	for i, address := range strings.Split(text, ",") {
+		if !strings.Contains(address, "://") {
+			address = "http://" + address
+		}
+		u, err := url.Parse(address)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+			return t, fmt.Errorf("address %d is not valid; use the form http://HOST:PORT", i+1)
+		}
+		if scheme = cmp.Or(scheme, u.Scheme); scheme != u.Scheme {
+			return t, errors.New("the addresses have different schemes; use the same scheme for all of them")
+		}
+		if password, _ := u.User.Password(); i == 0 && u.User != nil {
+			t.Authorization = basicAuth(u.User.Username() + ":" + password)
+		}
+		t.Name, t.Addresses = cmp.Or(t.Name, u.Host), append(t.Addresses, u.Host)
+	}
+	if scheme == "https" {
+		t.TLS, err = loadTLS()
+	}
+	return t, err
+}

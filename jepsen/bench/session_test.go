@@ -1,0 +1,80 @@
+//go:build gate
+
+package bench
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A waiting attempt does not delay later ones. All attempts have ended when the first success is
+// returned.
+func TestFirstSuccess(t *testing.T) {
+	var running atomic.Int64
+	_, err := firstSuccess(t.Context(), time.Millisecond, func(ctx context.Context, n int) error {
+		running.Add(1)
+		defer running.Add(-1)
+		switch n {
+		case 0:
+			<-ctx.Done()
+			return ctx.Err()
+		case 1:
+			return errors.New("rejected")
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	assert.Zero(t, running.Load())
+}
+
+// The error has both what ended the search and the last error.
+func TestNoSuccess(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	rejected, gone := errors.New("rejected"), errors.New("the process exited")
+	_, err := firstSuccess(ctx, time.Millisecond, func(_ context.Context, n int) error {
+		if n == 3 {
+			cancel(gone)
+		}
+		return rejected
+	})
+	require.ErrorIs(t, err, gone)
+	require.ErrorIs(t, err, rejected)
+}
+
+// The number of waiting attempts is limited. When one ends another starts.
+func TestAttemptsAreBounded(t *testing.T) {
+	var running, peak atomic.Int64
+	full := make(chan struct{})
+	_, err := firstSuccess(t.Context(), time.Microsecond, func(ctx context.Context, n int) error {
+		now := running.Add(1)
+		defer running.Add(-1)
+		for seen := peak.Load(); now > seen && !peak.CompareAndSwap(seen, now); seen = peak.Load() {
+		}
+		switch n {
+		case 0:
+			<-full
+			return errors.New("rejected")
+		case maxAttempts - 1:
+			for running.Load() < maxAttempts { // the last to start need not be the last to run
+				runtime.Gosched()
+			}
+			// The limit is reached. Without it more attempts would start during this time.
+			<-time.After(20 * time.Millisecond)
+			close(full)
+		case maxAttempts:
+			return nil
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	require.NoError(t, err)
+	assert.Equal(t, int64(maxAttempts), peak.Load())
+}
