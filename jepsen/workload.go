@@ -51,6 +51,8 @@ type Env struct {
 	// Restores makes clients put the store back, every now and then, into the state of the last snapshot
 	// that they have saved.
 	Restores bool
+	// RestoreBoost multiplies the rate of these restores; 0: 1.
+	RestoreBoost int
 	// Backups is a location at which clients back up tables, from which they restore them every now and
 	// then; empty: there are no backups. It is a directory of each member, such as file:///backup.
 	Backups string

@@ -193,7 +193,7 @@ func (s *session) restore() {
 		if s.looks.IntN(archiveOneIn) == 0 {
 			s.perform(Operation{Op: Save, Key: "/"})
 		}
-	case s.looks.IntN(restoreOneIn) == 0:
+	case s.looks.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
 		s.perform(Operation{Op: Restore, Key: "/"})
 	}
 }

@@ -54,7 +54,7 @@ func TestUnplayedDecisions(t *testing.T) {
 
 // A log that cannot be played is refused with the line, or the fault, and the reason.
 func TestBadDecisions(t *testing.T) {
-	d := drawn(1, 3)
+	d := drawn(15, 3)
 	d.Faults, d.Verdict = d.Faults[:1], VerdictOK
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))

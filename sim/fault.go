@@ -186,10 +186,10 @@ const (
 // random weights, and a random pace. So some runs have much of one kind, and others a little of
 // all.
 func Schedule(o Options, p *Plan) []Fault {
+	o.applyTheme()
 	if p.Forms() {
 		return scheduleFormation(&o, p)
 	}
-	o.applyTheme()
 	d := draws(o.Seed)
 	mix := drawMix(d, o.Faults, p)
 	if len(mix) == 0 {
@@ -197,7 +197,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	}
 	out, total := drawDestructions(d, mix, p), int64(0)
 	last := p.QuietAtNanos - lastFault
-	if o.Faults == nil {
+	if o.Faults == nil || p.Theme != "" && d.at(forFaults, closingID, 11)%2 == 0 {
 		out = withClosing(out, drawClosing(d, p), p)
 		last = min(last, out[len(out)-1].At) // the closing fault overlaps with no other
 	}
@@ -206,7 +206,7 @@ func Schedule(o Options, p *Plan) []Fault {
 		total += m.weight
 	}
 	for at, n := int64(firstFault), uint64(1); total > 0; n++ {
-		pace := cmp.Or(int64(o.Pace), drawPace(d, n))
+		pace := cmp.Or(int64(o.Pace), drawPace(d, n, p))
 		at += d.between(forFaults, n, 0, pace/4, pace*7/4)
 		if at >= last {
 			break
@@ -230,10 +230,13 @@ func Schedule(o Options, p *Plan) []Fault {
 
 // drawPace returns the mean time before the n-th fault. After fifty at the pace of the run come twenty at the slowest one.
 // A cluster that never recovers answers little, and only answers can be wrong.
-func drawPace(d draws, n uint64) int64 {
-	const fastest, slowest = 450_000_000, 2_100_000_000
-	if n%70 >= 50 {
+func drawPace(d draws, n uint64, p *Plan) int64 {
+	const fastest, slowestThemed, slowest = 450_000_000, 1_100_000_000, 2_100_000_000
+	switch {
+	case n%70 >= 50:
 		return slowest
+	case p.Theme != "":
+		return d.between(forFaults, 0, 0, fastest, slowestThemed)
 	}
 	return d.between(forFaults, 0, 0, fastest, slowest)
 }

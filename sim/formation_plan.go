@@ -67,7 +67,6 @@ func (p *Plan) drawFormation(d draws, o *Options) {
 	}
 	p.Formation, p.Nodes = f, min(f.Servers+f.Agents+2, MaxNodes)
 	p.Spares, p.Restores, p.Backups, p.WorkTakesTime, p.LongestValues, p.ClientWindow, p.Limits = 0, false, false, false, false, 0, nil
-	p.Workloads = drawWork(d, o.Workloads)
 	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond/2)
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, 20)
 	p.QuietAtNanos, p.EndNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet), int64(o.Duration)
@@ -153,6 +152,9 @@ func scheduleFormation(o *Options, p *Plan) (out []Fault) {
 	pace := cmp.Or(int64(o.Pace), d.between(forFormation, 4, 0, 700e6, 4e9))
 	for at, n := d.between(forFormation, 4, 1, 0, 1e9), uint64(0); at < last && len(faults) > 0; n++ {
 		add(faults[d.at(forFormation, 5, n)%uint64(len(faults))], at)
+		if p.Theme != "" && o.Faults != nil {
+			pace = drawPace(d, n, p)
+		}
 		at += d.between(forFormation, 6, n, pace/4, pace*7/4) + 1
 	}
 	slices.SortStableFunc(out, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })

@@ -90,11 +90,13 @@ func TestConfirmedChangesAreInTheTable(t *testing.T) {
 // Runs without spare machines are what they were. Those with some change members, and destroy disks only
 // when they replace them.
 func TestSpareMachines(t *testing.T) {
-	with, total := 0, 300
+	with, total := 0, 1200
 	for seed := range uint64(total) {
 		o := Options{Seed: seed, Nodes: 3, Duration: 20 * time.Second}
 		p := Derive(o)
-		if p.Spares > 0 {
+		if p.Theme != "" {
+			total--
+		} else if p.Spares > 0 {
 			with++
 		}
 		for _, f := range Schedule(o, &p) {

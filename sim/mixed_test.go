@@ -38,6 +38,7 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 	kept, fresh := 0, 0
 	for seed := range uint64(400) {
 		o := Options{Seed: seed, Nodes: MinNodes + int(seed)%(MaxNodes-MinNodes+1), Duration: []time.Duration{MinDuration, time.Minute}[seed%2]}
+		o.Pace = time.Second // disables themes, as an earlier version does
 		plain := Derive(o)
 		assert.Empty(t, plain.Upgrades)
 		o.Before = endsAtOnce

@@ -58,6 +58,8 @@ type Plan struct {
 	// Restores makes clients restore snapshots that they have saved. It is drawn for one run in six, see costlyOneIn.
 	// Runs with an earlier version have none, because it may not know restores.
 	Restores bool `json:"restores,omitempty"`
+	// RestoreBoost multiplies the rate of restores; 0: 1.
+	RestoreBoost int `json:"restore_boost,omitempty"`
 
 	// Backups makes clients back up tables and restore them. It is drawn and left out like Restores.
 	Backups bool `json:"backups,omitempty"`
@@ -128,6 +130,8 @@ const (
 type Work struct {
 	Name    string `json:"name"`
 	Clients int    `json:"clients"`
+	// Boost multiplies the rate of its clients; 0: 1.
+	Boost int `json:"boost,omitempty"`
 }
 
 // Counters for the draws of the derived options. Only append to them, or old seeds change their
@@ -160,6 +164,7 @@ const (
 	drawDaemonKnobs
 	drawQuota
 	drawTheme
+	drawThemeWorkloads
 	drawClients  = 100 // and above: one per workload
 	drawFaultMix = 200 // and above: two per kind
 )
@@ -212,7 +217,7 @@ func Derive(o Options) Plan {
 	whole := int64(o.Duration)
 	p := Plan{
 		Nodes:           o.Nodes,
-		Theme:           theme,
+		Theme:           theme.name,
 		Mutant:          o.Mutant,
 		LatencyMinNanos: 80_000,
 		LatencyMaxNanos: pick(drawLatency, 300_000, 3_000_000),
@@ -297,7 +302,7 @@ func Derive(o Options) Plan {
 		p.ClientWindow = d.between(forOptions, drawClientWindow, 1, least, least+4<<10)
 	}
 	p.Spares = drawSpareMachines(d, &o)
-	p.Workloads = drawWork(d, o.Workloads)
+	p.Workloads = theme.drawWork(d, o.Workloads)
 	p.Priorities = drawPriorities(d, o.Schedule)
 	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
 		// A member that needs seconds for a snapshot never catches up if nothing is left of the log then.
@@ -329,9 +334,11 @@ func Derive(o Options) Plan {
 		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
 		p.drawUsers(d, &o)
 		p.drawQuota(d, &o)
+		theme.boost(&p)
 	}
 	if o.Formation != "" {
 		p.drawFormation(d, &o)
+		p.Workloads = theme.drawWork(d, o.Workloads) // without users
 	}
 	return p
 }

@@ -26,6 +26,7 @@ const (
 	maxBulkBytes       = 64 << 10
 	maxWorkloads       = 16
 	maxClients         = 64 // of one workload
+	maxBoost           = 100
 	maxSkips           = 10_000
 	maxOperations      = 1 << 20 // of one client, as far as skips can name them
 )
@@ -90,6 +91,7 @@ func (p *Plan) bounds() []bound {
 		{"ops_per_second", p.OpsPerSecond, 1, maxOpsPerSecond},
 		{"timeout", p.TimeoutNanos, minPlanTick, maxPlanNanos},
 		{"round", p.RoundNanos, 0, maxPlanNanos},
+		{"restore_boost", int64(p.RestoreBoost), 0, maxBoost},
 		{"bulk", p.BulkBytes, 0, maxBulkBytes},
 		{"client_window", p.ClientWindow, 0, receiveWindow},
 		{"knobs.history_events", int64(k.HistoryEvents), kernel.MinHistoryEvents, kernel.MaxHistoryEvents},

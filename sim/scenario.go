@@ -77,7 +77,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	work := client.Config{
 		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.index), 0), FinalRead: true,
 		PatientUntil: time.Unix(0, epochNanos+w.plan.QuietAtNanos+patience), RecordCluster: w.plan.Forms(),
-		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, Skips: w.plan.Skips,
+		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, RestoreBoost: w.plan.RestoreBoost, Skips: w.plan.Skips,
 		Epoch: time.Unix(0, epochNanos), End: time.Unix(0, epochNanos+w.plan.EndNanos),
 	}
 	if w.plan.Backups {
@@ -85,7 +85,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	}
 	for _, one := range w.plan.Workloads {
 		work.Workloads = append(work.Workloads, client.Workload{
-			Name: one.Name, Clients: one.Clients, PauseNanos: w.plan.pauseNanos(),
+			Name: one.Name, Clients: one.Clients, PauseNanos: w.plan.pauseNanos() / int64(max(one.Boost, 1)),
 		})
 	}
 	s.client.args = append([]string{"client"}, work.Args()...)

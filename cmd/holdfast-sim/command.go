@@ -37,7 +37,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	worker.Hidden = true // used by sweep, mutants and bench
 	replay := sub("replay", "replay a decision log, which may have been edited", replayLog, replayFlags(), moduleFlags(), beforeFlags(), outputFlags())
 	shrunk := sub("shrink", "reduce the decision log of a failed run to a minimal reproduction", shrinkLog, replayFlags(), shrinkFlags(), moduleFlags(), beforeFlags())
-	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", verifyShrinking, shrunkFlags(), moduleFlags())
+	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", verifyShrinking, shrunkFlags(), mutantModuleFlags())
 	replay.ArgsUsage, shrunk.ArgsUsage, prove.ArgsUsage = "FILE", "FILE", "DIRECTORY"
 	report := sub("report", "replay a decision log and write a text summary and an HTML report", reportLog, reportFlags(), replayFlags(), moduleFlags(), beforeFlags())
 	report.ArgsUsage = "FILE"
@@ -63,8 +63,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			diff,
 			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch", checkDeterminism,
 				manyFlags(), scenarioFlags(0, determinismDuration), moduleFlags(), beforeFlags()),
-			sub("mutants", "build the guest with each mutant (an injected bug) and check that the simulator detects it", testMutants,
-				mutantFlags(), scenarioFlags(0, mutantDuration), moduleFlags()),
+			sub("mutants", "build a guest with all mutants (injected bugs) and check that the simulator detects each one", testMutants,
+				mutantFlags(), scenarioFlags(0, mutantDuration), mutantModuleFlags()),
 			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure, moduleFlags(), benchFlags()),
 			worker,
 			sub("guest", "build the guest module", buildGuest, guestFlags()),

@@ -129,8 +129,8 @@ func TestShrinkBadUsage(t *testing.T) {
 func TestShrunkBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
-	for want, args := range map[string][]string{"budget: invalid value 0s": {"--budget", "0s"}, "jobs: invalid value 0": {"--jobs", "0"}, "wall: invalid value 0s": {"--wall", "0s"}, "mutants.wasm": nil} {
-		code, _, stderr := call(t, append([]string{"shrunk", "--module", module}, append(args, filepath.Dir(log))...)...)
+	for want, args := range map[string][]string{"budget: invalid value 0s": {"--budget", "0s"}, "jobs: invalid value 0": {"--jobs", "0"}, "wall: invalid value 0s": {"--wall", "0s"}, "module: open": {"--module", "nowhere.wasm"}} {
+		code, _, stderr := call(t, append([]string{"shrunk"}, append(args, filepath.Dir(log))...)...)
 		assert.Equal(t, program.ExitUsage, code, stderr)
 		assert.Contains(t, stderr, want)
 	}

@@ -52,8 +52,8 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 			Usage: "`KINDS` of faults to inject: " + strings.Join(sim.FaultKinds(), " ") + ", or " + sweep.None,
 		},
 		&cli.StringFlag{
-			Name: "formation", DefaultText: "none; in a range of seeds, any for every eighth seed",
-			Usage: "cluster formation `MODE`: " + strings.Join(sim.FormationModes(), " ") + ", " + sweep.AnyFormation + ", or " + sweep.None,
+			Name: "formation", DefaultText: "chosen by the seed",
+			Usage: "cluster formation `MODE`: " + strings.Join(sim.FormationModes(), " ") + ", or " + sweep.AnyFormation,
 		},
 		&cli.StringFlag{
 			Name: "schedule", DefaultText: "chosen by the seed",
@@ -65,9 +65,12 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 	}
 }
 
-func moduleFlags() []cli.Flag {
+func moduleFlags() []cli.Flag { return moduleFlagsFor(sweep.DefaultModule, "make guest") }
+
+// moduleFlagsFor returns moduleFlags with another default module, and the command that builds it.
+func moduleFlagsFor(module, builder string) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "module", Value: sweep.DefaultModule, Usage: "guest module `FILE`, built by make guest"},
+		&cli.StringFlag{Name: "module", Value: module, Usage: "guest module `FILE`, built by " + builder},
 		&cli.StringFlag{Name: "cache", Usage: "cache `DIRECTORY` for compiled modules (default: the user's cache directory)"},
 		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "real-time limit for each run"},
 	}
@@ -124,7 +127,7 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 		return s, sweep.Usagef("mutant: unknown ID %q; valid IDs: %s", s.Mutant, strings.Join(ids(mutant.All()), " "))
 	}
 	s.Formation = c.String("formation")
-	if known := append(sim.FormationModes(), sweep.AnyFormation, sweep.None); c.IsSet("formation") && !slices.Contains(known, s.Formation) {
+	if known := append(sim.FormationModes(), sweep.AnyFormation); c.IsSet("formation") && !slices.Contains(known, s.Formation) {
 		return s, sweep.Usagef("formation: unknown value %q; valid values: %s", s.Formation, strings.Join(known, " "))
 	}
 	if s.Workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {

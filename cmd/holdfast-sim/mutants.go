@@ -25,9 +25,11 @@ func mutantFlags() []cli.Flag {
 		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "`NUMBER` of the first seed; use a value that has not been used before"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
 		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only, the default is standard output"},
-		&cli.StringFlag{Name: "keep", Usage: "save the module with the mutants and the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
+		&cli.StringFlag{Name: "keep", Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
 	}
 }
+
+func mutantModuleFlags() []cli.Flag { return moduleFlagsFor("bin/mutants.wasm", "the mutants command") }
 
 // maxCampaigns is the maximum of --campaigns.
 const maxCampaigns = 100
@@ -53,6 +55,9 @@ func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, e
 	}
 	if h.Jobs, err = readJobs(c); err != nil {
 		return nil, nil, err
+	}
+	if s.Mutant != "" {
+		return nil, nil, sweep.Usagef("mutant: not supported by this command; use --only")
 	}
 	list := mutant.All()
 	if c.IsSet("only") {

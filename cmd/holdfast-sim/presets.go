@@ -27,7 +27,7 @@ var presets = []preset{
 		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 	}},
 	{"corpus", "600 candidate seeds for the corpus command", map[string]string{
-		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger", "formation": sweep.None,
+		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger",
 	}},
 }
 

@@ -33,6 +33,8 @@ type Config struct {
 	Longest bool `json:"longest,omitempty"`
 	// Restores makes clients restore snapshots that they have saved.
 	Restores bool `json:"restores,omitempty"`
+	// RestoreBoost multiplies the rate of restores; 0: 1.
+	RestoreBoost int `json:"restore_boost,omitempty"`
 	// Backups is where clients back up tables; empty: nowhere.
 	Backups string `json:"backups,omitempty"`
 	// PatientUntil is the time until which reading back repeats failed reads, because members may

@@ -18,7 +18,7 @@ import (
 
 // drawn returns the decisions of a seed.
 func drawn(seed uint64, nodes int) *sim.Decisions {
-	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second}
+	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second, Pace: time.Second} // without a theme, so the cluster is static
 	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Untouched: true}
 	d.Faults = sim.Schedule(o, &d.Plan)
 	for i := range d.Faults {

@@ -153,7 +153,9 @@ func (l *ledger) add(o *outcome) error {
 	if _, known := l.done[o.scenario.id()]; known {
 		return nil
 	}
-	e := entry{CPU: o.cpu, Report: o.report}
+	report := *o.report
+	report.Nodes = o.scenario.Nodes // a formation has its own number of machines
+	e := entry{CPU: o.cpu, Report: &report}
 	if o.scenario.Duration != l.usual {
 		e.Duration = o.scenario.Duration
 	}

@@ -17,20 +17,18 @@ import (
 
 // MutantOptions configures a test of the simulator with mutants.
 type MutantOptions struct {
-	Scenario  Scenario        // for every run; its module is the one without mutants
+	Scenario  Scenario        // for every run; Mutants writes its module
 	Campaign  mutant.Campaign // the first seed and the CPU budget
 	Campaigns int             // per mutant
 	MaxMissed int             // number of mutants that may survive
 	Jobs      int             // number of worker processes
-	Dir       string          // keeps the module and the decision logs; empty: discard them
+	Dir       string          // keeps the decision logs; empty: discard them
 }
 
 // mutantTest is one or more campaigns against several mutants.
 type mutantTest struct {
 	MutantOptions
-	keep   bool
 	play   runner
-	build  func(ctx context.Context, list []mutant.Mutant, out string) error
 	stdout io.Writer
 	bar    *progress
 	runs   atomic.Int64 // number of finished runs
@@ -45,43 +43,32 @@ type mutantResult struct {
 
 // Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were caught and
 // the same seeds pass without a mutant.
-func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer) (_ bool, err error) {
-	if _, err := readModule(o.Scenario.Module); err != nil {
+func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer) (bool, error) {
+	if o.Dir != "" {
+		if err := os.MkdirAll(o.Dir, 0o755); err != nil {
+			return false, Usagef("keep: %w; specify a directory that can be created", err)
+		}
+	}
+	// The module has all mutants, so that the list changes neither the runs nor the cached machine code.
+	if err := mutant.Build(ctx, mutant.All(), o.Scenario.Module); err != nil {
 		return false, err
 	}
 	ws := &workerPool{}
 	defer ws.close()
-	h := &mutantTest{MutantOptions: o, keep: o.Dir != "", play: ws.run, build: mutant.Build, stdout: stdout, bar: newProgress(stderr)}
+	h := &mutantTest{MutantOptions: o, play: ws.run, stdout: stdout, bar: newProgress(stderr)}
 	defer h.bar.clear()
-	if !h.keep {
-		if h.Dir, err = os.MkdirTemp("", "holdfast-mutants"); err != nil {
-			return false, fmt.Errorf("create module directory: %w", err)
-		}
-		defer os.RemoveAll(h.Dir)
-	} else if err := os.MkdirAll(h.Dir, 0o755); err != nil {
-		return false, Usagef("keep: %w; specify a directory that can be created", err)
-	}
 	return h.run(ctx, list, page)
 }
-
-// mutantsModule is the name of the guest with all mutants, in [MutantOptions.Dir].
-const mutantsModule = "mutants.wasm"
 
 // first returns the first seed of a campaign.
 func (h *mutantTest) first(campaign int) uint64 {
 	return h.Campaign.First + uint64(campaign)*mutant.Apart
 }
 
-// run plays seeds against every mutant, and then plays all these seeds with the clean module. It
-// fills the page, and reports whether enough mutants were caught and the clean module had no
-// failure.
+// run plays seeds against every mutant, and then plays all these seeds without a mutant. It
+// fills the page, and reports whether enough mutants were caught and the clean runs had no failure.
 func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
 	s := h.Scenario
-	s.Module, s.CacheDir = filepath.Join(h.Dir, mutantsModule), filepath.Join(h.Dir, "compiled")
-	defer os.RemoveAll(s.CacheDir) // it is large
-	if err := h.build(ctx, list, s.Module); err != nil {
-		return false, err
-	}
 	if err := warm(ctx, h.play, s); err != nil {
 		return false, err
 	}
@@ -101,9 +88,6 @@ func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant
 		})
 	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
 	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
-		return false, err
-	}
-	if err := warm(ctx, h.play, h.Scenario); err != nil {
 		return false, err
 	}
 	var err error
@@ -152,7 +136,7 @@ func (h *mutantTest) testMutant(ctx context.Context, s Scenario, m mutant.Mutant
 	return q
 }
 
-// tell prints the result for a mutant, and keeps the log of the first run that caught it if that
+// printResult prints the result for a mutant, and keeps the log of the first run that caught it if that
 // was requested.
 func (h *mutantTest) printResult(q *mutantResult) error {
 	h.bar.clear()
@@ -164,8 +148,11 @@ func (h *mutantTest) printResult(q *mutantResult) error {
 		}
 		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n", q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
 	}
-	if !h.keep || q.red == nil {
+	if q.red == nil {
 		return nil
+	}
+	if _, err := fmt.Fprintf(h.stdout, "  holdfast-sim run %s\n", strings.Join(q.red.scenario.Args(), " ")); err != nil || h.Dir == "" {
+		return err
 	}
 	name := filepath.Join(h.Dir, q.row.ID+".log")
 	if err := os.WriteFile(name, q.red.log, 0o644); err != nil {
@@ -185,7 +172,7 @@ func outcomeOf(o *outcome) (mutant.Outcome, error) {
 	return mutant.Outcome{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
 }
 
-// clean plays the seeds that were used for mutants with the module without a fault.
+// clean plays the seeds that were used for mutants with all mutants disabled.
 func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, error) {
 	var score mutant.Score
 	var failed error

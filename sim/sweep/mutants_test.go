@@ -19,7 +19,7 @@ import (
 
 var twoMutants = []mutant.Mutant{{ID: "M02", Fault: "two"}, {ID: "M01", Fault: "one"}}
 
-// hunting returns a hunt with fake runs. A run of the module with the name of the mutant fails from
+// hunting returns a hunt with fake runs. A run with a mutant, or with the clean module, fails from
 // the given seed on. Each run takes 5 s.
 func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffer) {
 	t.Helper()
@@ -28,7 +28,6 @@ func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffe
 		MutantOptions: MutantOptions{Scenario: Scenario{Duration: 14 * time.Second, Module: "clean.wasm"},
 			Campaign: mutant.Campaign{First: 0x10, Budget: 20 * time.Second}, Campaigns: 1, Jobs: 1, Dir: t.TempDir()},
 		stdout: &out, bar: newProgress(&bytes.Buffer{}),
-		build: func(_ context.Context, _ []mutant.Mutant, out string) error { return os.WriteFile(out, nil, 0o600) },
 		play: func(_ context.Context, s Scenario) outcome {
 			o := green(s.Seed)
 			from, spoilt := redFrom[cmp.Or(s.Mutant, s.Module)] // by key only
@@ -44,7 +43,6 @@ func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffe
 
 func TestHuntCatchesAll(t *testing.T) {
 	h, out := hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x12})
-	h.keep = true
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
 	require.NoError(t, err)
@@ -56,7 +54,8 @@ func TestHuntCatchesAll(t *testing.T) {
 	assert.Equal(t, 3, page.Rows[1].Scores[0].Seeds)
 	assert.Equal(t, uint64(0x12), page.Rows[1].Scores[0].Seed)
 	assert.Equal(t, mutant.Score{Seeds: 3, CPU: 15 * time.Second}, page.Clean, "every seed that was spent, once")
-	assert.Contains(t, out.String(), "M02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x12 verdict=safety fired=order\n")
+	assert.Contains(t, out.String(), "M02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x12 verdict=safety fired=order\n"+
+		"  holdfast-sim run --seed 0x12 --nodes 3 --duration 14s --mutant M02 --module clean.wasm\n")
 	log, err := os.ReadFile(filepath.Join(h.Dir, "M02.log"))
 	require.NoError(t, err)
 	assert.Equal(t, "a log\n", string(log))
@@ -65,7 +64,7 @@ func TestHuntCatchesAll(t *testing.T) {
 // Each campaign has its own seeds, and the clean module plays those of all campaigns.
 func TestHuntInCampaigns(t *testing.T) {
 	h, out := hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x10 + mutant.Apart + 2})
-	h.Campaigns, h.keep = 3, true
+	h.Campaigns = 3
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
 	require.NoError(t, err)
@@ -94,7 +93,7 @@ func TestHuntAllows(t *testing.T) {
 	play := h.play
 	h.play = func(ctx context.Context, s Scenario) outcome {
 		o := play(ctx, s)
-		if s.Module == "clean.wasm" {
+		if s.Mutant == "" {
 			o.report.Verdict = sim.VerdictTimeout
 		}
 		return o
@@ -124,12 +123,6 @@ func TestHuntFails(t *testing.T) {
 	assert.Equal(t, 2, page.Caught())
 	assert.True(t, page.Clean.Caught)
 	assert.Contains(t, out.String(), "clean module: seed=0x10 verdict=safety fired=order\n")
-
-	stale := errors.New("stale")
-	h, _ = hunting(t, nil)
-	h.build = func(context.Context, []mutant.Mutant, string) error { return stale }
-	_, err = h.run(t.Context(), twoMutants, &page)
-	require.ErrorIs(t, err, stale)
 }
 
 // An undecided run catches nothing. A run without a report ends the hunt.

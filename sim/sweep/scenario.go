@@ -30,7 +30,7 @@ type Scenario struct {
 	Duration time.Duration
 	// Nil: drawn from the seed.
 	Workloads, Faults []string
-	Formation         string        // a mode, AnyFormation or None; empty: none
+	Formation         string        // a mode or AnyFormation; empty: drawn from the seed
 	Mutant            string        // an ID; empty: none
 	Schedule          string        // empty: drawn from the seed
 	OpsPerSecond      int64         // operations a virtual second, 0: drawn
@@ -51,12 +51,9 @@ type Scenario struct {
 }
 
 // with returns the scenario with another seed, and with the number of members that the seed
-// decides, unless it was given. If no flag constrains the run, every eighth seed draws a formation.
+// decides, unless it was given.
 func (s Scenario) with(seed uint64) Scenario {
 	s.Seed = seed
-	if seed%8 == 4 && s.Formation == "" && s.Nodes == 0 && s.Workloads == nil && s.Faults == nil && s.Pace == 0 && s.Before == "" {
-		s.Formation = AnyFormation
-	}
 	s.Nodes = cmp.Or(s.Nodes, clusterSizes[seed%uint64(len(clusterSizes))])
 	return s
 }
@@ -121,12 +118,10 @@ func (s Scenario) withBefore(args ...string) []string {
 func (s Scenario) Options() (o sim.Options, err error) {
 	o = sim.Options{
 		Seed: s.Seed, Nodes: s.Nodes, Duration: s.Duration, Workloads: s.Workloads, Faults: s.Faults, OpsPerSecond: s.OpsPerSecond,
-		Mutant: s.Mutant, Schedule: s.Schedule, Pace: s.Pace, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep,
+		Formation: s.Formation, Mutant: s.Mutant, Schedule: s.Schedule, Pace: s.Pace, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep,
 	}
 	if s.Formation == AnyFormation {
 		o.Formation = formationMode(s.Seed)
-	} else if s.Formation != None {
-		o.Formation = s.Formation
 	}
 	if o.CacheDir == "" {
 		base, err := os.UserCacheDir()

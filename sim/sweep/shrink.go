@@ -120,11 +120,18 @@ func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcom
 		return shrink.Outcome{}, fmt.Errorf("read the log of a failed run: %w", err)
 	}
 	came := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
-	if sh.PassingModule != "" {
-		o, err = sh.try(ctx, sh.PassingModule, d)
+	if sh.PassingModule != "" || d.Plan.Mutant != "" {
+		o, err = sh.control(ctx, d)
 		came.Fails = err == nil && o.verdict() == sim.VerdictOK
 	}
 	return came, err
+}
+
+// control replays a log without the bug: with its mutant disabled, and with the passing module if there is one.
+func (sh *shrinking) control(ctx context.Context, d *sim.Decisions) (outcome, error) {
+	clean := *d
+	clean.Plan.Mutant = ""
+	return sh.try(ctx, cmp.Or(sh.PassingModule, sh.Scenario.Module), &clean)
 }
 
 // try replays a log with a module. It returns an error if the simulator could not finish the run.
@@ -132,7 +139,7 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 	s, play, candidate := sh.Scenario, sh.play, *d
 	candidate.Verdict, candidate.Untouched = "", false // the recorded result does not apply to another run or module
 	if module != s.Module {
-		play, candidate.Plan.Mutant = sh.clean, ""
+		play = sh.clean
 	}
 	var text bytes.Buffer
 	if err := candidate.Write(&text); err != nil {

@@ -30,7 +30,6 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 	if err != nil || len(logs) == 0 {
 		return 0, Usagef("directory: %s contains no mutant logs; create them with mutants --keep", dir)
 	}
-	o.PassingModule, o.Scenario.Module = o.Scenario.Module, filepath.Join(dir, mutantsModule)
 	held := 0
 	for _, o.Log = range logs {
 		var output bytes.Buffer
@@ -75,7 +74,7 @@ func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error 
 	if !sh.alike(&again) || again.report.Hash != small.report.Hash {
 		lacks("the replay has verdict %s in %s with hash %s", again.verdict(), again.fired(), again.report.Hash)
 	}
-	clean, err := sh.try(ctx, sh.PassingModule, d)
+	clean, err := sh.control(ctx, d)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 		return 0, err
 	}
 	if o.Corpus {
-		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 || s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" && s.Formation != None {
+		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 || s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" {
 			return 0, Usagef("corpus: corpus seeds reach their probes only with the options that they choose; omit either --corpus or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation, and --before")
 		}
 		if sw.corpus, err = readCorpus(corpusText); err != nil {
