@@ -14,6 +14,7 @@ type logged struct {
 
 // eventLog is the committed log, merged from the commits of all members.
 type eventLog struct {
+	base    []Node    // see Run
 	events  []logged  // at i: store index i+1; without Event if no member reported it
 	entries []*Commit // the first commit of each log index, ordered by log index; no restored states
 	// restores has the events that restore an earlier state.
@@ -41,7 +42,7 @@ func (l *eventLog) sure(index uint64) bool {
 
 // newEventLog merges the commits. If members disagree that is a finding of c.
 func newEventLog(r *Run, c *collector) *eventLog {
-	l := &eventLog{restores: restoresOf(r.Commits)}
+	l := &eventLog{restores: restoresOf(r.Commits), base: r.base}
 	byLog := make(map[uint64]*Commit, len(r.Commits))
 	total, highest := uint64(0), uint64(0)
 	for i := range r.Commits {
@@ -112,6 +113,7 @@ func (l *eventLog) upTo(logIndex uint64) *Commit {
 // newTree returns an empty model of the store, for all events of the log in order.
 func (l *eventLog) newTree() *tree {
 	t := newTree()
+	t.load(l.base)
 	t.archives = map[uint64]*leaf{}
 	for i := range l.restores {
 		t.archives[l.restores[i].Archive] = t.root.clone()

@@ -60,6 +60,9 @@ type Run struct {
 	SmallLimits bool
 	// Whole reports that the clients finished, so that History has every operation that was begun.
 	Whole bool
+
+	// base is the content of the store before the first event that is not internal; see CheckExternal.
+	base []Node
 }
 
 // Stall is a time, on the clock of the history, in which the monotonic clock of a member stood

@@ -26,7 +26,7 @@ import (
 // linuxCommands returns the commands that break disks or measure the resources of processes.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
-		powercutCommand(), diskFaultsCommand(), hostileCommand(), limitsCommand(), soakCommand(),
+		runCommand(), powercutCommand(), diskFaultsCommand(), hostileCommand(), limitsCommand(), soakCommand(),
 	}
 }
 

@@ -166,6 +166,9 @@ func (r *Report) data() *data {
 			LeaderChanges: rep.Stats.LeaderChanges, Installs: rep.Stats.Installs, Messages: len(rec.Messages) + rec.MessagesLeftOut,
 		},
 	}
+	if r.src.Settings != nil {
+		d.Plan = r.src.Settings
+	}
 	for _, c := range rep.Checks {
 		d.Checks = append(d.Checks, check{c.Checker, string(c.Verdict), c.Operations})
 	}
@@ -208,6 +211,8 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		switch {
 		case p < len(does):
 			c.Does = does[p]
+		case p > len(does)+1 && p < jepsen.Places: // only with real processes
+			c.Does = "nemesis"
 		case p >= jepsen.Places:
 			c.Does = fmt.Sprintf("for p%d", p%jepsen.Places)
 		}

@@ -14,6 +14,8 @@ type Source struct {
 	Commit    string // commit of the simulator
 	Report    *sim.Report
 	Recording *sim.Recording
+	// Settings describes a run of real processes, in place of the simulator's plan and totals; nil for a simulation.
+	Settings []string
 }
 
 // focus is what the report of a failed run is about.

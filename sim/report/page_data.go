@@ -67,6 +67,9 @@ func ends(f *sim.Struck, rec *sim.Recording) int64 {
 
 // struckBy returns the members that a fault strikes; none means all.
 func (d *data) struckBy(f *sim.Struck) []int {
+	if f.Member == "" {
+		return nil
+	}
 	one := []int{d.member(f.Member)}
 	switch f.Kind {
 	case "split", "ring", "bridge", "blackout", "foreign":

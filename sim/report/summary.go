@@ -99,6 +99,9 @@ func (t *summarizer) title() string {
 }
 
 func (t *summarizer) facts() []string {
+	if t.src.Settings != nil {
+		return t.src.Settings
+	}
 	rep := t.src.Report
 	work := make([]string, 0, len(rep.Plan.Workloads))
 	for _, w := range rep.Plan.Workloads {

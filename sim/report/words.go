@@ -212,6 +212,9 @@ func describeFault(f *sim.Struck) string {
 	case "clone":
 		return fmt.Sprintf("%s is isolated while a copy of its disk runs on the machine of %s", m, o)
 	}
+	if m == "" {
+		return f.Detail
+	}
 	return m + ": " + f.Detail // the details of the other kinds are clear enough
 }
 

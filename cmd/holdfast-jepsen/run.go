@@ -1,0 +1,207 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/internal/experiment"
+	"holdfast/cmd/internal/program"
+	"holdfast/jepsen"
+	"holdfast/jepsen/campaign"
+	"holdfast/jepsen/process"
+	"holdfast/sim"
+	"holdfast/sim/mutant"
+	"holdfast/sim/patch"
+	"holdfast/sim/report"
+)
+
+func runCommand() *cli.Command {
+	mixed := campaign.Presets()["mixed"]
+	option := func(name, usage string) cli.Flag { return &cli.BoolFlag{Name: name, Usage: usage, Local: true} }
+	return experiment.Experiment{
+		Name:  "run",
+		Usage: "run the simulator's workloads and checkers against real processes with injected faults",
+		Description: `Starts a cluster, runs the workloads while the nemeses inject faults, and checks the history.
+Also fails if a node exits unexpectedly, the cluster does not recover, or the members' hashes
+differ. Writes history.jsonl and report.html to --dir. Partitions require root privileges,
+nsenter, ip and nft. Other flags override the preset; the defaults shown are those of "mixed".
+
+Workloads: ` + strings.Join(jepsen.KeyWorkloads(), ", ") + `
+Nemeses:   ` + strings.Join(campaign.Nemeses(), ", ") + `
+Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
+		Flags: []cli.Flag{
+			program.Text("preset", "mixed", "`NAME` of the settings to start from"),
+			program.Int("nodes", mixed.Nodes, 1, process.MaxMembers, "`NUMBER` of members"),
+			program.Int("agents", 0, 0, process.MaxMembers, "`NUMBER` of client agents"),
+			program.Names("workload", jepsen.KeyWorkloads(), "comma-separated `NAMES` of workloads"),
+			program.Text("nemesis", "", "comma-separated `NAMES` of nemeses, or none (default: all)"),
+			program.Duration("time", mixed.Time, time.Second, 24*time.Hour, "minimum `DURATION` of the workloads; each nemesis runs at least once"),
+			program.Duration("interval", mixed.Interval, time.Millisecond, time.Hour, "mean `DURATION` of the pause before each fault"),
+			program.Int("overlap", mixed.Overlap, 1, len(campaign.Nemeses()), "maximum `NUMBER` of concurrent faults"),
+			program.Int("rate", mixed.Rate, 1, 100_000, "`NUMBER` of client steps per second"),
+			&cli.Uint64Flag{Name: "seed", Usage: "`SEED` for all random choices (default: random)", Local: true},
+			option("tls", "use mutual TLS for clients and peers"),
+			option("auth", "enable authentication"),
+			option("gossip", "form the cluster with --retry-join instead of --initial-cluster"),
+			option("loopback", "use loopback ports instead of network namespaces"),
+			option("strict-reads", "check local reads as linearizable, which should fail"),
+			program.Text("faults", experiment.Faults, "executable `FILE` built by \"make faults\", for power cuts and disk faults"),
+			program.Text("mutant", "", "build and test a daemon with the simulator's mutant `ID` instead of --bin; requires the source tree"),
+		},
+		Do: runCampaign,
+	}.Command()
+}
+
+// campaignConfig applies the flags to the preset.
+func campaignConfig(r *experiment.Run) (campaign.Config, error) {
+	cfg, ok := campaign.Presets()[r.String("preset")]
+	if !ok {
+		return cfg, program.Usage(r.Command, "unknown preset %q", r.String("preset"))
+	}
+	for name, field := range map[string]*int{"nodes": &cfg.Nodes, "agents": &cfg.Agents, "overlap": &cfg.Overlap, "rate": &cfg.Rate} {
+		if r.IsSet(name) {
+			*field = r.Int(name)
+		}
+	}
+	for name, field := range map[string]*time.Duration{"time": &cfg.Time, "interval": &cfg.Interval} {
+		if r.IsSet(name) {
+			*field = r.Duration(name)
+		}
+	}
+	for name, field := range map[string]*[]string{"workload": &cfg.Workloads, "nemesis": &cfg.Nemeses} {
+		if r.IsSet(name) {
+			*field = strings.Split(r.String(name), ",")
+		}
+	}
+	if r.String("nemesis") == "none" {
+		cfg.Nemeses = nil
+	}
+	if cfg.Seed = rand.Uint64(); r.IsSet("seed") {
+		cfg.Seed = r.Uint64("seed")
+	}
+	cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Loopback, cfg.StrictReads = r.Bool("tls"), r.Bool("auth"), r.Bool("gossip"), r.Bool("loopback"), r.Bool("strict-reads")
+	cfg.Program, cfg.FaultsPath, cfg.Dir, cfg.Progress = r.Program, r.String("faults"), r.Dir, r.Progress
+	if err := cfg.Validate(); err != nil {
+		return cfg, program.Usage(r.Command, "%v", err)
+	}
+	return cfg, nil
+}
+
+func runCampaign(ctx context.Context, r *experiment.Run) error {
+	cfg, err := campaignConfig(r)
+	if err != nil {
+		return err
+	}
+	if id := r.String("mutant"); id != "" {
+		m, ok := mutant.ByID(id)
+		if !ok {
+			return program.Usage(r.Command, "unknown mutant %q; see sim/mutant", id)
+		}
+		fmt.Fprintf(r.Progress, "building mutant %s: %s\n", m.ID, m.Fault)
+		if cfg.FaultsPath, err = buildMutant(ctx, m, r.Dir); err != nil {
+			return fmt.Errorf("build mutant %s: %w", id, err)
+		}
+		cfg.Program = process.Holdfast(cfg.FaultsPath)
+	}
+	fmt.Fprintf(r.Progress, "seed %d\n", cfg.Seed)
+	result, err := campaign.Run(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	source := reportSource(&cfg, result)
+	page := report.Make(source)
+	if err := writeTable(filepath.Join(r.Dir, "report.html"), page.WritePage); err != nil {
+		return err
+	}
+	printResult(r.Out, result, source.Report)
+	if failed := result.Failed(); failed != nil {
+		return errors.Join(fmt.Errorf("checker %s failed; see report.html", failed.Checker), page.WriteText(r.Progress))
+	}
+	return nil
+}
+
+// buildMutant builds the daemon with an injected bug and with support for disk faults, and returns its path.
+func buildMutant(ctx context.Context, m mutant.Mutant, dir string) (string, error) {
+	dir, err := filepath.Abs(filepath.Join(dir, "mutant"))
+	if err := cmp.Or(err, os.Mkdir(dir, 0o755)); err != nil {
+		return "", err
+	}
+	flags, err := patch.Write(ctx, dir, patch.Sources{}, m.Edits)
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, "holdfast")
+	build := flags.Build(ctx, "-trimpath", "-tags", "faults", "-o", path, "holdfast/cmd/holdfast")
+	build.Env = append(build.Env, "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return path, nil
+}
+
+// printResult prints the checkers that ran, and a final line with the verdict.
+func printResult(w io.Writer, result *campaign.Result, rep *sim.Report) {
+	for _, omitted := range result.Omitted {
+		fmt.Fprintln(w, "omitted nemesis", omitted)
+	}
+	for _, c := range result.Checks {
+		fmt.Fprintf(w, "checker %-13s %-8s %d checked\n", c.Checker, c.Verdict, c.Operations)
+	}
+	fmt.Fprintf(w, "seed=%d nodes=%s time=%.0fs faults=%d ok=%d failed=%d unknown=%d verdict=%s\n", rep.Seed, strings.Join(result.Nodes, ","),
+		time.Duration(result.Run.QuietAt).Seconds(), len(result.Faults), rep.OK, rep.Failed, rep.Unknown, strings.TrimSpace(string(rep.Verdict)+" "+rep.Fired))
+}
+
+// reportSource converts a result to the input of the simulator's report.
+func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source {
+	run := &result.Run
+	rep := &sim.Report{Seed: cfg.Seed, Verdict: sim.VerdictOK, Checks: result.Checks}
+	rep.VirtualNanos, rep.Plan.Nodes, rep.Plan.QuietAtNanos, rep.Plan.EndNanos = run.End, cfg.Nodes, run.QuietAt, run.QuietAt
+	for _, name := range cfg.Workloads {
+		rep.Plan.Workloads = append(rep.Plan.Workloads, sim.Work{Name: name, Clients: campaign.ClientsPerWorkload})
+	}
+	outcomes := map[jepsen.Outcome]int{}
+	for i := range run.History {
+		outcomes[run.History[i].Outcome]++
+	}
+	rep.OK, rep.Failed, rep.Unknown = outcomes[jepsen.OK], outcomes[jepsen.Fail], outcomes[jepsen.Unknown]
+	if failed := result.Failed(); failed != nil {
+		verdicts := map[string]sim.Verdict{
+			"exits": sim.VerdictCrash, "recovery": sim.VerdictLiveness, "progress": sim.VerdictLiveness, "availability": sim.VerdictLiveness,
+			"nemesis": "failed", "growth": "failed",
+		}
+		if rep.Fired, rep.Verdict = failed.Checker, cmp.Or(verdicts[failed.Checker], sim.VerdictSafety); failed.Verdict == jepsen.Timeout {
+			rep.Verdict = sim.VerdictTimeout
+		}
+	}
+	recording := &sim.Recording{Members: result.Nodes, History: run.History, Run: run}
+	for _, name := range result.Nodes {
+		recording.Acts = append(recording.Acts, sim.Act{Who: name, What: "start"})
+	}
+	for i, f := range result.Faults {
+		struck := sim.Struck{Detail: f.Detail, Hits: []int64{f.Start}, End: f.End}
+		struck.ID, struck.Kind, struck.At = i+1, "nemesis "+f.Nemesis, f.Start
+		if len(f.Nodes) == 1 {
+			struck.Member = f.Nodes[0]
+		}
+		recording.Faults = append(recording.Faults, struck)
+	}
+	return &report.Source{Report: rep, Recording: recording, Settings: []string{
+		fmt.Sprintf("%s processes, seed %d, tls=%t auth=%t gossip=%t agents=%d", cfg.Program.Title, cfg.Seed, cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Agents),
+		fmt.Sprintf("nemeses=%s overlap=%d interval=%v rate=%d", strings.Join(cfg.Nemeses, ","), cfg.Overlap, cfg.Interval, cfg.Rate),
+		fmt.Sprintf("operations: %d ok, %d failed, %d unknown", rep.OK, rep.Failed, rep.Unknown),
+	}}
+}

@@ -1,0 +1,150 @@
+//go:build linux
+
+package campaign
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	"holdfast/jepsen"
+)
+
+// searchLimits bounds the search for a linearization. A search that times out fails the run.
+var searchLimits = jepsen.Limits{PerKey: time.Minute, Total: 3 * time.Minute, KeyOperations: math.MaxInt}
+
+// checkCluster checks that the cluster has recovered, reads everything back, and stops the nodes gracefully.
+func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
+	recovered := each(r.nodes, func(n *node) error {
+		return retry(ctx, func(ctx context.Context) error {
+			if n.process.Load().Unexpected() != nil {
+				return nil // reported below
+			}
+			return r.probe(ctx, n)
+		})
+	})
+	if exits := r.unexpectedExits(); exits != nil {
+		r.abort("exits", exits)
+		return nil
+	}
+	if r.report("recovery", len(r.nodes), recovered); recovered != nil {
+		return nil
+	}
+	if r.cfg.holdfast() {
+		var finished []jepsen.Finished
+		for _, name := range r.cfg.Workloads {
+			finished = append(finished, jepsen.Finished{Name: name})
+		}
+		if err := jepsen.ReadBack(ctx, finished, env); err != nil {
+			return err
+		}
+		_, err := r.mustDo(ctx, r.nodes[0], jepsen.Operation{Op: jepsen.Save, Key: "/"})
+		r.report("hashes", r.cfg.Nodes, cmp.Or(err, r.compareHashes(ctx)))
+		r.report("exits", len(r.nodes), each(r.nodes, (*node).stop))
+	}
+	return nil
+}
+
+// probe checks that a node serves a write, a quorum read, and a watch of a future change.
+func (r *runner) probe(ctx context.Context, n *node) error {
+	key := "/probe/" + n.name
+	written := r.do(ctx, n, r.write(key))
+	if err := failure(&written); err != nil {
+		return err
+	}
+	watched := make(chan jepsen.Operation)
+	go func() {
+		watched <- r.do(ctx, n, jepsen.Operation{Op: jepsen.Watch, Key: key, WaitIndex: written.ModifiedIndex + 1})
+	}()
+	read, rewritten := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key}), r.do(ctx, n, r.write(key))
+	if watch := <-watched; len(watch.Events) == 0 {
+		return fmt.Errorf("a watch via %s received no event: %s", n.name, cmp.Or(rewritten.Error, watch.Error))
+	}
+	return failure(&read)
+}
+
+// compareHashes compares the members' history hashes at one log index, and their state hashes at one store index.
+func (r *runner) compareHashes(ctx context.Context) error {
+	type hashes struct {
+		Index   uint64 `json:"index"`
+		History string `json:"history_hash"`
+		State   string `json:"state_hash"`
+	}
+	all := make([]hashes, r.cfg.Nodes)
+	err := retry(ctx, func(ctx context.Context) error { // keys may still expire
+		err := each(r.members(), func(n *node) error {
+			_, err := r.request(ctx, requestTimeout, http.MethodGet, "http://"+n.opsAddr+"/debug/kernel", nil, &all[slices.Index(r.nodes, n)])
+			return err
+		})
+		if err == nil && slices.ContainsFunc(all, func(h hashes) bool { return h.Index != all[0].Index || h.History == "" || h.State == "" }) {
+			err = fmt.Errorf("the members report no hashes at a common index: %+v", all)
+		}
+		return err
+	})
+	if err == nil && slices.ContainsFunc(all, func(h hashes) bool { return h != all[0] }) {
+		err = fmt.Errorf("the hashes of %v differ: %+v", names(r.members()), all)
+	}
+	return err
+}
+
+// checkHistory reads the history and runs the checkers.
+func (r *runner) checkHistory() error {
+	file, err := os.Open(r.file(HistoryFile))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	history, err := jepsen.ReadHistory(file)
+	if err != nil {
+		return err
+	}
+	run := &r.result.Run
+	run.History, run.Management = history.Split()
+	run.Ring, run.End, run.Whole, run.Rho, run.Addrs = historyEvents, r.now(), true, 0.01, map[string]string{}
+	var agents []string
+	for _, n := range r.nodes {
+		if run.Addrs[n.endpoint()] = n.name; n.agent {
+			agents = append(agents, n.endpoint())
+		}
+	}
+	for i := range run.History {
+		if o := &run.History[i]; r.cfg.StrictReads && o.Op == jepsen.LocalRead {
+			o.Op = jepsen.Read
+		}
+	}
+	if r.cfg.Soak {
+		r.report("availability", len(run.History), checkAvailability(run.History, r.result.Faults, r.stalls, run.QuietAt))
+	}
+	if r.cfg.holdfast() {
+		r.result.Checks = append(r.result.Checks, jepsen.CheckExternal(run, agents, searchLimits)...)
+	} else { // the other checkers require snapshots or Holdfast's stronger guarantees
+		all := jepsen.Checkers()
+		linearizable := all[slices.IndexFunc(all, func(c jepsen.Checker) bool { return c.Name == "linearizable" })]
+		r.result.Checks = append(r.result.Checks, linearizable.Check(run, searchLimits))
+	}
+	count, err := checkProgress(&r.result)
+	r.report("progress", count, err)
+	return nil
+}
+
+// checkProgress fails a run that checked nothing. It returns the number of writes of the workloads that were acknowledged.
+func checkProgress(result *Result) (writes int, err error) {
+	for _, o := range result.Run.History {
+		if o.Outcome == jepsen.OK && !o.Op.Reads() && o.Client() < firstSessionProcess && o.Call < result.Run.QuietAt {
+			writes++
+		}
+	}
+	switch {
+	case writes == 0:
+		err = errors.New("no write of a workload was acknowledged")
+	case !slices.ContainsFunc(result.Checks, func(c jepsen.Result) bool { return c.Checker == "linearizable" && c.Operations > 0 }):
+		err = errors.New("no operation was checked for linearizability")
+	}
+	return writes, err
+}

@@ -1,0 +1,349 @@
+//go:build linux
+
+package campaign
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/process"
+	"holdfast/wal/faults"
+)
+
+const (
+	// recoveryTimeout bounds each wait for the cluster. Other faults may be active meanwhile.
+	recoveryTimeout = 90 * time.Second
+	pollInterval    = 50 * time.Millisecond
+	// historyEvents is the size of the members' event history. It must cover the writes between two saved snapshots.
+	historyEvents = 500
+)
+
+// node is a member or a client agent. It keeps its addresses when it is replaced.
+type node struct {
+	name, dataDir                       string
+	agent                               bool
+	namespace                           *namespace
+	host, clientAddr, peerAddr, opsAddr string
+	process                             atomic.Pointer[process.Member] // the current or last one
+
+	// Only the nemesis that has claimed the node may use these.
+	formation []string // flags that form or join the cluster
+	term      uint64   // the highest term found in the data directory
+}
+
+// endpoint is the node's URL in the history. TLS is added when dialing.
+func (n *node) endpoint() string { return "http://" + n.clientAddr }
+
+// kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.
+func (n *node) kill() error {
+	p := n.process.Load()
+	return cmp.Or(p.Unexpected(), p.Kill())
+}
+
+// stop shuts the node down gracefully. It fails unless the process exits cleanly and in time.
+func (n *node) stop() error {
+	p := n.process.Load()
+	return cmp.Or(p.Unexpected(), p.Stop())
+}
+
+// ensureDown kills the node if it is still running.
+func (n *node) ensureDown() error {
+	if p := n.process.Load(); p != nil {
+		if err := p.Kill(); !errors.Is(err, process.ErrNotRunning) {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitExit waits up to limit for the process to exit on its own.
+func (n *node) awaitExit(ctx context.Context, limit time.Duration) (code int, signal syscall.Signal, exited bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	code, signal, err := n.process.Load().Wait(ctx)
+	return code, signal, err == nil
+}
+
+func names(nodes []*node) (list []string) {
+	for _, n := range nodes {
+		list = append(list, n.name)
+	}
+	return list
+}
+
+// cluster starts nodes and sends administrative requests to them.
+type cluster struct {
+	cfg     *Config
+	network network
+	nodes   []*node     // members first
+	tls     *tls.Config // nil without TLS
+}
+
+func (c *cluster) members() []*node { return c.nodes[:c.cfg.Nodes] }
+
+func (c *cluster) file(name string) string { return filepath.Join(c.cfg.Dir, name) }
+
+func (c *cluster) url(addr string) string {
+	if c.cfg.TLS {
+		return "https://" + addr
+	}
+	return "http://" + addr
+}
+
+// form creates the nodes and waits until all are healthy. The caller must call close even if it fails.
+func (c *cluster) form(ctx context.Context) error {
+	for i := range c.cfg.Nodes + c.cfg.Agents {
+		n := &node{name: fmt.Sprint("n", i+1)}
+		if i >= c.cfg.Nodes {
+			n.name, n.agent = fmt.Sprint("a", i+1-c.cfg.Nodes), true
+		}
+		n.dataDir = c.file(n.name + ".data")
+		if err := c.network.attach(ctx, n); err != nil {
+			return err
+		}
+		c.nodes = append(c.nodes, n)
+	}
+	if err := errors.Join(c.issueCertificates(ctx), os.Mkdir(c.file("backups"), 0o700),
+		os.WriteFile(c.file("credential"), []byte(jepsen.Root+":"+jepsen.Root), 0o600)); err != nil {
+		return err
+	}
+	for _, n := range c.nodes {
+		n.formation = c.formationFlags(n, c.members(), "new")
+		if err := c.launch(n, nil); err != nil {
+			return err
+		}
+	}
+	return each(c.nodes, func(n *node) error { return c.awaitResponse(ctx, n, "/health") })
+}
+
+func (c *cluster) close() error {
+	return errors.Join(each(c.nodes, (*node).ensureDown), c.network.close())
+}
+
+// issueCertificates creates a CA and certificates for the nodes and the clients, if the run uses TLS.
+func (c *cluster) issueCertificates(ctx context.Context) error {
+	if !c.cfg.TLS {
+		return nil
+	}
+	commands := [][]string{{"cert", "init"}, {"cert", "issue", "client"}}
+	for _, n := range c.nodes {
+		commands = append(commands, []string{"cert", "issue", fmt.Sprint("--agent=", n.agent), n.name, n.host})
+	}
+	for _, args := range commands {
+		if err := process.Command(ctx, c.cfg.Program.Path, c.cfg.Dir, "", args...); err != nil {
+			return err
+		}
+	}
+	ca, err := os.ReadFile(c.file("ca.crt"))
+	if err != nil {
+		return err
+	}
+	pair, err := tls.LoadX509KeyPair(c.file("client.crt"), c.file("client.key"))
+	c.tls = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	c.tls.RootCAs.AppendCertsFromPEM(ca)
+	return err
+}
+
+// formationFlags returns the flags with which n forms a "new" cluster with members, or joins an "existing" one.
+func (c *cluster) formationFlags(n *node, members []*node, state string) []string {
+	var addrs, pairs []string
+	for _, m := range members {
+		addrs, pairs = append(addrs, m.peerAddr), append(pairs, m.name+"="+c.url(m.peerAddr))
+	}
+	join := []string{"--retry-join", strings.Join(addrs, ",")}
+	switch {
+	case n.agent:
+		return append(join, "--client")
+	case !c.cfg.Gossip:
+		return []string{"--initial-cluster", strings.Join(pairs, ","), "--initial-cluster-state", state}
+	case state == "new":
+		return append(join, "--server", "--bootstrap-expect", strconv.Itoa(len(members)))
+	}
+	return append(join, "--server", "--join-credential-file", c.file("credential"))
+}
+
+func (c *cluster) flags(n *node) []string {
+	flags := slices.Concat(c.cfg.Program.Lead, n.formation, []string{
+		"--name", n.name, "--data-dir", n.dataDir,
+		"--listen-client-urls", c.url(n.clientAddr), "--advertise-client-urls", c.url(n.clientAddr),
+		"--listen-peer-urls", c.url(n.peerAddr), "--initial-advertise-peer-urls", c.url(n.peerAddr),
+	})
+	if c.cfg.holdfast() {
+		flags = append(flags, "--listen-ops-urls", "http://"+n.opsAddr)
+	}
+	if c.cfg.TLS {
+		for _, prefix := range []string{"--", "--peer-"} {
+			flags = append(flags, prefix+"cert-file", c.file(n.name+".crt"), prefix+"key-file", c.file(n.name+".key"), prefix+"trusted-ca-file", c.file("ca.crt"))
+		}
+		flags = append(flags, "--encrypt", base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%032d", c.cfg.Seed)))
+	}
+	if n.agent {
+		return flags
+	}
+	if c.cfg.holdfast() {
+		flags = append(flags, "--history-events", strconv.Itoa(historyEvents), "--snapshot-count", "500", "--backup-dirs", c.file("backups"))
+	}
+	return append(flags, c.cfg.Flags...)
+}
+
+// launch starts a node's process. With a plan, it runs the executable that injects disk faults.
+func (c *cluster) launch(n *node, plan *faults.Plan) error {
+	path, env := c.cfg.Program.Path, c.cfg.Program.Env
+	if plan != nil {
+		text, err := json.Marshal(plan)
+		if err != nil {
+			return err
+		}
+		path, env = c.cfg.FaultsPath, append(slices.Clone(env), faults.Environment+"="+string(text))
+	}
+	args := n.namespace.command(append([]string{path}, c.flags(n)...)...)
+	p := process.Other(c.cfg.Dir, n.name, args[0], args[1:]...)
+	p.Env = env
+	n.process.Store(p)
+	return p.Start()
+}
+
+// start starts a node and waits until it serves HTTP, which does not require a quorum.
+func (c *cluster) start(ctx context.Context, n *node) error {
+	if err := c.launch(n, nil); err != nil {
+		return err
+	}
+	if !c.cfg.holdfast() { // etcd does not respond until it has a leader
+		return nil
+	}
+	return c.awaitResponse(ctx, n, "/version")
+}
+
+// awaitResponse waits until a GET request succeeds. It fails immediately if the process exits.
+func (c *cluster) awaitResponse(ctx context.Context, n *node, path string) error {
+	err := retry(ctx, func(ctx context.Context) error {
+		if n.process.Load().Unexpected() != nil {
+			return nil
+		}
+		_, err := c.request(ctx, 2*time.Second, http.MethodGet, n.endpoint()+path, nil, nil)
+		return err
+	})
+	return cmp.Or(n.process.Load().Unexpected(), err)
+}
+
+// dial connects to a node, with TLS if the address requires it.
+func (c *cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := c.network.hub.dial(ctx, addr)
+	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.clientAddr == addr })
+	if err != nil || c.tls == nil || i < 0 {
+		return conn, err
+	}
+	config := c.tls.Clone()
+	config.ServerName = c.nodes[i].host
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return secured, nil
+}
+
+// request sends a request as the root user on a new connection and returns the response body. body is nil, bytes, or a
+// value to encode as JSON. The response is also decoded into result unless that is nil. A status of 300 or above is an error.
+func (c *cluster) request(ctx context.Context, timeout time.Duration, method, url string, body, result any) (content []byte, err error) {
+	content, raw := body.([]byte)
+	if !raw && body != nil {
+		if content, err = json.Marshal(body); err != nil {
+			return nil, err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(content))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if c.cfg.Auth {
+		req.Header.Set("Authorization", jepsen.Authorization(jepsen.Root))
+	}
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout) // net/http lets a dial outlive its request
+		defer cancel()
+		return c.dial(ctx, addr)
+	}
+	resp, err := (&http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}).Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	content, err = io.ReadAll(resp.Body)
+	switch {
+	case err == nil && resp.StatusCode >= http.StatusMultipleChoices:
+		err = fmt.Errorf("%s %s: status %d: %.300s", method, url, resp.StatusCode, bytes.TrimSpace(content))
+	case err == nil && result != nil:
+		err = json.Unmarshal(content, result)
+	}
+	return content, err
+}
+
+// leader returns a member that reports being the leader, or nil.
+func (c *cluster) leader(ctx context.Context) *node {
+	var leader atomic.Pointer[node]
+	_ = each(c.members(), func(n *node) error { // members may be down
+		var self struct{ State string }
+		_, err := c.request(ctx, 500*time.Millisecond, http.MethodGet, n.endpoint()+"/v2/stats/self", nil, &self)
+		if self.State == "StateLeader" {
+			leader.Store(n)
+		}
+		return err
+	})
+	return leader.Load()
+}
+
+// each calls f for all nodes concurrently.
+func each(nodes []*node, f func(*node) error) error {
+	errs := make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() { errs[i] = f(n) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// retry calls f until it succeeds. After recoveryTimeout it returns the last error.
+func retry(ctx context.Context, f func(context.Context) error) error {
+	for deadline := time.Now().Add(recoveryTimeout); ; {
+		err := f(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case time.Now().After(deadline):
+			return fmt.Errorf("still failing after %v: %w", recoveryTimeout, err)
+		case !sleep(ctx, 2*pollInterval):
+			return errors.Join(ctx.Err(), err)
+		}
+	}
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}

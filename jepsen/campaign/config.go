@@ -1,0 +1,104 @@
+//go:build linux
+
+package campaign
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/process"
+	"holdfast/wal/faults"
+)
+
+// Config describes a run. Start from one of the [Presets].
+type Config struct {
+	// Program is the daemon under test: Holdfast, or etcd 3.4 as a control.
+	Program process.Program
+	// FaultsPath is a Holdfast executable built with the tag "faults". A member runs it during a power cut or disk fault.
+	FaultsPath string
+	// Flags are appended to each member's command line.
+	Flags []string
+	// Dir is an existing empty directory for data, logs and the history.
+	Dir string
+
+	// Nodes is the number of members, from 1 to process.MaxMembers. Agents is the number of additional client agents.
+	Nodes, Agents int
+	// TLS secures client and peer connections, Auth enables authentication, and Gossip forms the cluster with
+	// --retry-join instead of --initial-cluster.
+	TLS, Auth, Gossip bool
+	// Loopback disables network namespaces even if they are available.
+	Loopback bool
+
+	// Workloads are names from jepsen.KeyWorkloads. Rate is the number of steps per second of all clients together.
+	Workloads []string
+	Rate      int
+	// Nemeses are names from [Nemeses]. Overlap is the number that can be active concurrently, at least 1.
+	Nemeses []string
+	Overlap int
+	// Interval is the mean pause before each fault. A fault lasts about as long, but at most a few seconds.
+	Interval time.Duration
+	// Time is the duration of the workloads. They continue until each nemesis has run once and every fault has ended.
+	Time time.Duration
+	Seed uint64
+
+	// Soak also checks that resource usage does not grow and that requests succeed between faults. The first member
+	// is then never restarted, so that slow leaks become visible.
+	Soak bool
+	// StrictReads checks local reads as if they were linearizable. Neither etcd nor Holdfast guarantees that.
+	StrictReads bool
+
+	// Progress receives a line for each fault.
+	Progress io.Writer
+
+	// skippedSyncs are added to the rules of each power cut, so that tests can show that a missing sync is detected.
+	skippedSyncs []faults.Rule
+}
+
+// Presets returns named configurations. The caller must set Program, FaultsPath, Dir and Progress.
+func Presets() map[string]Config {
+	preset := func(nodes int, duration, interval time.Duration, nemeses ...string) Config {
+		return Config{Nodes: nodes, Workloads: jepsen.KeyWorkloads(), Rate: 60, Nemeses: nemeses, Overlap: 1, Interval: interval, Time: duration}
+	}
+	mixed := preset(5, time.Minute, 2*time.Second, Nemeses()...)
+	mixed.Overlap = 2
+	powerCut := preset(1, 5*time.Minute, 200*time.Millisecond, "power-cut")
+	powerCut.Rate, powerCut.Flags = 300, []string{"--heartbeat-interval", "10", "--election-timeout", "50"}
+	soak := preset(3, time.Hour, time.Minute, "kill", "stop", "pause")
+	soak.Rate, soak.Soak = 200, true
+	return map[string]Config{
+		"mixed":    mixed,
+		"members":  preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
+		"stops":    preset(3, 2*time.Minute, time.Second, "stop"),
+		"restore":  preset(3, 2*time.Minute, time.Second, "restore"),
+		"backups":  preset(3, 2*time.Minute, time.Second, "backup"),
+		"powercut": powerCut,
+		"soak":     soak,
+	}
+}
+
+// holdfast reports whether the program is Holdfast rather than etcd.
+func (cfg *Config) holdfast() bool { return cfg.Program.Ops }
+
+// Validate returns an error if a run with this configuration is impossible.
+func (cfg *Config) Validate() error {
+	switch {
+	case cfg.Nodes < 1 || cfg.Nodes > process.MaxMembers || cfg.Agents < 0 || cfg.Agents > process.MaxMembers:
+		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each", cfg.Nodes, cfg.Agents, process.MaxMembers)
+	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
+		return errors.New("a workload and a positive rate, overlap, interval and time are required")
+	case cfg.Soak && cfg.Nodes < 3:
+		return errors.New("a soak test requires at least 3 members")
+	case !cfg.holdfast() && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):
+		return fmt.Errorf("TLS, authentication, gossip, client agents and soak tests are not supported with %s; specify a holdfast executable", cfg.Program.Title)
+	}
+	for _, name := range cfg.Nemeses {
+		if !slices.Contains(Nemeses(), name) {
+			return fmt.Errorf("unknown nemesis %q; valid values: %v", name, Nemeses())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,14 @@
+// Package campaign runs the workloads and checkers of package jepsen against real processes while nemeses inject faults.
+//
+// [Run] starts a cluster, runs the workloads and the nemeses for the configured time, waits for the cluster to recover,
+// reads everything back, and checks the history with [jepsen.CheckExternal]. A run also fails if a node exits
+// unexpectedly, the members' hashes differ, a checker is undecided, or no operation succeeded.
+//
+// Each node has its own network namespace. The namespaces are anonymous and the nodes receive SIGKILL when the runner
+// exits, so only files remain even if the runner is killed. Without root privileges, nodes use loopback ports and the
+// partition nemesis is omitted.
+//
+// The seed determines the choices of clients and nemeses, but not their timing, so a run is not reproducible.
+//
+// To add a nemesis, write its function in a new file and list it in nemesis.go. The package requires Linux.
+package campaign

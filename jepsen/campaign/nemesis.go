@@ -1,0 +1,205 @@
+//go:build linux
+
+package campaign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/jepsen"
+)
+
+// nemesis is one kind of fault.
+type nemesis struct {
+	name string
+	// inject injects a fault and heals it. An error is a violation, or means that the run cannot continue.
+	inject func(context.Context, *injection) error
+	// needs lists what the nemesis requires.
+	needs []requirement
+	// usesFaults nemeses run Config.FaultsPath.
+	usesFaults bool
+	// graceful nemeses do not excuse a broken client connection.
+	graceful bool
+}
+
+// requirement returns an error if a nemesis cannot be used in a run.
+type requirement func(*runner) error
+
+var nemeses = []nemesis{
+	{name: "partition", inject: partition, needs: []requirement{needsPeers, needsNamespaces}},
+	{name: "kill", inject: kill},
+	{name: "pause", inject: pause},
+	{name: "stop", inject: stop, graceful: true},
+	{name: "rolling-restart", inject: rollingRestart, graceful: true},
+	{name: "power-cut", inject: powerCut, needs: []requirement{needsHoldfast}, usesFaults: true},
+	{name: "disk", inject: diskFault, needs: []requirement{needsHoldfast}, usesFaults: true},
+	{name: "clock", inject: clockJump, needs: []requirement{needsHoldfast, needsClockHook}, graceful: true},
+	{name: "membership", inject: membership, needs: []requirement{needsHoldfast, needsPeers}},
+	{name: "restore", inject: restore, needs: []requirement{needsHoldfast}},
+	{name: "backup", inject: backup, needs: []requirement{needsHoldfast}},
+}
+
+// Nemeses returns the names of all nemeses.
+func Nemeses() (list []string) {
+	for _, n := range nemeses {
+		list = append(list, n.name)
+	}
+	return list
+}
+
+func needsNamespaces(r *runner) error { return r.noNamespaces }
+
+func needsPeers(r *runner) error {
+	if r.cfg.Nodes < 2 {
+		return errors.New("it requires at least 2 members")
+	}
+	return nil
+}
+
+func needsHoldfast(r *runner) error {
+	if !r.cfg.holdfast() {
+		return errors.New("it requires Holdfast")
+	}
+	return nil
+}
+
+// Fault is one injected fault. Times are nanoseconds on the clock of the history.
+type Fault struct {
+	Nemesis    string
+	Detail     string
+	Nodes      []string // the nodes whose processes it affected
+	Start, End int64
+}
+
+// injection is a fault in progress.
+type injection struct {
+	*runner
+	Fault
+	rng     *rand.Rand
+	claimed []*node
+}
+
+// describe records and prints what the nemesis is about to do.
+func (in *injection) describe(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	in.Detail = strings.TrimPrefix(in.Detail+"; "+text, "; ")
+	in.logf("%s: %s", in.Nemesis, text)
+}
+
+// duration draws how long a fault lasts.
+func (in *injection) duration() time.Duration {
+	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(min(in.cfg.Interval, 3*time.Second)))
+}
+
+// shuffled returns nodes in random order. Half of the time, the leader is first.
+func (in *injection) shuffled(ctx context.Context, nodes []*node) []*node {
+	nodes = slices.Clone(nodes)
+	in.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	if in.rng.IntN(2) == 0 {
+		if i := slices.Index(nodes, in.leader(ctx)); i > 0 {
+			nodes[0], nodes[i] = nodes[i], nodes[0]
+		}
+	}
+	return nodes
+}
+
+// anyMember returns a random member, which may be down.
+func (in *injection) anyMember() *node { return in.members()[in.rng.IntN(in.cfg.Nodes)] }
+
+// victimCount draws the number of nodes to affect: usually one, sometimes a minority or all.
+func (in *injection) victimCount() int {
+	return []int{1, 1, 1, 1, max(1, (in.cfg.Nodes-1)/2), len(in.nodes)}[in.rng.IntN(6)]
+}
+
+// restartable returns nodes without the member that a soak test never restarts.
+func (in *injection) restartable(nodes []*node) []*node {
+	if in.cfg.Soak {
+		return nodes[1:]
+	}
+	return nodes
+}
+
+// tryClaim reserves a node until the fault ends, unless another fault has reserved it. Only the owner of a node may
+// stop, start or signal it.
+func (in *injection) tryClaim(n *node) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.owned[n] {
+		return false
+	}
+	in.owned[n], in.claimed = true, append(in.claimed, n)
+	return true
+}
+
+// claim reserves at least one and at most limit of the candidates.
+func (in *injection) claim(ctx context.Context, candidates []*node, limit int) (claimed []*node, err error) {
+	candidates = in.shuffled(ctx, candidates)
+	err = retry(ctx, func(context.Context) error {
+		for _, n := range candidates {
+			if len(claimed) < limit && in.tryClaim(n) {
+				claimed = append(claimed, n)
+			}
+		}
+		if len(claimed) == 0 {
+			return errors.New("other faults occupy all nodes")
+		}
+		return nil
+	})
+	return claimed, err
+}
+
+// injectFaults runs the nemeses in a random order, repeatedly, until the time is up and each has run once. A nemesis never
+// overlaps with itself.
+func (r *runner) injectFaults(ctx context.Context, enabled []nemesis, end time.Time) {
+	rng := rand.New(rand.NewPCG(r.cfg.Seed, math.MaxUint64))
+	slots := make(chan struct{}, min(r.cfg.Overlap, len(enabled)))
+	locks := make([]sync.Mutex, len(enabled))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for round := 0; len(enabled) > 0; round++ {
+		for _, i := range rng.Perm(len(enabled)) {
+			slots <- struct{}{}
+			delay := time.Duration((0.5 + rng.Float64()) * float64(min(r.cfg.Interval, r.cfg.Time/6)))
+			if ctx.Err() != nil || round > 0 && time.Now().Add(delay).After(end) {
+				return
+			}
+			in := &injection{runner: r, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
+			wg.Go(func() {
+				defer func() { <-slots }()
+				locks[i].Lock()
+				defer locks[i].Unlock()
+				if sleep(ctx, delay) {
+					in.run(ctx, enabled[i])
+				}
+			})
+		}
+	}
+}
+
+// run injects the fault, records it, and releases its nodes.
+func (in *injection) run(ctx context.Context, n nemesis) {
+	in.Nemesis, in.Start = n.name, in.now()
+	if err := n.inject(ctx, in); err != nil && ctx.Err() == nil {
+		in.abort("nemesis", fmt.Errorf("%s: %w", n.name, err))
+	}
+	in.End, in.Nodes = in.now(), names(in.claimed)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.result.Faults = append(in.result.Faults, in.Fault)
+	for _, x := range in.nodes {
+		// A client agent loses its connections when a member does.
+		if x.agent || !n.graceful && slices.Contains(in.claimed, x) {
+			in.result.Run.Outages = append(in.result.Run.Outages, jepsen.Outage{Member: x.name, From: in.Start, To: in.End})
+		}
+	}
+	for _, x := range in.claimed {
+		delete(in.owned, x)
+	}
+}

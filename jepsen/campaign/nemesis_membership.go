@@ -1,0 +1,110 @@
+//go:build linux
+
+package campaign
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	"holdfast/jepsen"
+)
+
+// membership shrinks the cluster, sometimes to a single member, and grows it again with members that have empty disks.
+func membership(ctx context.Context, in *injection) error {
+	count := []int{1, 1, 2, in.cfg.Nodes - 1}[in.rng.IntN(4)]
+	victims, err := in.claim(ctx, in.restartable(in.members()), min(count, in.cfg.Nodes-1))
+	if err != nil {
+		return err
+	}
+	in.describe("remove %v, then add replacements", names(victims))
+	current := slices.Clone(in.members())
+	for _, n := range victims {
+		if err := in.removeMember(ctx, n, current); err != nil {
+			return fmt.Errorf("remove %s: %w", n.name, err)
+		}
+		current = slices.DeleteFunc(current, func(m *node) bool { return m == n })
+	}
+	sleep(ctx, in.duration())
+	for _, n := range victims {
+		if err := in.addMember(ctx, n, current); err != nil {
+			return fmt.Errorf("add %s: %w", n.name, err)
+		}
+		current = append(current, n)
+	}
+	return nil
+}
+
+// changeMember retries a change until it succeeds. Each attempt selects one of the current members and passes its
+// /v2/members URL and the ID that it lists for n, which is empty if n is not a member.
+func (in *injection) changeMember(ctx context.Context, n *node, current []*node, change func(url, id string) error) error {
+	return retry(ctx, func(ctx context.Context) error {
+		via := current[in.rng.IntN(len(current))]
+		// The list is local. After a quorum read, it includes all earlier changes.
+		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil, nil); err != nil {
+			return err
+		}
+		var list struct {
+			Members []struct {
+				ID       string
+				PeerURLs []string
+			}
+		}
+		url, id := via.endpoint()+"/v2/members", ""
+		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, url, nil, &list); err != nil {
+			return err
+		}
+		for _, m := range list.Members {
+			if slices.Contains(m.PeerURLs, in.url(n.peerAddr)) {
+				id = m.ID
+			}
+		}
+		return change(url, id)
+	})
+}
+
+func (in *injection) removeMember(ctx context.Context, n *node, current []*node) error {
+	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
+		if id != "" {
+			_, err = in.request(ctx, requestTimeout, http.MethodDelete, url+"/"+id, nil, nil)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	n.awaitExit(ctx, 2*time.Second) // a partition may keep it from learning of its removal
+	n.term = 0
+	return cmp.Or(n.ensureDown(), os.RemoveAll(n.dataDir))
+}
+
+// addMember starts n with an empty disk and waits until it is a voter.
+func (in *injection) addMember(ctx context.Context, n *node, current []*node) error {
+	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
+		if id == "" && !in.cfg.Gossip { // with gossip, the node adds itself
+			_, err = in.request(ctx, requestTimeout, http.MethodPost, url, map[string][]string{"peerURLs": {in.url(n.peerAddr)}}, nil)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	in.mu.Lock()
+	in.result.Run.Joined = append(in.result.Run.Joined, jepsen.Joined{Member: n.name, At: in.now()})
+	in.mu.Unlock()
+	n.formation = in.formationFlags(n, append(slices.Clone(current), n), "existing")
+	if err := in.launch(n, nil); err != nil {
+		return err
+	}
+	if err := in.awaitResponse(ctx, n, "/health"); err != nil {
+		return err
+	}
+	return in.changeMember(ctx, n, current, func(url, id string) error {
+		_, err := in.request(ctx, requestTimeout, http.MethodPost, url+"/"+id+"/promote", nil, nil)
+		return err
+	})
+}

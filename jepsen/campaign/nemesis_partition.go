@@ -1,0 +1,49 @@
+//go:build linux
+
+package campaign
+
+import (
+	"context"
+	"slices"
+)
+
+// partition drops packets between members. Clients can still reach every node.
+func partition(ctx context.Context, in *injection) error {
+	order := in.shuffled(ctx, in.members())
+	size, half := len(order), len(order)/2
+	var drops func(from, to int) bool // by position in order
+	switch in.rng.IntN(6) {
+	case 0:
+		in.describe("%s is isolated", order[0].name)
+		drops = func(from, to int) bool { return from == 0 || to == 0 }
+	case 1:
+		in.describe("%v are separated from %v", names(order[:half]), names(order[half:]))
+		drops = func(from, to int) bool { return from < half != (to < half) }
+	case 2:
+		in.describe("%s receives no packets from other members", order[0].name)
+		drops = func(_, to int) bool { return to == 0 }
+	case 3:
+		in.describe("other members receive no packets from %s", order[0].name)
+		drops = func(from, _ int) bool { return from == 0 }
+	case 4:
+		in.describe("only %s bridges %v and %v", order[half].name, names(order[:half]), names(order[half+1:]))
+		drops = func(from, to int) bool { return (from-half)*(to-half) < 0 }
+	case 5:
+		in.describe("members reach only their neighbors in the ring %v", names(order))
+		drops = func(from, to int) bool { return (from+1)%size != to && (to+1)%size != from }
+	}
+	err := each(order, func(n *node) error {
+		rules := "add table ip partition\nadd chain ip partition input { type filter hook input priority 0; }\n"
+		for from, sender := range order {
+			if sender != n && drops(from, slices.Index(order, n)) {
+				rules += "add rule ip partition input ip saddr " + sender.host + " drop\n"
+			}
+		}
+		return n.namespace.run(ctx, rules, "nft", "-f", "-")
+	})
+	if err != nil {
+		return err
+	}
+	sleep(ctx, in.cfg.Interval/2+in.duration())
+	return each(order, func(n *node) error { return n.namespace.run(ctx, "delete table ip partition", "nft", "-f", "-") })
+}

@@ -1,0 +1,108 @@
+//go:build linux
+
+package campaign
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+	"time"
+
+	"holdfast/wal/faults"
+)
+
+// armedTimeout is how long a member may take to reach the disk operation at which a fault is injected.
+const armedTimeout = 4 * time.Second
+
+// cutPoints lists the disk operations at which the power fails. Nth is the maximum of a random count. Most cuts are between
+// the write of log records and their sync, so that the log ends with bytes that may or may not survive.
+var cutPoints = slices.Concat(
+	slices.Repeat([]faults.Rule{{Op: "sync", Path: "raft/log/0*", Nth: 40, Do: faults.Kill}}, 10),
+	slices.Repeat([]faults.Rule{{Op: "append", Nth: 40, Do: faults.KillAfter}}, 3),
+	[]faults.Rule{
+		{Op: "fill", Nth: 4, Do: faults.Kill},
+		{Nth: 40, Do: faults.Kill}, // during startup
+		{Path: "raft/snapshots/*/*", Nth: 8, Do: faults.Kill},
+		{Path: "raft/snapshots/*", Nth: 8, Do: faults.Kill},
+		{Op: "syncdir", Path: "raft/log", Nth: 4, Do: faults.Kill},
+	})
+
+// faultPlan returns a plan with small limits, so that segments fill up and snapshots are taken within seconds.
+func faultPlan(n *node, rules ...faults.Rule) *faults.Plan {
+	return &faults.Plan{Root: n.dataDir, Rules: rules, SegmentBytes: 4 << 10, SnapshotEntries: 30, SnapshotCheckMillis: 20, TrailingBytes: 6 << 10}
+}
+
+// powerCut restarts some members with an executable that records their syncs and kills them at a random disk operation.
+// It then loses or corrupts any data that was not synced. The power may fail a second time, during recovery.
+func powerCut(ctx context.Context, in *injection) error {
+	victims, err := in.claim(ctx, in.restartable(in.members()), in.victimCount())
+	if err != nil {
+		return err
+	}
+	in.describe("%v lose power", names(victims))
+	seed := in.rng.Uint64()
+	return each(victims, func(n *node) error {
+		rng := rand.New(rand.NewPCG(seed, uint64(slices.Index(victims, n))))
+		if err := cmp.Or(n.kill(), in.verifyLog(ctx, n)); err != nil {
+			return err
+		}
+		for range 1 + rng.IntN(2) {
+			if err := in.cutPower(ctx, n, rng); err != nil {
+				return err
+			}
+		}
+		return in.start(ctx, n)
+	})
+}
+
+// cutPower runs a stopped member until the power fails. It keeps the intact data directory for debugging.
+func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) error {
+	rule := cutPoints[rng.IntN(len(cutPoints))]
+	rule.Nth = 1 + rng.IntN(rule.Nth)
+	plan := faultPlan(n, append([]faults.Rule{rule}, in.cfg.skippedSyncs...)...)
+	plan.Record = in.file(n.name + ".syncs")
+	if err := in.launch(n, plan); err != nil {
+		return err
+	}
+	_, signal, exited := n.awaitExit(ctx, armedTimeout)
+	switch {
+	case !exited: // the record is only exact at the chosen operation, so the files stay intact
+		in.logf("power-cut: %s did not reach the chosen disk operation, and is killed instead", n.name)
+		return n.ensureDown()
+	case signal != syscall.SIGKILL:
+		return n.process.Load().Unexpected()
+	}
+	intact := in.file(n.name + ".before-power-cut")
+	if err := cmp.Or(os.RemoveAll(intact), os.Rename(n.dataDir, intact)); err != nil {
+		return err
+	}
+	disk, err := newRemains(intact, plan.Record, rng)
+	if err != nil {
+		return err
+	}
+	if err := disk.build(n.dataDir); err != nil {
+		return fmt.Errorf("reconstruct the disk of %s: %w", n.name, err)
+	}
+	in.logf("power-cut: unsynced data of %s: %v", n.name, disk.done)
+	return in.verifyLog(ctx, n)
+}
+
+// verifyLog checks that "holdfast wal verify" accepts a stopped member's files, and that its term has not decreased.
+func (in *injection) verifyLog(ctx context.Context, n *node) error {
+	out, err := exec.CommandContext(ctx, in.cfg.Program.Path, "--output", "json", "wal", "verify", n.dataDir).CombinedOutput()
+	var found struct{ Term uint64 }
+	if err := cmp.Or(err, json.Unmarshal(out, &found)); err != nil {
+		return fmt.Errorf("wal verify of %s: %w: %s", n.name, err, out)
+	}
+	if found.Term < n.term {
+		return fmt.Errorf("the term of %s decreased from %d to %d", n.name, n.term, found.Term)
+	}
+	n.term = found.Term
+	return nil
+}

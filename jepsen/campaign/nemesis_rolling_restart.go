@@ -1,0 +1,29 @@
+//go:build linux
+
+package campaign
+
+import (
+	"context"
+)
+
+// rollingRestart restarts the nodes one at a time, and waits for each to become healthy. It skips nodes that another
+// fault occupies.
+func rollingRestart(ctx context.Context, in *injection) error {
+	nodes, err := in.claim(ctx, in.restartable(in.nodes), len(in.nodes))
+	if err != nil {
+		return err
+	}
+	in.describe("restart %v", names(nodes))
+	for _, n := range nodes {
+		if err := n.stop(); err != nil {
+			return err
+		}
+		if err := in.start(ctx, n); err != nil {
+			return err
+		}
+		if err := in.awaitResponse(ctx, n, "/health"); err != nil {
+			return err
+		}
+	}
+	return nil
+}

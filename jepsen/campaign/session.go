@@ -1,0 +1,79 @@
+//go:build linux
+
+package campaign
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"holdfast/jepsen"
+)
+
+// requestTimeout bounds a request of the runner itself. A node gives up on the cluster earlier.
+const requestTimeout = 10 * time.Second
+
+// firstSessionProcess is above the process numbers of the workloads' clients.
+const firstSessionProcess = 100
+
+// session is a client of the runner itself. Its operations are part of the history, because the checkers require a
+// cause for every change.
+type session struct {
+	runner *runner
+	client jepsen.Client
+}
+
+// session returns a client of a node, with the lowest free process number.
+func (r *runner) session(n *node) *session {
+	s := &session{r, jepsen.Client{Process: firstSessionProcess, Endpoint: n.endpoint(), Dial: r.dial, Now: r.now, Timeout: requestTimeout}}
+	if r.cfg.Auth {
+		s.client.User, s.client.Manager = jepsen.Root, jepsen.Root
+	}
+	for ; ; s.client.Process++ {
+		if _, taken := r.sessions.LoadOrStore(s.client.Process, true); !taken {
+			return s
+		}
+	}
+}
+
+func (s *session) do(ctx context.Context, o jepsen.Operation) jepsen.Operation {
+	o = s.client.Do(ctx, o)
+	if err := s.runner.recorder.Record(o); err != nil {
+		s.runner.abort("history", err)
+	}
+	return o
+}
+
+func (s *session) close() {
+	s.client.Close()
+	s.runner.sessions.Delete(s.client.Process)
+}
+
+// do performs one operation on a new connection.
+func (r *runner) do(ctx context.Context, n *node, o jepsen.Operation) jepsen.Operation {
+	s := r.session(n)
+	defer s.close()
+	return s.do(ctx, o)
+}
+
+// mustDo retries an operation until it succeeds.
+func (r *runner) mustDo(ctx context.Context, n *node, o jepsen.Operation) (done jepsen.Operation, err error) {
+	err = retry(ctx, func(ctx context.Context) error {
+		done = r.do(ctx, n, o)
+		return failure(&done)
+	})
+	return done, err
+}
+
+// write returns a write of a unique value.
+func (r *runner) write(key string) jepsen.Operation {
+	return jepsen.Operation{Op: jepsen.Write, Key: key, Arg: fmt.Sprint("runner-", r.serial.Add(1))}
+}
+
+// failure returns an error unless the operation succeeded.
+func failure(o *jepsen.Operation) error {
+	if o.Outcome == jepsen.OK {
+		return nil
+	}
+	return fmt.Errorf("%s of %s via %s: %s", o.Op, o.Key, o.Member, o.Error)
+}

@@ -1,0 +1,151 @@
+//go:build linux
+
+package campaign
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/process"
+)
+
+// resource is a sampled quantity. An increase by share of its initial level plus margin does not count as growth.
+type resource struct {
+	name          string
+	share, margin float64
+}
+
+// resources is in the order of the values that sample returns. Goroutines and descriptors vary with the number of
+// connections, memory with garbage collection, and disk usage with segments and snapshots.
+var resources = []resource{
+	{"goroutines", 0.10, 20},
+	{"file descriptors", 0.10, 15},
+	{"resident memory (MiB)", 0.15, 12},
+	{"live heap (MiB)", 0.15, 8},
+	{"disk usage (MiB)", 0.15, 8},
+}
+
+const (
+	mebibyte = 1 << 20
+	// retainedLogMiB is the size that the log reaches before it is compacted. Disk usage below it is not growth.
+	retainedLogMiB = 40
+	// minSamples is the minimum number of samples in the first and in the last third of a series.
+	minSamples = 5
+	// settleTime is how long after a fault requests may still fail, because there may be an election.
+	settleTime = 3 * time.Second
+)
+
+// point is one sample of a resource.
+type point struct {
+	at    time.Duration
+	value float64
+}
+
+// checkGrowth samples each member from the end of a warm-up period until ctx ends, and reports resources that grow.
+func (r *runner) checkGrowth(ctx context.Context) {
+	sleep(ctx, min(5*time.Minute, r.cfg.Time/3))
+	r.report("growth", r.cfg.Nodes*len(resources), each(r.members(), func(n *node) (all error) {
+		series := make([][]point, len(resources))
+		for sleep(ctx, r.cfg.Time/300) {
+			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
+			for i, v := range values {
+				series[i] = append(series[i], point{time.Since(r.began), v})
+			}
+		}
+		for i, res := range resources {
+			summary, err := res.evaluate(series[i])
+			if r.logf("%s of %s: %s", res.name, n.name, summary); err != nil {
+				all = errors.Join(all, fmt.Errorf("%s of %s: %w: %s", res.name, n.name, err, summary))
+			}
+		}
+		return all
+	}))
+}
+
+func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
+	page, err := r.request(ctx, 2*time.Second, http.MethodGet, "http://"+n.opsAddr+"/metrics", nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	pid := n.process.Load().PID()
+	metrics, errMetrics := process.ReadMetrics(bytes.NewReader(page))
+	goroutines, errGoroutines := metrics.Sum("go_goroutines")
+	heap, errHeap := metrics.Sum("go_gc_heap_live_bytes")
+	descriptors, errDescriptors := process.Descriptors(pid)
+	usage, errUsage := process.UsageOf(pid)
+	var disk float64
+	errDisk := filepath.Walk(n.dataDir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			disk += float64(info.Size())
+		}
+		return err
+	})
+	if err := errors.Join(errMetrics, errGoroutines, errHeap, errDescriptors, errUsage, errDisk); err != nil {
+		return nil, err
+	}
+	return []float64{goroutines, float64(descriptors), float64(usage.Resident) / mebibyte, heap / mebibyte, max(disk/mebibyte, retainedLogMiB)}, nil
+}
+
+var (
+	errGrowing       = errors.New("usage is growing")
+	errTooFewSamples = errors.New("too few samples; run the test for longer")
+)
+
+// evaluate reports growth if the median of the last third exceeds that of the first by more than the tolerance, or if the
+// Theil-Sen slope adds up to more than the tolerance. Spikes and cycles affect neither.
+func (res resource) evaluate(points []point) (summary string, err error) {
+	var first, last, slopes []float64
+	for i, p := range points {
+		begin, end := points[0].at, points[len(points)-1].at
+		if p.at <= begin+(end-begin)/3 {
+			first = append(first, p.value)
+		} else if p.at >= end-(end-begin)/3 {
+			last = append(last, p.value)
+		}
+		for _, earlier := range points[:i] {
+			slopes = append(slopes, (p.value-earlier.value)*float64(end-begin)/float64(p.at-earlier.at))
+		}
+	}
+	if len(first) < minSamples || len(last) < minSamples {
+		return fmt.Sprintf("%d samples", len(points)), errTooFewSamples
+	}
+	from, to, trend := median(first), median(last), median(slopes)
+	allowed := res.share*from + res.margin
+	if max(to-from, trend) > allowed {
+		err = errGrowing
+	}
+	return fmt.Sprintf("from %.1f to %.1f, trend %+.1f, allowed %+.1f", from, to, trend, allowed), err
+}
+
+func median(values []float64) float64 {
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}
+
+// checkAvailability returns an error if a request before end failed while no fault was active and the machine was responsive.
+func checkAvailability(h jepsen.History, faults []Fault, stalls []jepsen.Stall, end int64) error {
+	excused := slices.Clone(stalls)
+	for _, f := range faults {
+		excused = append(excused, jepsen.Stall{From: f.Start, To: f.End})
+	}
+	const firstInternalCode, lastInternalCode = 300, 399
+	for _, o := range h {
+		rejected := o.ErrorCode != 0 && (o.ErrorCode < firstInternalCode || o.ErrorCode > lastInternalCode)
+		impatient := o.GaveUp && time.Duration(o.Return-o.Call) < jepsen.DefaultWatchTimeout // some clients use very short timeouts
+		if o.Outcome == jepsen.OK || rejected || impatient || o.KeptConn || o.Op.Manages() || o.Return >= end {
+			continue
+		}
+		if !slices.ContainsFunc(excused, func(s jepsen.Stall) bool { return o.Call <= s.To+int64(settleTime) && o.Return >= s.From }) {
+			return fmt.Errorf("at %v, while no fault was active: %w", time.Duration(o.Call), failure(&o))
+		}
+	}
+	return nil
+}

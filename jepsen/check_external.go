@@ -1,0 +1,233 @@
+package jepsen
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+)
+
+// maxSegmentEvents bounds the memory that the search for a linearization needs in a long run.
+const maxSegmentEvents = 20_000
+
+// CheckExternal runs every checker that works without the members' internal reports. r needs History, Ring, Addrs,
+// Outages and End. proxies lists the endpoints that have no local state.
+//
+// The committed log is reconstructed from the event histories in the snapshots that clients saved. A restore clears the
+// event history, so the log consists of segments, each of which is checked on its own. An operation between two segments
+// is only compared with other operations. Raft indexes and terms, late expiry, and watches that stay silent are not checked.
+func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
+	direct := *r
+	direct.History = slices.DeleteFunc(slices.Clone(r.History), func(o Operation) bool { return slices.Contains(proxies, o.Member) })
+	results := []Result{checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkAnswers(r, lim), checkRestoredWatches(r)}
+
+	lim.KeyOperations, lim.TreeOperations = math.MaxInt, 1 // the model of the whole tree cannot start from a snapshot
+	seen := observationsOf(r.History)
+	for _, s := range segmentsOf(r.History) {
+		run := s.run(r, seen)
+		timed, searched := *run, *run
+		timed.Tick, timed.Stalls = time.Second, []Stall{{0, r.End}} // the stall excuses every late expiry
+		searched.History = append(s.initialWrites(), run.History...)
+		for _, next := range []Result{
+			checkOrder(run, lim), checkDurable(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
+			checkLock(run, lim), checkLinearizable(&searched, lim), checkUnanswered(run, lim),
+		} {
+			results = mergeResult(results, next)
+		}
+	}
+	return results
+}
+
+// mergeResult adds next to the result of the same checker.
+func mergeResult(results []Result, next Result) []Result {
+	i := slices.IndexFunc(results, func(r Result) bool { return r.Checker == next.Checker })
+	if i < 0 {
+		return append(results, next)
+	}
+	sum := &results[i]
+	sum.Operations += next.Operations
+	if sum.Verdict != Illegal && next.Verdict != Legal {
+		sum.Verdict, sum.Findings = next.Verdict, next.Findings
+	}
+	return results
+}
+
+// segment is a part of the committed log without gaps.
+type segment struct {
+	base   Operation // the Save after which it starts; the zero value is the empty store
+	events []Event
+}
+
+func (s *segment) end() uint64 { return s.base.EtcdIndex + uint64(len(s.events)) }
+
+// historyStart returns the index of the oldest event in a saved snapshot.
+func historyStart(save *Operation) uint64 { return save.EtcdIndex + 1 - uint64(len(save.Events)) }
+
+func savedSnapshots(h History) (list []*Operation) {
+	for i := range h {
+		if saves(h[i].Op) && h[i].Outcome == OK {
+			list = append(list, &h[i])
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *Operation) int { return cmp.Compare(a.EtcdIndex, b.EtcdIndex) })
+	return list
+}
+
+func segmentsOf(h History) []*segment {
+	list := []*segment{{}}
+	for _, save := range savedSnapshots(h) {
+		s, first := list[len(list)-1], historyStart(save)
+		contiguous := first <= s.end()+1
+		if contiguous {
+			s.events = append(s.events, save.Events[s.end()+1-first:]...)
+		}
+		if !contiguous || len(s.events) > maxSegmentEvents {
+			list = append(list, &segment{base: *save})
+		}
+	}
+	return slices.DeleteFunc(list, func(s *segment) bool { return s.end() == 0 })
+}
+
+// observation is a time at which a client had seen a store index.
+type observation struct {
+	index uint64
+	at    int64
+}
+
+// observationsOf returns, ordered by index, the earliest time at which each index or a higher one had been seen. It is
+// an upper bound for the time at which the event was first applied.
+func observationsOf(h History) (list []observation) {
+	for i := range h {
+		o := &h[i]
+		if o.answered() {
+			list = append(list, observation{o.EtcdIndex, o.Return})
+		}
+		for j := 0; j < len(o.Events) && watches(o.Op); j++ {
+			at := o.Return
+			if j < len(o.EventsAt) {
+				at = o.EventsAt[j]
+			}
+			list = append(list, observation{o.Events[j].Index, at})
+		}
+	}
+	slices.SortFunc(list, func(a, b observation) int { return cmp.Compare(a.index, b.index) })
+	for i := len(list) - 2; i >= 0; i-- {
+		list[i].at = min(list[i].at, list[i+1].at)
+	}
+	return list
+}
+
+// run returns the part of r that belongs to the segment, with one log entry of term 1 per event.
+func (s *segment) run(r *Run, seen []observation) *Run {
+	const member = "the cluster"
+	start := s.base.EtcdIndex
+	run := &Run{Addrs: r.Addrs, Outages: r.Outages, End: r.End, Rho: r.Rho, Whole: r.Whole, base: s.base.Nodes}
+	if start == 0 {
+		run.Ring = r.Ring
+	} else {
+		padding := make([]Event, start)
+		for i := range padding {
+			padding[i] = Event{Index: uint64(i) + 1, Action: actionInternal}
+		}
+		run.Commits = []Commit{{Member: member, LogIndex: start, Term: 1, StoreIndex: start, Events: padding}}
+	}
+	now := int64(0) // a lower bound for the cluster time; exact for an event that sets a TTL
+	for i, e := range s.events {
+		if e.Action == actionExpire {
+			now = max(now, e.PrevExpires-e.Offset)
+		} else if e.Deadline != 0 {
+			now = max(now, e.Deadline-e.TTLLeft*int64(time.Second))
+		}
+		first, _ := slices.BinarySearchFunc(seen, e.Index, func(o observation, index uint64) int { return cmp.Compare(o.index, index) })
+		run.Commits = append(run.Commits, Commit{
+			Member: member, At: seen[min(first, len(seen)-1)].at, LogIndex: e.Index, Term: 1, StoreIndex: e.Index, Now: now, Events: s.events[i : i+1],
+		})
+	}
+	for _, o := range r.History {
+		if !s.contains(&o) {
+			continue
+		}
+		o.RaftIndex, o.RaftTerm = o.EtcdIndex, 1
+		o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(e Event) bool { return e.Index > s.end() || saves(o.Op) && e.Index <= start })
+		run.History = append(run.History, o)
+	}
+	return run
+}
+
+// contains reports whether an operation took place in the segment, or may have.
+func (s *segment) contains(o *Operation) bool {
+	start := s.base.EtcdIndex
+	within := o.EtcdIndex >= start && o.EtcdIndex <= s.end()
+	switch {
+	case watches(o.Op):
+		return within && o.EtcdIndex != 0 && (o.WaitIndex == 0 || o.WaitIndex > start)
+	case asksState(o):
+		return within
+	case o.Op.Reads():
+		return false
+	case o.Outcome == OK && o.ModifiedIndex != 0:
+		return o.ModifiedIndex > start && o.ModifiedIndex <= s.end()
+	}
+	return true
+}
+
+// initialWrites returns operations that put each key in its state at the start of the segment.
+func (s *segment) initialWrites() (h History) {
+	for _, n := range s.base.Nodes {
+		h = append(h, Operation{Process: -1, Call: -2, Return: -1, Op: Write, Key: n.Key, Arg: n.Value, Dir: n.Dir, ModifiedIndex: n.ModifiedIndex, Outcome: OK})
+	}
+	return h
+}
+
+// load adds the nodes of a saved snapshot, in which each directory precedes its children.
+func (t *tree) load(nodes []Node) {
+	for _, n := range nodes {
+		added := &leaf{value: n.Value, dir: n.Dir, created: n.CreatedIndex, modified: n.ModifiedIndex, deadline: n.Deadline}
+		if n.Dir {
+			added.children = map[string]*leaf{}
+		}
+		t.put(n.Key, added, n.CreatedIndex)
+	}
+}
+
+// checkRestoredWatches checks that no watch continues across a restore. A snapshot whose event history is not full
+// reveals the index of the last restore.
+func checkRestoredWatches(r *Run) Result {
+	c := &collector{checker: "watch"}
+	var restored []uint64
+	for _, save := range savedSnapshots(r.History) {
+		if first := historyStart(save); first > 1 && len(save.Events) < r.Ring {
+			restored = append(restored, first-1)
+		}
+	}
+	for i := range r.History {
+		o := &r.History[i]
+		if !watches(o.Op) || o.Outcome != OK || o.EtcdIndex == 0 {
+			continue
+		}
+		reached := o.EtcdIndex
+		if len(o.Events) > 0 {
+			reached = max(reached, o.Events[len(o.Events)-1].Index)
+		}
+		if next, _ := slices.BinarySearch(restored, cmp.Or(o.WaitIndex, o.EtcdIndex+1)); next < len(restored) && restored[next] <= reached {
+			c.add(o.Key, o.Return, "%s (waitIndex %d, started at index %d) reached index %d despite the restore at index %d",
+				r.describe(o), o.WaitIndex, o.EtcdIndex, reached, restored[next])
+		}
+	}
+	return c.result()
+}
+
+// CreateUsers creates the users that clients with Env.Users need, and enables authentication. It retries until ctx ends.
+func CreateUsers(ctx context.Context, env Env) error {
+	env.Clients, env.Users = 1, true
+	if err := env.complete(); err != nil {
+		return err
+	}
+	s := newSession(ctx, &workload{name: RightsWorkload}, &env, 0)
+	defer s.client.Close()
+	for !s.prepare() && s.sleep(finalPause) {
+	}
+	return errors.Join(s.err, ctx.Err())
+}
