@@ -100,7 +100,7 @@ func TestPermissionScopes(t *testing.T) {
 func TestListingIsFiltered(t *testing.T) {
 	f := scoped(t)
 	f.keysAs("root", "PUT /app/secret?value=x")
-	for _, size := range []int{1, maxBuffered} {
+	for _, size := range []int{1, 256 << 10} {
 		f.dial().ask("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, as("root"))
 		_, body := f.keysAs("self", "GET /app")
 		assert.True(t, strings.Contains(body, "/app/open"))
@@ -126,7 +126,7 @@ func TestDirectoryWatchSkipsKey(t *testing.T) {
 		require.Less(t, resp.StatusCode, 300, body)
 	}
 	c.ask(3, "GET", "/v2/keys/?quorum=true", "", as("root")) // member 3 has applied the changes
-	c.members[3].Replica().StopServing()
+	replicaOf(c.members[3].Member).StopServing()
 	var watches []io.Reader
 	watch := func(member int, query string) {
 		conn := c.dial(member)

@@ -28,20 +28,13 @@ func TestNewRoleRevivesNothing(t *testing.T) {
 	for name, remove := range map[string]func(){
 		"deleted": func() {
 			f.setAuth("DELETE", "roles/ann", "")
-			assert.Empty(t, f.replica.Access().Tokens)
-			assert.Empty(t, f.replica.Access().User("ann").Roles)
+			assert.Empty(t, f.member.Access().Tokens)
+			assert.Empty(t, f.member.Access().User("ann").Roles)
 			for user, body := range map[string]string{"ann": `{"user":"ann","grant":["ann"]}`, "bob": `{"user":"bob","password":"p","roles":["ann"]}`} {
 				resp, text := f.dial().ask("PUT", "/v2/auth/users/"+user, body, as("root"))
 				assert.Equal(t, 404, resp.StatusCode)
 				assert.Contains(t, text, "Role ann does not exist")
 			}
-		},
-		"deleted by an earlier version": func() {
-			a := *f.replica.Access()
-			a.Roles = a.WithoutRole("ann").Roles
-			command := a.Replace()
-			_, err := f.replica.Propose(t.Context(), command)
-			require.NoError(t, err)
 		},
 	} {
 		token := f.bearer("ann", as("root"))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,7 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/httpd/credentials"
+	"holdfast/node/auth"
+	"holdfast/node/cluster"
 )
 
 // as returns the header for a user whose password is his name.
@@ -106,9 +106,9 @@ func TestWatchLosesRight(t *testing.T) {
 	f.setAuth("PUT", "users/ann", `{"user":"ann","password":"ann"}`)
 	f.setAuth("PUT", "roles/ann", `{"role":"ann","permissions":{"kv":{"read":["/k"]}}}`)
 	f.setAuth("PUT", "users/ann", `{"user":"ann","grant":["ann"]}`)
-	require.Equal(t, 1, f.replica.Watchers())
+	require.Equal(t, 1, f.watchers())
 	f.setAuth("PUT", "enable", "")
-	f.eventually("the early watch ends", func() bool { return f.replica.Watchers() == 0 })
+	f.eventually("the early watch ends", func() bool { return f.watchers() == 0 })
 
 	for _, change := range []struct{ method, target, body string }{
 		{"PUT", "users/ann", `{"user":"ann","revoke":["ann"]}`},
@@ -155,11 +155,11 @@ func TestManagementNeedsRoot(t *testing.T) {
 	}{
 		{"GET", "/v2/auth/users", 401, 401, 200, `{"message":"Insufficient credentials"}`},
 		{"DELETE", "/v2/members/1", 401, 401, 404, `{"message":"Insufficient credentials"}`},
-		{"GET", "/v1/agent/self", 403, 403, 404, "Permission denied"},
-		{"GET", "/v1/operator/raft/configuration", 403, 403, 404, "Permission denied"},
+		{"GET", "/v1/agent/self", 403, 403, 200, "Permission denied"},
+		{"GET", "/v1/operator/raft/configuration", 403, 403, 200, "Permission denied"},
 		{"GET", "/v1/snapshot", 403, 403, 200, "Permission denied"},
-		{"GET", "/api/v1/secrets", 401, 403, 404, `{"error":`},
-		{"POST", "/db/v1/backup", 401, 403, 404, `{"error":`},
+		{"GET", "/api/v1/secrets", 401, 403, 200, `{"error":`},
+		{"POST", "/db/v1/backup", 401, 403, 400, `{"error":`},
 		{"GET", "/v2/members", 200, 200, 200, ""},
 		{"GET", "/version", 200, 200, 200, ""},
 	} {
@@ -176,10 +176,9 @@ func TestManagementNeedsRoot(t *testing.T) {
 // Who can write the data directory of a member may change the password of root, as root could, and nothing of keys.
 func TestOwnerOfTheData(t *testing.T) {
 	f := secured(t)
-	f.server.ownerFile = filepath.Join(t.TempDir(), "owner")
 	var log bytes.Buffer
 	f.server.audit = &audit{to: &log}
-	header, done, err := credentials.ProveOwner(f.server.ownerFile)
+	header, done, err := auth.ProveOwner(cluster.OwnerFile(f.dir))
 	require.NoError(t, err)
 	change := func() int {
 		resp, _ := f.dial().ask("PUT", "/v2/auth/users/root", `{"user":"root","password":"new"}`, "Authorization: "+header)
@@ -220,7 +219,7 @@ func TestRootKeepsItsRole(t *testing.T) {
 		assert.Equal(t, r.status, resp.StatusCode, "%+v", r)
 		assert.Contains(t, body, r.says, "%+v", r)
 	}
-	assert.Empty(t, f.replica.Access().User("root").Roles, "it is not stored, as in a cluster of an earlier version")
+	assert.Empty(t, f.member.Access().User("root").Roles, "it is not stored, as in a cluster of an earlier version")
 	resp, _ := f.dial().ask("PUT", "/v2/keys/k?value=x", "", as("root"))
 	assert.Equal(t, 201, resp.StatusCode)
 }
@@ -228,7 +227,7 @@ func TestRootKeepsItsRole(t *testing.T) {
 // The longest password can be sent back. A longer one is refused, since its user could never log in.
 func TestLongPassword(t *testing.T) {
 	f := secured(t)
-	longest := strings.Repeat("p", credentials.MaxBytes-len("bob"))
+	longest := strings.Repeat("p", auth.MaxBytes-len("bob"))
 	for password, status := range map[string]int{longest + "p": 400, longest: 201} {
 		resp, body := f.dial().ask("PUT", "/v2/auth/users/bob", `{"user":"bob","password":"`+password+`"}`, as("root"))
 		require.Equal(t, status, resp.StatusCode, body)
@@ -294,7 +293,7 @@ func TestWatchEndsWithToken(t *testing.T) {
 			next, _ := c.ask("GET", "/v2/keys/ann/k?wait=true", "", bearer)
 			assert.Equal(t, 401, next.StatusCode)
 		}
-		assert.Equal(t, 1, f.replica.Watchers())
+		assert.Equal(t, 1, f.watchers())
 		return
 	}
 }

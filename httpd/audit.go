@@ -5,16 +5,15 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/antfly"
-	"holdfast/httpd/credentials"
-	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
+	"holdfast/node/logs"
 )
 
 // Limits on what denied requests add to the audit log, so that an unauthenticated client can neither fill the disk nor
@@ -28,6 +27,8 @@ const (
 // audit writes the audit log: a line of JSON for each management request and for each denied request. It omits
 // queries, bodies and names that do not exist, because these could contain a value or a password.
 type audit struct {
+	log *logs.Logger
+
 	mu      sync.Mutex
 	to      io.Writer
 	second  int64          // the Unix time to which denials and byHost belong
@@ -43,81 +44,58 @@ type auditLine struct {
 	Time    time.Time `json:"time"`
 	From    string    `json:"from"`
 	For     string    `json:"for,omitempty"` // the client that a proxy at From claims to act for
-	User    string    `json:"user"`          // "" for a guest; see credentials.NameIn
+	User    string    `json:"user"`          // "" for a guest; see auth.NameIn
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
 	Allowed bool      `json:"allowed"`
 	Missing int       `json:"missing,omitempty"` // denials before this line that were not written
 }
 
-// auditRequest logs a request that was served, if it was denied or manages the cluster.
-func (s *Server) auditRequest(ctx *fasthttp.RequestCtx, x *requestState) {
-	if s.audit == nil {
+// record logs a request that has been served, if it was denied or manages the cluster. a may be nil.
+func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
+	if a == nil {
 		return
 	}
 	status := ctx.Response.StatusCode()
-	manages := x.route != nil && x.route.need(&ctx.Request.Header) == rootOnly
-	x.denied = x.denied || status == fasthttp.StatusUnauthorized || manages && status == fasthttp.StatusForbidden && !isUnder(x.path, authPrefix)
+	manages := r.Route != nil && r.Route.need(r.Header) >= node.Root
+	r.denied = r.denied || status == fasthttp.StatusUnauthorized || manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
 	// The failure of a request that was not authorized here says nothing about its permission.
-	authorized := x.access != nil || status < fasthttp.StatusMultipleChoices && !(x.forwarded && ctx.Hijacked())
-	if x.denied || manages && authorized {
-		line := s.auditLine(ctx, x)
-		s.writeAudit(&line)
+	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.forwarded && ctx.Hijacked())
+	if r.denied || manages && authorized {
+		a.add(newAuditLine(ctx, r))
 	}
 }
 
-// auditLine describes a request. Names are looked up in the users from before the request, which may have deleted its
+// newAuditLine describes a request. Names are looked up in the users from before the request, which may have deleted its
 // own user.
-func (s *Server) auditLine(ctx *fasthttp.RequestCtx, x *requestState) auditLine {
-	a, path := x.users(), string(x.path)
-	if x.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest {
-		var secrets []kernel.Secret
-		if x.replica != nil {
-			secrets = x.replica.Applied().Secrets
-		}
-		path = withoutUnknownName(a, secrets, path)
+func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
+	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), For: shorten(r.client.Origin), Method: string(ctx.Method()), Path: string(r.Path), Allowed: !r.denied}
+	// A request that was rejected before routing has no route yet.
+	if route := findRoute(r.server.clientRoutes, r.Path); route != nil && route.Redact != nil && (r.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest) {
+		r.Route = route
+		line.Path = route.Redact(r)
 	}
-	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), For: shorten(x.client.Origin), Method: string(ctx.Method()), Path: path, Allowed: !x.denied}
-	switch authorization := authorizationOf(&ctx.Request.Header, x); {
-	case credentials.IsOwner(s.ownerFile, authorization):
+	switch a, c, upstream := r.Access(), r.KeyCaller(), r.server.node.Upstream(); {
+	case r.server.node.IsOwner(c):
 		line.User = dataOwner
-	case len(authorization) == 0:
-		line.User = credentials.Certified(a, x.certified).Name()
-	case line.Allowed && s.clientAgent() != nil && s.clientAgent().ClusterRequiresAuth():
-		line.User = credentials.NameIn(nil, authorization)
+	case len(c.Authorization) == 0:
+		line.User = auth.Certified(a, c.Certified).Name()
+	case line.Allowed && upstream != nil && upstream.ClusterRequiresAuth():
+		line.User = auth.NameIn(nil, c.Authorization)
 	case a.Enabled: // otherwise the credentials were not checked
-		line.User = credentials.NameIn(a, authorization)
+		line.User = auth.NameIn(a, c.Authorization)
 	}
 	return line
 }
 
-func (s *Server) writeAudit(line *auditLine) {
-	if s.audit == nil {
+// add writes a line, and logs a failure. a may be nil.
+func (a *audit) add(line auditLine) {
+	if a == nil {
 		return
 	}
-	if err := s.audit.write(line); err != nil {
-		s.log.Fault("audit log", err)
+	if err := a.write(&line); err != nil {
+		a.log.Fault("audit log", err)
 	}
-}
-
-// withoutUnknownName returns a path, with a "?" in place of the name of a user, role, token or secret that does not exist: it
-// could be a password or a whole token that somebody has typed there.
-func withoutUnknownName(a *kernel.Access, secrets []kernel.Secret, path string) string {
-	secret := func(name string) bool {
-		return name == "rotate" || slices.ContainsFunc(secrets, func(s kernel.Secret) bool { return s.Name == name })
-	}
-	for prefix, exists := range map[string]func(name string) bool{
-		authPrefix + "/users/":           func(name string) bool { return a.User(name) != nil },
-		authPrefix + "/roles/":           func(name string) bool { return roleNamed(a, name) != nil },
-		authPrefix + "/tokens/":          func(name string) bool { return a.Token(name) != nil },
-		antfly.Prefixes[0] + "/secrets/": secret,
-		antfly.Prefixes[1] + "/secrets/": secret,
-	} {
-		if name, below := strings.CutPrefix(path, prefix); below && !exists(name) {
-			return prefix + "?"
-		}
-	}
-	return path
 }
 
 func (a *audit) write(line *auditLine) error {

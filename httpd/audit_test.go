@@ -123,7 +123,7 @@ func TestAuditWithoutReplica(t *testing.T) {
 	c := newTrio(t)
 	log := make(lines, 1)
 	c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }).audit = &audit{to: log}
-	c.ask(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+typeJSON)
+	c.ask(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
 	assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
 
 	c = newTrio(t)

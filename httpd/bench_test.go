@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/valyala/fasthttp"
-
-	"holdfast/kernel"
 )
 
 func benchRequest(method, target, body string) *fasthttp.RequestHeader {
@@ -17,37 +15,6 @@ func benchRequest(method, target, body string) *fasthttp.RequestHeader {
 		h.SetContentType(formType)
 	}
 	return &h
-}
-
-// Parsing a PUT and encoding its command.
-func BenchmarkPutParse(b *testing.B) {
-	body := []byte("value=" + strings.Repeat("v", 256))
-	h := benchRequest("PUT", "/v2/keys/some/key", string(body))
-	var x requestState
-	b.ReportAllocs()
-	for b.Loop() {
-		escaped, query, ok := splitURI(h.RequestURI())
-		x.path = appendUnescaped(x.path[:0], escaped, false)
-		if !ok || !isClean(x.path) || readParams(&x.params, h, body, query) != nil || x.request.parse(&x.params, keyOf(x.path), false) != nil {
-			b.Fatal("not parsed")
-		}
-		x.request.choosePut()
-		if _, err := kernel.AppendCommand(nil, &x.request.command); err != nil {
-			b.Fatal("not encoded")
-		}
-	}
-}
-
-// Encoding the response to a PUT that replaced a key.
-func BenchmarkEventEncode(b *testing.B) {
-	node := &kernel.Node{Path: "/some/key", Value: strings.Repeat("v", 256), Created: 1 << 20, Modified: 1 << 20}
-	event := &kernel.Event{Action: kernel.ActionSet, Index: 1 << 20, Node: node, Prev: node}
-	var out []byte
-	b.ReportAllocs()
-	for b.Loop() {
-		out = appendEvent(out[:0], event, false)
-	}
-	b.SetBytes(int64(len(out)))
 }
 
 // Answering a GET.

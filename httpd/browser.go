@@ -28,7 +28,7 @@ var (
 
 // acceptsHost reports whether the Host header of a request is acceptable.
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
-	host := unsafeString(h.Host())
+	host := UnsafeString(h.Host())
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		host = host[:i]
 	}
@@ -51,7 +51,7 @@ func (p *BrowserPolicy) allowedOrigin(h *fasthttp.RequestHeader) string {
 	if slices.Contains(p.Origins, "*") {
 		return "*"
 	}
-	if len(p.Origins) > 0 && matchesAny(p.Origins, unsafeString(h.PeekCanonical(headerOrigin))) {
+	if len(p.Origins) > 0 && matchesAny(p.Origins, UnsafeString(h.PeekCanonical(headerOrigin))) {
 		return string(h.PeekCanonical(headerOrigin))
 	}
 	return ""

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
@@ -14,7 +16,7 @@ import (
 // longRequest adds a path whose requests take until end is closed or their client leaves.
 func (s *Server) longRequest(path string) (began <-chan context.Context, end chan struct{}) {
 	work, end := make(chan context.Context, 1), make(chan struct{})
-	s.clientRoutes = slices.Insert(s.clientRoutes, 0, route{path: path, read: public, write: public, serve: func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) {
+	s.clientRoutes = slices.Insert(s.clientRoutes, 0, Route{Path: path, Read: node.Public, Write: node.Public, Serve: func(ctx *fasthttp.RequestCtx, _ *Request) {
 		w, stop := whileConnected(ctx)
 		defer stop()
 		work <- w

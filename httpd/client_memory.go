@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/transport/fair"
 )
 
@@ -138,8 +138,8 @@ func longestIdle(uses iter.Seq[*memoryUse]) (first *memoryUse) {
 	return first
 }
 
-func (m *clientMemory) load() replica.Gauge {
+func (m *clientMemory) load() node.Gauge {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return replica.Gauge{Now: m.total, Limit: m.limit, Refused: m.closed}
+	return node.Gauge{Now: m.total, Limit: m.limit, Refused: m.closed}
 }

@@ -17,7 +17,7 @@ import (
 // share an event, which counts once.
 func TestClientMemoryLimit(t *testing.T) {
 	const size = minTrackedBytes
-	server := &Server{clientMemory: newClientMemory(4 * size), conns: map[*serverConn]struct{}{}}
+	server := &connections{clientMemory: newClientMemory(4 * size), conns: map[*serverConn]struct{}{}}
 	conns := make([]*serverConn, 8)
 	closed := func() (numbers []int) {
 		for i, c := range conns {
@@ -59,7 +59,7 @@ func TestClientMemoryLimit(t *testing.T) {
 // A connection with a change that is being carried out stays open. Instead those are closed that send
 // more.
 func TestClientMemoryKeepsChangesInProgress(t *testing.T) {
-	server := &Server{clientMemory: newClientMemory(2 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
+	server := &connections{clientMemory: newClientMemory(2 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(keep time.Time) bool {
 		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
 		return server.clientMemory.set(c, minTrackedBytes, nil, keep)

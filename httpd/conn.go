@@ -20,15 +20,15 @@ import (
 // it is served directly, through a hijackedConn.
 type serverConn struct {
 	net.Conn
-	server *Server
+	server *connections
 	number uint64 // in the order of accepts
 	port   *port
-	share  *fair.Share[*serverConn] // in port.conns, guarded by Server.mu
+	share  *fair.Share[*serverConn] // in port.conns, guarded by connections.mu
 	// client is who sent the last request. Only the goroutine that reads the connection changes it.
 	client fair.Client
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
-	// idleSince is Server.lastNumber when the connection began to wait for its client, or notIdle. It orders
+	// idleSince is connections.lastNumber when the connection began to wait for its client, or notIdle. It orders
 	// connections without reading the clock.
 	idleSince atomic.Uint64
 	// evicted is set before the connection is closed to admit another one. It may still have a request in its buffer.
@@ -294,7 +294,7 @@ func (c *fasthttpConn) Close() error {
 // listener accepts connections for fasthttp, up to a limit per port.
 type listener struct {
 	net.Listener
-	server *Server
+	server *connections
 	port   *port
 }
 

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
+	"holdfast/node"
 
-	"holdfast/node/replica"
+	"github.com/valyala/fasthttp"
 )
 
 // Methods are the methods by which requests are counted. The last one stands for all other methods,
@@ -30,27 +30,19 @@ type PortStats struct {
 	ConnsRefused      uint64
 }
 
-// Stats are the counters of a server.
+// Stats are the counters of a server and its node.
 type Stats struct {
+	node.Stats
 	Client, Ops PortStats
 	// Latency is the time that requests on the client port took to handle, by index into Methods, in nanoseconds.
-	Latency [len(Methods)]replica.Histogram
+	Latency [len(Methods)]node.Histogram
 	// LongPolls and Streams are the numbers of watches that wait for an event.
 	LongPolls, Streams int
-	// ReadsSuccess and ReadsFail count reads of keys, without watches.
-	ReadsSuccess, ReadsFail uint64
-	// Snapshots is the number of snapshots that are being sent.
-	Snapshots replica.Gauge
 	// ClientMemory are the bytes of large requests and responses; Refused counts the connections that
 	// were closed because of the limit.
-	ClientMemory replica.Gauge
+	ClientMemory node.Gauge
 	// Proxied is the number of requests that other members are answering for this one.
-	Proxied replica.Gauge
-	// Passwords is the number of requests that wait until their password is checked.
-	Passwords replica.Gauge
-	// LastBackup is when the cluster completed its last backup of tables, and LastSnapshot when it took its last
-	// scheduled snapshot. Each is the zero time if there was none.
-	LastBackup, LastSnapshot time.Time
+	Proxied node.Gauge
 }
 
 // Stats returns the current counters.
@@ -58,18 +50,10 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
-		ReadsSuccess: s.getsSuccess.Load(), ReadsFail: s.getsFail.Load(),
-		Snapshots: s.snapshots.load(), ClientMemory: s.clientMemory.load(), Proxied: replica.Gauge{Limit: uint64(s.maxProxied())},
-		Passwords: s.credentials.Waiting(),
-	}
-	if s.hasReplica.Load() {
-		out.LastBackup, out.LastSnapshot = s.replica.LastSuccess(replica.TableBackup), s.replica.LastSuccess(replica.ScheduledSnapshot)
+		ClientMemory: s.clientMemory.load(), Proxied: s.forwarder.load(), Stats: s.node.Stats(),
 	}
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()
-	}
-	if (s.hasReplica.Load() || s.clientAgent() != nil) && s.proxyClient != nil { // it is set before
-		out.Proxied.Now = uint64(s.proxyClient.Inflight())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,15 +65,15 @@ func (s *Server) Stats() Stats {
 
 // observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as backups,
 // are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
-func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, x *requestState, took time.Duration) {
+func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
 	if ctx.Hijacked() {
 		return
 	}
 	method := methodNumber(ctx.Method())
 	s.latency[method].Observe(took)
-	if took >= replica.SlowThreshold && isUnder(x.path, keysPrefix) {
+	if took >= node.SlowThreshold && r.Route != nil && r.Route.Read == node.PerKey {
 		s.log.Trouble("slow request", fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
-			Methods[method], keysPrefix, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
+			Methods[method], r.Route.Path, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
 	}
 }
 

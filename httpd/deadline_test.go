@@ -49,7 +49,7 @@ func (c *countingConn) SetDeadline(time.Time) error      { c.both++; return nil 
 // SetDeadline resets what fasthttpConn remembers.
 func TestDeadlinesAreSetRarely(t *testing.T) {
 	bare := new(countingConn)
-	c := &fasthttpConn{serverConn: &serverConn{Conn: bare, server: &Server{deadlineSlack: time.Second}}}
+	c := &fasthttpConn{serverConn: &serverConn{Conn: bare, server: &connections{deadlineSlack: time.Second}}}
 	var b [1]byte
 	now := time.Unix(1000, 0)
 	request := func(idle time.Duration) {

@@ -1,23 +1,14 @@
-// Package httpd is the HTTP server of a member. The client port serves the etcd v2 API and Consul's
-// snapshots. The ops port serves health checks and metrics for operators. docs/http-api.md lists
-// every endpoint, every limit and every difference from etcd 3.4.
+// Package httpd is a node's HTTP server. It manages connections and their limits, and has the one router through which every
+// request is authorized, audited and, if necessary, proxied to another member. It has no API of its own.
 //
-// Guarantees:
+// Each API is a subpackage that returns an [API]: a table of routes whose handlers parse a request, call package node and
+// encode the result. Package httpd/daemon mounts them. To add an API, write such a package and add it to daemon.Mount.
 //
-//   - On the v2 paths the status, headers and body of each response are those of
-//     etcd 3.4, except for the differences that docs/http-api.md lists. Requests are
-//     parsed by the rules of net/url, and responses are encoded by those of
-//     encoding/json, without using either on the hot path.
-//   - No client can make the process grow without limit (limits.go) or crash it:
-//     after a panic only one connection is closed.
-//   - The headers of a watch are sent at once. When its client hangs up, the watch
-//     ends at once. Its connection serves further requests afterwards.
-//   - Shutdown lets requests finish. It ends watches with a complete, empty
-//     response, after which clients can resume.
+// The server guarantees that:
 //
-// In every node state, each request on the client port passes through Server.handle, which routes, authorizes and
-// audits it (routes.go, authorize.go).
-//
-// Everything that the package keeps is about its own connections, limits and counters. It decides
-// nothing about the store (package kernel) or the cluster (package replica).
+//   - Requests are parsed by the rules of net/http, which etcd uses, although the server is fasthttp.
+//   - No client can make the process grow without bound (see limits.go) or crash it. A panic closes only one connection.
+//   - A watch sends its headers immediately, and ends as soon as its client disconnects. Afterward the connection can serve
+//     further requests.
+//   - Shutdown lets requests finish. It ends watches with a complete response, after which clients can resume elsewhere.
 package httpd

@@ -167,8 +167,8 @@ func appendHead(dst []byte, ctx *fasthttp.RequestCtx) []byte {
 	return append(dst, "\r\nConnection: close\r\n\r\n"...)
 }
 
-// appendHeader appends a header whose value is a number.
-func appendHeader(dst, name []byte, value uint64) []byte {
+// AppendHeader appends CRLF and a header whose value is a decimal number.
+func AppendHeader(dst, name []byte, value uint64) []byte {
 	dst = append(append(append(dst, "\r\n"...), name...), ": "...)
 	return strconv.AppendUint(dst, value, 10)
 }

@@ -43,14 +43,11 @@ const (
 	// DefaultWriteTimeout is how long a client may take to read a response, or each piece of a large
 	// one, before its connection is closed.
 	DefaultWriteTimeout = 30 * time.Second
-	// largeResponseTimeout limits the total time for sending a large listing, or the events that have
+	// LargeResponseTimeout limits the total time for sending a large listing, or the events that have
 	// accumulated for a watch. Meanwhile they keep a whole state of the store, or the events, in
 	// memory.
-	largeResponseTimeout = 5 * time.Minute
+	LargeResponseTimeout = 5 * time.Minute
 
-	// MaxSnapshots limits the snapshots that are sent to clients at the same time. Further requests
-	// are answered with 503. Each snapshot keeps a whole state of the store in memory.
-	MaxSnapshots = 2
 	// streamedResponseTimeout limits the total time for sending a snapshot, or a response of unknown
 	// length that comes from another member or goes to one.
 	streamedResponseTimeout = 15 * time.Minute
@@ -74,17 +71,11 @@ const (
 	drainTime     = time.Second
 	drainBytes    = 64 << 20
 
-	// maxBuffered is the longest listing that is sent in one piece. A longer one is sent in pieces
-	// of chunkBytes, so that a recursive listing of everything takes no more memory than a small
-	// one.
-	maxBuffered = 256 << 10
-	chunkBytes  = 32 << 10
-	// lengthBytes is the longest body that is sent with a Content-Length. net/http, and so etcd,
-	// sends longer ones chunked.
-	lengthBytes = 2048
-	// maxPooled is the largest buffer that is kept for reuse.
-	maxPooled = 64 << 10
-	// maxKeptBody is the largest buffer for request bodies that a connection keeps. It is smaller than maxPooled
+	// ChunkBytes is the size of the pieces in which a large body is sent.
+	ChunkBytes = 32 << 10
+	// MaxPooled is the largest buffer that is kept for reuse.
+	MaxPooled = 64 << 10
+	// maxKeptBody is the largest buffer for request bodies that a connection keeps. It is smaller than MaxPooled
 	// because a client needs no credentials to fill it.
 	maxKeptBody = MaxHeadBytes
 	// maxPipelined limits what a client may send while its watch has not ended. If it sends more,

@@ -7,18 +7,20 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
 
 	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
+	"holdfast/node/watch"
 	"holdfast/transport"
 )
 
@@ -32,12 +34,14 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }
 
-// fixture is a server with a real single-member replica, on an in-memory network.
+// fixture is a server with a real single member, on an in-memory network.
 type fixture struct {
 	t       testing.TB
 	network *transport.Memory
 	clients transport.Network
-	replica *replica.Replica
+	dir     string
+	node    *node.Node
+	member  *node.Member
 	server  *Server
 	served  chan error
 	logged  logged
@@ -66,8 +70,21 @@ func plain(_ testing.TB, m *transport.Memory) (server, clients transport.Network
 
 func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transport.Memory) (server, clients transport.Network)) *fixture {
 	f := &fixture{t: t, network: transport.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
-	f.replica = openReplica(t, f.network.Host("server"), t.TempDir())
-	f.server = New(Config{Replica: f.replica, Build: "0.0.0-test", Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: logs.New(logs.Options{Output: f.logged})})
+	log := logs.New(logs.Options{Output: f.logged})
+	f.dir = t.TempDir()
+	f.node = node.New(node.Config{Config: cluster.Config{
+		Name: "one", DataDir: f.dir, Network: f.network.Host("server"), ListenPeer: []string{"server:2380"}, PeerURL: "http://server:2380",
+		ClientURLs: []string{"http://" + clientAddr}, Build: "0.0.0-test", Fatal: func(err error) { panic(err) },
+		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
+	}})
+	require.NoError(t, f.node.Start(t.Context()))
+	t.Cleanup(func() { require.NoError(t, f.node.Close()) })
+	f.member = f.node.Member()
+	f.eventually("the member is set up", func() bool {
+		members, _ := f.member.Members()
+		return f.member.Status().Ready && len(members) == 1 && len(members[0].ClientURLs) > 0 && f.member.Usage().Quota > 0
+	})
+	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log})
 	server, clients := over(t, f.network)
 	f.clients = clients
 	ln, err := server.Listen(clientAddr)
@@ -80,36 +97,25 @@ func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transpor
 	return f
 }
 
-// openReplica starts a single member as the agent does. As in etcd, the first three commands
-// register the member.
-func openReplica(t testing.TB, network transport.Network, dir string) *replica.Replica {
-	ln, err := network.Listen("server:2380")
-	require.NoError(t, err)
-	mux := transport.NewMux(ln, transport.ClusterIdentity{Cluster: 0xc1})
-	raft := filepath.Join(dir, "raft")
-	require.NoError(t, os.MkdirAll(raft, 0o755))
-	r, err := replica.Open(replica.Config{
-		ID: 0xbeef, ClusterID: 0xc1, Name: "one", Dir: raft, Network: network, Mux: mux, Addr: ln.Addr().String(),
-		Voters:          []replica.Server{{ID: 0xbeef, Addr: ln.Addr().String()}},
-		ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond,
-		Fatal: func(err error) { panic(err) },
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		require.NoError(t, r.Close())
-		require.NoError(t, mux.Close())
-	})
-	member := kernel.Member{ID: 0xbeef, Name: "one", PeerURLs: []string{"http://server:2380"}, ClientURLs: []string{"http://" + clientAddr}}
-	for _, c := range []kernel.Command{
-		&kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{1}}, &kernel.AddMember{Member: member}, &kernel.PublishMember{ID: member.ID, Name: member.Name, ClientURLs: member.ClientURLs},
-		&kernel.SetClusterVersion{Version: "3.4.0"},
-	} {
-		a, err := r.Propose(replica.Internal(context.Background()), c)
-		require.NoError(t, err)
-		require.Nil(t, a.Err)
-	}
-	require.Eventually(t, func() bool { return r.Status().Ready }, 10*time.Second, time.Millisecond)
-	return r
+// MountAPIs mounts all APIs. It is set by the external tests, because the APIs import this package.
+var MountAPIs func(s *Server, n *node.Node, metrics fasthttp.RequestHandler)
+
+const (
+	keysPrefix   = "/v2/keys"
+	snapshotPath = "/v1/snapshot"
+	formType     = "application/x-www-form-urlencoded"
+)
+
+func newServer(n *node.Node, cfg Config) *Server {
+	s := New(n, cfg)
+	MountAPIs(s, n, nil)
+	return s
+}
+
+// watchers returns the number of open watches.
+func (f *fixture) watchers() int {
+	_, n := f.member.StoreStats()
+	return n
 }
 
 // conn is a raw connection to the server.
@@ -181,10 +187,8 @@ func request(method, target, body string, headers ...string) string {
 
 // put sets a key directly in the replica, without HTTP.
 func (f *fixture) put(key, value string) kernel.StoreIndex {
-	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}
-	a, err := f.replica.Propose(context.Background(), command)
+	a, err := f.member.Write(context.Background(), node.Embedder(), &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}, false)
 	require.NoError(f.t, err)
-	require.Nil(f.t, a.Err)
 	return a.Event.Index
 }
 
@@ -192,3 +196,20 @@ func (f *fixture) put(key, value string) kernel.StoreIndex {
 func (f *fixture) eventually(what string, condition func() bool) {
 	require.Eventually(f.t, condition, 10*time.Second, time.Millisecond, what)
 }
+
+// replicaOf reaches below the facade, for states that are hard to hold otherwise.
+func replicaOf(m *node.Member) *replica.Replica { return m.CatchUp().(*replica.Replica) }
+
+// token is the response that creates a token.
+type token struct {
+	ID, Role, Creator, Token string
+	Expires                  *time.Time
+}
+
+// plainFormat is an EventFormat for tests without an API.
+type plainFormat struct{}
+
+func (plainFormat) AppendEvent(dst []byte, e *kernel.Event) []byte {
+	return fmt.Appendln(dst, e.Index, e.Node.Value)
+}
+func (plainFormat) AppendHeaders(dst []byte, _ *watch.Watcher) []byte { return dst }

@@ -2,17 +2,45 @@ package httpd
 
 import (
 	"math"
+	"net"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/node/logs"
 	"holdfast/transport/fair"
 )
 
-// This file registers the open connections, the waiting watches and the hijacked connections. A shutdown
-// ends them.
+// connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a shutdown.
+type connections struct {
+	limits        Limits
+	deadlineSlack time.Duration // limits.deadlineSlack(), computed once
+	log           *logs.Logger
+	clientMemory  *clientMemory
+	refusedConns  refusedConns
 
-// port holds the open connections of the client port or the ops port. It is guarded by Server.mu.
+	lastNumber         atomic.Uint64 // of a serverConn
+	longPolls, streams atomic.Int64  // watches that wait for an event
+	stage              atomic.Int32  // of a shutdown; set with mu held
+
+	mu                  sync.Mutex
+	conns               map[*serverConn]struct{}
+	clientPort, opsPort port
+	hijacked            int           // connections that are hijacked, or about to be
+	changed             chan struct{} // receives a token when conns or hijacked decreases
+	listeners           []net.Listener
+}
+
+func newConnections(limits Limits, log *logs.Logger) *connections {
+	return &connections{
+		limits: limits, deadlineSlack: limits.deadlineSlack(), log: log, clientMemory: newClientMemory(limits.MaxClientMemory),
+		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), clientPort: port{limit: limits.MaxConns}, opsPort: port{limit: MaxOpsConns},
+	}
+}
+
+// port holds the open connections of the client port or the ops port. It is guarded by connections.mu.
 type port struct {
 	limit   int
 	conns   fair.Shares[*serverConn]
@@ -20,7 +48,7 @@ type port struct {
 }
 
 // addConn registers a connection. If its port is full, it evicts another one, or returns false.
-func (s *Server) addConn(c *serverConn) bool {
+func (s *connections) addConn(c *serverConn) bool {
 	p := c.port
 	var evicted *serverConn
 	s.mu.Lock()
@@ -101,7 +129,7 @@ func clientOf(ctx *fasthttp.RequestCtx) fair.Client {
 	return fair.Client{} // not from our listener
 }
 
-func (s *Server) removeConn(c *serverConn) {
+func (s *connections) removeConn(c *serverConn) {
 	s.clientMemory.forget(c)
 	s.mu.Lock()
 	if _, known := s.conns[c]; known {
@@ -113,7 +141,7 @@ func (s *Server) removeConn(c *serverConn) {
 }
 
 // signalChange wakes waitForConns.
-func (s *Server) signalChange() {
+func (s *connections) signalChange() {
 	select {
 	case s.changed <- struct{}{}:
 	default:
@@ -122,7 +150,7 @@ func (s *Server) signalChange() {
 
 // addWatch registers a waiting watch, which a shutdown has to end. If the shutdown has begun already,
 // the watch ends at once.
-func (s *Server) addWatch(w *clientWatch) {
+func (s *connections) addWatch(w *clientWatch) {
 	w.conn.serverConn.watch.Store(w)
 	s.watchCount(w).Add(1)
 	if s.stopping() {
@@ -130,27 +158,27 @@ func (s *Server) addWatch(w *clientWatch) {
 	}
 }
 
-func (s *Server) removeWatch(w *clientWatch) {
+func (s *connections) removeWatch(w *clientWatch) {
 	if w.conn.serverConn.watch.CompareAndSwap(w, nil) {
 		s.watchCount(w).Add(-1)
 	}
 }
 
 // watchCount returns the number of waiting watches of w's kind.
-func (s *Server) watchCount(w *clientWatch) *atomic.Int64 {
+func (s *connections) watchCount(w *clientWatch) *atomic.Int64 {
 	if w.stream {
 		return &s.streams
 	}
 	return &s.longPolls
 }
 
-func (s *Server) beginHijack() {
+func (s *connections) beginHijack() {
 	s.mu.Lock()
 	s.hijacked++
 	s.mu.Unlock()
 }
 
-func (s *Server) endHijack() {
+func (s *connections) endHijack() {
 	s.mu.Lock()
 	s.hijacked--
 	s.mu.Unlock()

@@ -18,7 +18,7 @@ type reserveListener struct {
 	onRefused func()
 }
 
-func (s *Server) withReserve(ln net.Listener, refused *uint64) *reserveListener {
+func (s *connections) withReserve(ln net.Listener, refused *uint64) *reserveListener {
 	return &reserveListener{Listener: ln, onRefused: func() {
 		s.mu.Lock()
 		*refused++

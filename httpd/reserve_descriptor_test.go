@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,7 +19,7 @@ import (
 // served again once there are some. The server has no replica: that opens files now and then, and the
 // test has to have all descriptors.
 func TestNoDescriptorsLeft(t *testing.T) {
-	server := New(Config{})
+	server := newServer(node.New(node.Config{}), Config{})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	served := make(chan error, 1)

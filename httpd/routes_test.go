@@ -20,8 +20,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/redis"
 	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 )
@@ -38,7 +39,7 @@ func (c *trio) secure() {
 	}
 	for _, m := range c.members {
 		if m != nil {
-			require.Eventually(c.t, func() bool { return m.Replica().Access().Enabled }, answerTimeout, time.Millisecond)
+			require.Eventually(c.t, func() bool { return m.Access().Enabled }, answerTimeout, time.Millisecond)
 		}
 	}
 }
@@ -47,20 +48,19 @@ func (c *trio) secure() {
 // still starting.
 func (c *trio) node(configure func(*cluster.Config)) *Server {
 	host := c.network.Host("h4")
-	s := New(Config{Network: host})
-	if configure != nil {
-		cfg := cluster.Config{
-			Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
-			PeerURL: "http://n4:2380", ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
-		}
-		configure(&cfg)
-		a, err := cluster.StartAgent(context.Background(), cfg)
-		require.NoError(c.t, err)
-		c.t.Cleanup(func() { assert.NoError(c.t, a.Close()) })
-		if s.SetAgent(a); a.Member() != nil {
-			s.SetReplica(a.Member().Replica())
-		}
+	cfg := cluster.Config{
+		Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
+		PeerURL: "http://n4:2380", ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
 	}
+	if configure != nil {
+		configure(&cfg)
+	}
+	n := node.New(node.Config{Config: cfg})
+	if configure != nil {
+		require.NoError(c.t, n.Start(context.Background()))
+	}
+	c.t.Cleanup(func() { assert.NoError(c.t, n.Close()) })
+	s := newServer(n, Config{Network: host})
 	ln, err := host.Listen("h4:2379")
 	require.NoError(c.t, err)
 	served := make(chan error, 1)
@@ -97,7 +97,7 @@ var nodeStates = []struct {
 	}},
 	{"joining", false, func(c *trio) (*Server, int) {
 		c.secure()
-		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+typeJSON)
+		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
 		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
 			cfg.PeerURL, cfg.Initial, cfg.Existing = "http://unreachable:2380", c.initial, true
@@ -119,7 +119,7 @@ var nodeStates = []struct {
 	}},
 	{"left", false, func(c *trio) (*Server, int) {
 		c.secure()
-		require.NoError(c.t, c.members[3].server.consul.Load().Agent.Leave(replica.Internal(context.Background())))
+		require.NoError(c.t, c.members[3].node.Leave(context.Background(), node.Embedder()))
 		c.stop(3)
 		return c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.DataDir = cluster.Server, filepath.Join(c.dir, "n3") }), 4
 	}},
@@ -140,17 +140,17 @@ var nodeStates = []struct {
 }
 
 // statusWithoutCredentials sends a request to a route. It can run on any goroutine.
-func (c *trio) statusWithoutCredentials(node int, method string, r *route) int {
+func (c *trio) statusWithoutCredentials(at int, method string, r *Route) int {
 	var nc net.Conn
 	if !assert.Eventually(c.t, func() bool { // the listener's backlog may be full
 		var err error
-		nc, err = c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", node))
+		nc, err = c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", at))
 		return err == nil
 	}, answerTimeout, time.Millisecond) {
 		return 0
 	}
 	defer nc.Close()
-	_, err := io.WriteString(nc, request(method, r.path+"?stale", ""))
+	_, err := io.WriteString(nc, request(method, r.Path+"?stale", ""))
 	assert.NoError(c.t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
 	if !assert.NoError(c.t, err) {
@@ -163,28 +163,26 @@ func (c *trio) statusWithoutCredentials(node int, method string, r *route) int {
 // the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
 // there, too.
 func TestRoutesWithoutCredentials(t *testing.T) {
-	routes := clientRoutes()
+	routes := newServer(node.New(node.Config{}), Config{}).clientRoutes
 	cells := make([][]string, len(nodeStates))
-	kinds := make([]nodeKinds, len(nodeStates))
+	kinds := make([]node.State, len(nodeStates))
 	t.Run("states", func(t *testing.T) {
 		for i, state := range nodeStates {
 			t.Run(state.name, func(t *testing.T) {
 				t.Parallel()
 				c := newTrio(t)
-				s, node := state.enter(c)
-				if s.Replica() == nil {
-					kinds[i] = s.kind()
-				}
+				s, at := state.enter(c)
+				kinds[i] = s.node.State()
 				cells[i] = make([]string, len(routes))
 				var wg sync.WaitGroup
 				for j := range routes {
-					wg.Go(func() { cells[i][j] = c.tryRoute(s, node, &routes[j], state.open) })
+					wg.Go(func() { cells[i][j] = c.tryRoute(s, at, &routes[j], state.open) })
 				}
 				wg.Wait()
 			})
 		}
 	})
-	for kind := nodeKinds(1); kind < allNodes; kind <<= 1 {
+	for kind := node.Starting; kind <= node.Joined; kind <<= 1 {
 		assert.Contains(t, kinds, kind, "add the new kind of node to nodeStates")
 	}
 	if t.Failed() {
@@ -195,9 +193,9 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 		table += " " + state.name + " |"
 	}
 	table += "\n|" + strings.Repeat(" --- |", len(nodeStates)+2) + "\n"
-	names := map[permission]string{public: "public", perKey: "per key", anyUser: "any user", rootOnly: "root"}
+	names := map[node.Permission]string{node.Public: "public", node.PerKey: "per key", node.AnyUser: "any user", node.Root: "root", node.Joining: "root"}
 	for j, r := range routes {
-		table += fmt.Sprintf("| `%s` | %s |", r.path, strings.Join(slices.Compact([]string{names[r.read], names[r.write]}), ", "))
+		table += fmt.Sprintf("| `%s` | %s |", r.Path, strings.Join(slices.Compact([]string{names[r.Read], names[r.Write]}), ", "))
 		for i := range nodeStates {
 			table += " " + cells[i][j] + " |"
 		}
@@ -216,34 +214,36 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 }
 
 // tryRoute tries all methods of a route, and returns its cell of the table.
-func (c *trio) tryRoute(s *Server, node int, r *route, mayBeOpen bool) string {
+func (c *trio) tryRoute(s *Server, at int, r *Route, mayBeOpen bool) string {
 	methods := []string{"GET", "HEAD", "PUT", "POST", "DELETE"}
 	results := make([]string, len(methods))
 	var wg sync.WaitGroup
 	for i, method := range methods {
-		need := r.write
+		need := r.Write
 		if i < 2 {
-			need = r.read
+			need = r.Read
 		}
-		assert.NotEqual(c.t, undeclared, need, r.path)
-		if need == public {
+		assert.NotZero(c.t, need, r.Path)
+		if need == node.Public {
 			results[i] = "open"
-			if s.Replica() == nil && s.kind() != clientAgent && r.local&s.kind() == 0 {
+			if state := s.node.State(); state&(node.Starting|node.Idle) != 0 && r.Local&state == 0 {
 				results[i] = "-"
 			}
 			continue
 		}
 		wg.Go(func() {
-			status := c.statusWithoutCredentials(node, method, r)
+			status := c.statusWithoutCredentials(at, method, r)
 			switch {
-			case status == 409 && method == "POST" && slices.Contains(redis.StatusPaths, r.path): // the node is already bootstrapped
+			case status == 409 && method == "POST" && strings.Contains(r.Path, "trap"): // the node is already bootstrapped
+			case status == 501 && need == node.Joining && !mayBeOpen && s.node.State() == node.Idle:
+				results[i] = "checked by the cluster"
 			case status == 401 || status == 403:
 				results[i] = "denied"
-			case status == 503 || status == 500 && need == perKey: // etcd's status for a member without a leader
+			case status == 503 || status == 500 && need == node.PerKey: // etcd's status for a member without a leader
 				results[i] = "-"
 			default:
 				results[i] = "**open**"
-				assert.True(c.t, mayBeOpen, "%s %s returns %d without credentials", method, r.path, status)
+				assert.True(c.t, mayBeOpen, "%s %s returns %d without credentials", method, r.Path, status)
 			}
 		})
 	}
@@ -254,9 +254,9 @@ func (c *trio) tryRoute(s *Server, node int, r *route, mayBeOpen bool) string {
 // A route that declares no permission is denied, even with authentication off.
 func TestUndeclaredRouteIsDenied(t *testing.T) {
 	f := newFixture(t, Limits{})
-	serve := func(_ *Server, ctx *fasthttp.RequestCtx, _ *requestState) { ctx.Response.SetBodyString("served") }
-	routes := []route{{path: "/none", serve: serve}, {path: "/read", read: public, serve: serve}}
-	f.server.clientRoutes, f.server.opsRoutes = routes, routes
+	serve := func(ctx *fasthttp.RequestCtx, _ *Request) { ctx.Response.SetBodyString("served") }
+	routes := []Route{{Path: "/none", Serve: serve}, {Path: "/read", Read: node.Public, Serve: serve}}
+	f.server.Mount(&API{Routes: routes, OpsRoutes: routes, Deny: f.server.apis[0].Deny})
 	for _, c := range []struct {
 		method, path string
 		served       bool
@@ -281,12 +281,12 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 		t.Run(state.name, func(t *testing.T) {
 			t.Parallel()
 			c := newTrio(t)
-			_, node := state.enter(c)
+			_, at := state.enter(c)
 			for _, r := range []struct {
 				user, target string
 				status       int
 			}{{"root", "/v1/agent/self", 200}, {"ann", "/v1/agent/self", 403}, {"ann", "/api/v1/status", 200}, {"eve", "/api/v1/status", 401}} {
-				resp, body := c.ask(node, "GET", r.target, "", as(r.user))
+				resp, body := c.ask(at, "GET", r.target, "", as(r.user))
 				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
 			}
 		})
@@ -307,7 +307,7 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 		var ctx fasthttp.RequestCtx
 		ctx.Init2(pair{local: "10.0.0.1", remote: r.from}, nil, false)
 		ctx.Request.Header.SetMethod(r.method)
-		ctx.Request.Header.SetContentType(typeJSON)
+		ctx.Request.Header.SetContentType(TypeJSON)
 		ctx.Request.SetRequestURI(r.path)
 		s.handle(&ctx)
 		assert.Equal(t, r.status, ctx.Response.StatusCode(), "%+v: %s", r, ctx.Response.Body())
@@ -318,14 +318,11 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 func TestResponseIsAuthorized(t *testing.T) {
 	f := secured(t)
 	f.setAuth("DELETE", "enable", "")
-	f.server.clientRoutes = append(clientRoutes(), route{path: "/slow", read: rootOnly, serve: func(_ *Server, ctx *fasthttp.RequestCtx, x *requestState) {
-		next := *x.access
-		next.Enabled = true
-		enable := next.Replace()
-		_, err := f.replica.Propose(context.Background(), enable)
+	f.server.Mount(&API{Deny: f.server.apis[0].Deny, Routes: []Route{{Path: "/slow", Read: node.Root, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
+		_, _, err := r.Member.ChangeAccess(context.Background(), node.Embedder(), auth.SetEnabled(true))
 		assert.NoError(t, err)
 		ctx.Response.SetBodyString("secret")
-	}})
+	}}}})
 	resp, body := f.dial().ask("GET", "/slow", "")
 	assert.Equal(t, 401, resp.StatusCode)
 	assert.NotContains(t, body, "secret")
@@ -370,22 +367,20 @@ func TestHeldUpload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := secured(t)
-			f.server.uploads.open(t.TempDir())
 			_, archive := f.dial().ask("GET", snapshotPath, "", as("root"))
 			header, interrupt := c.begin(f)
 			upload, conn := request("PUT", snapshotPath, archive, header), f.dial()
 			conn.send(upload[:len(upload)-1])
-			f.eventually("the upload has begun", func() bool { _, err := os.Stat(f.server.uploads.path); return err == nil })
+			f.eventually("the upload has begun", func() bool { _, err := os.Stat(filepath.Join(f.dir, "tmp", "restore")); return err == nil })
 			interrupt()
 			conn.send(upload[len(upload)-1:])
 			resp, body := conn.answer("PUT")
 			assert.Equal(t, c.status, resp.StatusCode, body)
-			assert.Equal(t, c.status == 200, f.replica.Applied().Restored != "")
+			assert.Equal(t, c.status == 200, f.member.Applied().Restored != "")
 		})
 	}
 	t.Run("a trickle times out", func(t *testing.T) {
 		f := newFixture(t, Limits{BodyTimeout: 200 * time.Millisecond})
-		f.server.uploads.open(t.TempDir())
 		conn := f.dial()
 		conn.send("PUT " + snapshotPath + " HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
 		var wg sync.WaitGroup
@@ -406,17 +401,17 @@ func TestHeldUpload(t *testing.T) {
 func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	f := secured(t)
 	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
-	_, err := f.replica.Propose(context.Background(), secret)
-	require.ErrorIs(t, err, replica.ErrForbidden, "a guest")
-	_, err = f.replica.Propose(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
+	_, err := replicaOf(f.member).Propose(context.Background(), secret)
+	require.ErrorIs(t, err, node.ErrForbidden, "a guest")
+	_, err = replicaOf(f.member).Propose(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
 		if a.User("ann") != nil {
 			f.setAuth("DELETE", "users/ann", "")
 		}
 		return a.User("ann") != nil
 	}), secret)
-	require.ErrorIs(t, err, replica.ErrForbidden)
-	require.Empty(t, f.replica.Applied().Secrets)
-	result, err := f.replica.Propose(replica.Internal(context.Background()), secret)
+	require.ErrorIs(t, err, node.ErrForbidden)
+	require.Empty(t, replicaOf(f.member).Applied().Secrets)
+	result, err := replicaOf(f.member).Propose(replica.Internal(context.Background()), secret)
 	require.NoError(t, err)
 	require.Nil(t, result.Err)
 }

@@ -1,41 +1,25 @@
 package httpd
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/antfly"
-	"holdfast/httpd/consul"
-	"holdfast/httpd/credentials"
 	"holdfast/httpd/proxy"
-	"holdfast/httpd/redis"
-	"holdfast/node/backup"
-	"holdfast/node/keystore"
+	"holdfast/node"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 )
-
-// DefaultVersion is the etcd release whose behaviour this package copies.
-const DefaultVersion = "3.4.23"
 
 // Limits are the limits that can be configured. Zero values stand for the defaults in limits.go:
 // DefaultMaxConns and so on.
 type Limits struct {
-	MaxConns        int
-	MaxClientMemory uint64 // bytes
-	// MaxRestoreBytes is the largest state that may be restored, uncompressed. 0 stands for no limit.
-	MaxRestoreBytes                                     uint64
+	MaxConns                                            int
+	MaxClientMemory                                     uint64 // bytes
 	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
 }
 
@@ -66,164 +50,60 @@ func (l Limits) deadlineSlack() time.Duration {
 	return min(l.HeadTimeout, l.BodyTimeout, l.IdleTimeout, l.WriteTimeout) / 16
 }
 
-// Config configures a server.
+// Config configures a server. All fields are optional.
 type Config struct {
-	// Replica is the replica of this member. Without it SetReplica is called later.
-	Replica *replica.Replica
-	// Network connects to other members, which answer requests until this member has caught up after
-	// its start. If it is nil, no requests are proxied.
-	Network transport.Network
-	// TLSNetwork does the same for members whose client URLs begin with https. It may be nil.
-	TLSNetwork transport.Network
-	// Version is the etcd release that /version returns. Clients expect three numbers. The default is
-	// DefaultVersion.
-	Version string
-	// Build is the version of holdfast, for the header X-Holdfast-Version of /version. If it is empty,
-	// there is no such header.
-	Build string
-	// Revision is the commit of which holdfast was built, for Consul's API.
-	Revision string
-	// TempDir is the directory for the archive of a restore while it is checked. Without it there are no
-	// restores.
-	TempDir string
-	// ClientMetrics makes /metrics answer on the client port, too.
-	ClientMetrics bool
-	Limits        Limits
-	// Secrets are those of this node. A server with an agent needs them.
-	Secrets *keystore.Keystore
-	// Backups are the places for backups. The zero value allows none.
-	Backups backup.Locations
-	// OwnerFile is where somebody proves that he owns the data of this member: see credentials.ProveOwner. Without it
-	// nobody can.
-	OwnerFile string
-	// CertificateUsers makes the common name of a client's certificate the name of a user.
+	// Network connects to the client URLs of members, and TLSNetwork to those that begin with https. A client agent needs
+	// them. A member uses them to proxy requests until it has caught up after its start.
+	Network, TLSNetwork transport.Network
+	Limits              Limits
+	// CertificateUsers treats the common name in a client's certificate as a user name.
 	CertificateUsers bool
 	// Browsers limits what web pages can do.
 	Browsers BrowserPolicy
-	// Bootstrap is for Redis Enterprise's bootstrap API.
-	Bootstrap redis.Config
-	// Audit receives a line for each request that manages the cluster or is refused. If it is nil, there are none.
+	// Audit receives a line of JSON for each request that manages the cluster or is denied.
 	Audit io.Writer
-	// Log receives messages for the operator. If it is nil, they are discarded.
+	// Log receives messages for the operator.
 	Log *logs.Logger
 }
 
-// Server serves the HTTP APIs of one member. Its methods may be called from
-// any goroutine.
+// Server serves a node's client port and operations port. Its methods are safe for concurrent use.
 type Server struct {
-	replica     *replica.Replica // set before hasReplica
-	hasReplica  atomic.Bool
-	networks    proxy.Networks
-	proxyClient *proxy.Client // nil without a network
-	version     string
-	build       string
-	revision    string
-	uploads     uploads
-	limits      Limits
-	secrets     *keystore.Keystore
-	log         *logs.Logger
-	clusterID   []byte
-	// deadlineSlack is limits.deadlineSlack(), computed once.
-	deadlineSlack time.Duration
+	*connections
+	node      *node.Node
+	forwarder *forwarder
+	audit     *audit // nil without an audit log
+	http, ops *fasthttp.Server
 
-	http *fasthttp.Server
-	ops  *fasthttp.Server
-
-	clientRoutes, opsRoutes []route
+	apis                    []*API
+	clientRoutes, opsRoutes []Route
+	uploadPaths             []string
 	browsers                BrowserPolicy
-	credentials             *credentials.Checker
-	ownerFile               string
 	certificateUsers        bool
-	audit                   *audit // nil without an audit log
 
-	getsSuccess, getsFail          atomic.Uint64
-	requests, opsRequests          requestCounts
-	snapshots                      snapshotSlots
-	refusedConns                   refusedConns
-	clientMemory                   *clientMemory
-	vouchers, scrapes, stateHashes *fair.Queue
-	usageScans                     *fair.Queue
-	latency                        [len(Methods)]replica.TimeHistogram
-	started                        time.Time
-	metrics                        fasthttp.RequestHandler
-	consul                         atomic.Pointer[consul.Handler]  // nil until SetAgent
-	bootstrap                      atomic.Pointer[redis.Bootstrap] // the same, and on a client agent
-	bootstrapConfig                redis.Config
-	antfly                         atomic.Pointer[antfly.Handler] // the same
-	backups                        *backup.Backups
-	restores                       *backup.Restores
-
-	lastNumber         atomic.Uint64 // of a serverConn
-	longPolls, streams atomic.Int64  // watches that wait for an event
-	stage              atomic.Int32  // of a shutdown; set with mu held
-
-	mu                  sync.Mutex
-	conns               map[*serverConn]struct{}
-	clientPort, opsPort port
-	hijacked            int           // connections that are hijacked, or about to be
-	changed             chan struct{} // gets a token when conns or hijacked decreases
-	listeners           []net.Listener
+	requests, opsRequests requestCounts
+	latency               [len(Methods)]node.TimeHistogram
+	started               time.Time
 }
 
-// New makes a server; Serve and ServeOps start it.
-func New(cfg Config) *Server {
+// New returns a server without routes for a node, which need not have started yet. See Mount and Serve.
+func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
-		networks: proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork}, version: cfg.Version, build: cfg.Build, revision: cfg.Revision, limits: cfg.Limits.withDefaults(), log: cfg.Log,
-		clientRoutes: clientRoutes(), opsRoutes: opsRoutes(), browsers: cfg.Browsers, credentials: credentials.NewChecker(),
-		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), secrets: cfg.Secrets, ownerFile: cfg.OwnerFile, certificateUsers: cfg.CertificateUsers, bootstrapConfig: cfg.Bootstrap,
+		connections: newConnections(cfg.Limits.withDefaults(), cfg.Log), node: n,
+		browsers: cfg.Browsers, certificateUsers: cfg.CertificateUsers, started: time.Now(),
 	}
+	s.forwarder = newForwarder(n, s.connections, proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork})
 	if cfg.Audit != nil {
-		s.audit = &audit{to: cfg.Audit}
+		s.audit = &audit{to: cfg.Audit, log: cfg.Log}
 	}
-	s.backups = &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: s.log.Warnf}
-	s.restores = &backup.Restores{Locations: cfg.Backups, MaxBytes: s.limits.MaxRestoreBytes, Logf: s.log.Warnf}
-	if cfg.ClientMetrics {
-		s.clientRoutes = append(s.clientRoutes, metricsRoute)
-	}
-	if s.version == "" {
-		s.version = DefaultVersion
-	}
-	s.clientMemory = newClientMemory(s.limits.MaxClientMemory)
-	s.clientPort.limit, s.opsPort.limit = s.limits.MaxConns, MaxOpsConns
-	s.vouchers, s.scrapes, s.stateHashes = newVoucherQueue(), newOpsQueue(), newOpsQueue()
 	for i := range s.latency {
-		s.latency[i] = replica.NewTimeHistogram()
+		s.latency[i] = node.NewTimeHistogram()
 	}
-	s.usageScans, s.started = newOpsQueue(), time.Now()
-	s.deadlineSlack = s.limits.deadlineSlack()
 	s.http = s.newHTTP(s.handle, &s.requests)
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)
 	s.ops.HeaderReceived = ignoreBody
 	// By default fasthttp keeps buffers of any size, with their connection and in its pools.
-	fasthttp.SetBodySizePoolLimit(maxKeptBody, maxPooled)
-	s.uploads.open(cfg.TempDir)
-	if cfg.Replica != nil {
-		s.SetReplica(cfg.Replica)
-	}
+	fasthttp.SetBodySizePoolLimit(maxKeptBody, MaxPooled)
 	return s
-}
-
-// SetReplica sets the replica of a server that was made without one. Until then only requests about
-// this node are served: see route.local.
-func (s *Server) SetReplica(r *replica.Replica) {
-	s.replica = r
-	s.clusterID = strconv.AppendUint(nil, r.Status().ClusterID, 16)
-	if s.secrets != nil {
-		s.secrets.SetReplica(r)
-	}
-	if s.networks.HTTP != nil {
-		s.proxyClient = s.newProxyClient()
-	}
-	s.hasReplica.Store(true)
-	go antfly.CarryOnRestores(r, s.restores)
-}
-
-// Replica returns the replica, or nil as long as there is none.
-func (s *Server) Replica() *replica.Replica {
-	if s.hasReplica.Load() {
-		return s.replica
-	}
-	return nil
 }
 
 func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts) *fasthttp.Server {
@@ -257,7 +137,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 // fit into one read with the head gets a timeout of its own.
 func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
 	normalizeExpect(h)
-	if isUpload(h) {
+	if s.isUpload(h) {
 		hideBody(h)
 		return c
 	}
@@ -289,12 +169,12 @@ func (discardLogger) Printf(string, ...any) {}
 // Serve serves clients until Shutdown, and then returns nil, or until the listener fails. It closes the
 // listener. It may be called for several listeners.
 func (s *Server) Serve(ln net.Listener) error {
-	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s, &s.clientPort})
+	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s.connections, &s.clientPort})
 }
 
 // ServeOps serves the ops port in the same way.
 func (s *Server) ServeOps(ln net.Listener) error {
-	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsPort.refused), s, &s.opsPort})
+	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsPort.refused), s.connections, &s.opsPort})
 }
 
 func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
@@ -317,7 +197,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 	return func(ctx *fasthttp.RequestCtx) {
 		c, ok := ctx.Conn().(*fasthttpConn)
 		if ok {
-			c.writesKey.Store(!ctx.IsGet() && bytes.HasPrefix(ctx.Request.Header.RequestURI(), []byte("/v2/keys")))
+			c.writesKey.Store(!ctx.IsGet()) // until the router has found another route
 		}
 		if ok && !c.beginRequest() {
 			return
@@ -326,7 +206,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			if fault := recover(); fault != nil {
 				s.logPanic(fault)
 				ctx.Response.Reset()
-				plainError(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
+				Error(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
 				ctx.SetConnectionClose()
 			}
 			if s.stopping() {
@@ -347,7 +227,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			ctx.Request.ReleaseBody(maxKeptBody) // it is not counted while the client reads the response
 		}()
 		if ok && !c.setOrigin(proxy.OriginOf(&ctx.Request.Header)) {
-			plainError(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
+			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return
 		}
@@ -360,7 +240,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 	}
 }
 
-func (s *Server) logPanic(fault any) {
+func (s *connections) logPanic(fault any) {
 	s.log.Panic("panic while serving a request", fault)
 }
 
@@ -371,12 +251,13 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		s.setCORS(ctx)
-		ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
-		ctx.Response.Header.SetContentType(typeJSON)
-		setUint(&ctx.Response.Header, headerEtcdIndex, 0)
-		ctx.Response.SetBody(appendError(nil, newError(codeInvalidForm, fmt.Sprintf("the request body is longer than %d bytes", MaxBodyBytes))))
+		// There is no route yet. Large bodies are mostly values, so the error has the format of etcd's keys API.
+		SendText(ctx, fasthttp.StatusRequestEntityTooLarge,
+			fmt.Sprintf(`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than %d bytes","index":0}`+"\n", MaxBodyBytes))
+		ctx.Response.Header.SetContentType(TypeJSON)
+		ctx.Response.Header.Set("X-Etcd-Index", "0")
 	case errors.As(err, &tooLong):
-		plainError(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
+		Error(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
 			fmt.Sprintf("431 the request line and headers exceed %d bytes; shorten them", MaxHeadBytes))
 	case errors.Is(err, fasthttp.ErrUnsupportedTransferEncoding):
 		malformed(ctx)
@@ -384,10 +265,10 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case errors.Is(err, fasthttp.ErrTimeout) || errors.As(err, &slow) && slow.Timeout():
 		if s.stage.Load() >= stageRejectPartial {
-			plainError(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the request was not processed; try another member")
+			Error(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the request was not processed; try another member")
 			return
 		}
-		plainError(ctx, fasthttp.StatusRequestTimeout,
+		Error(ctx, fasthttp.StatusRequestTimeout,
 			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body", s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
 		malformed(ctx)

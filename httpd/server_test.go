@@ -158,7 +158,7 @@ func TestTooManyConnections(t *testing.T) {
 // After a panic only its request fails, and the panic is logged.
 func TestPanics(t *testing.T) {
 	f := newFixture(t, Limits{})
-	broken := New(Config{Replica: f.replica, Log: f.server.log})
+	broken := newServer(f.node, Config{Log: f.server.log})
 	broken.http.Handler = broken.recoverAndCount(func(*fasthttp.RequestCtx) { panic("planted") }, &broken.requests)
 	ln, err := f.network.Host("server").Listen("server:1")
 	require.NoError(t, err)
@@ -235,7 +235,7 @@ func TestOps(t *testing.T) {
 	require.Equal(t, "ok\n", body)
 	status, _ = ask("GET", "/readyz")
 	require.Equal(t, 200, status)
-	before := f.replica.Status().Applied
+	before := f.member.Status().Applied
 	f.put("/k", "v")
 	status, body = ask("GET", fmt.Sprintf("/debug/kernel?index=%d", before))
 	require.Equal(t, 200, status)
@@ -252,7 +252,7 @@ func TestOps(t *testing.T) {
 	}
 	status, _ = ask("POST", "/healthz")
 	require.Equal(t, 405, status)
-	require.NoError(t, f.replica.Close())
+	require.NoError(t, f.node.Close())
 	status, _ = ask("GET", "/healthz")
 	require.Equal(t, 503, status)
 	status, _ = ask("GET", "/readyz")

@@ -17,7 +17,7 @@ const (
 	stageRejectPartial // requests that have not been received completely are refused
 )
 
-func (s *Server) stopping() bool { return s.stage.Load() != stageServing }
+func (s *connections) stopping() bool { return s.stage.Load() != stageServing }
 
 // Shutdown stops serving: it accepts no new connections, ends watches with a complete response, and
 // lets other requests finish. When ctx ends, or after ShutdownTimeout, it closes the remaining
@@ -36,9 +36,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.waitForConns(ctx, left/2)
 	s.interruptReads(stageRejectPartial)
 	s.waitForConns(ctx, left)
-	if s.proxyClient != nil && !s.hasReplica.Load() {
-		s.proxyClient.Close() // otherwise it is closed with the replica
-	}
+	defer s.forwarder.close()
 	if n := s.closeRemaining(); n > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)
 	}
@@ -48,7 +46,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // beginStop closes the listeners and ends the watches. The operating system then refuses new
 // connections. Every client and proxy tries another member after that, with any request; few do so
 // after an error response.
-func (s *Server) beginStop() {
+func (s *connections) beginStop() {
 	s.mu.Lock()
 	for _, ln := range s.listeners {
 		_ = ln.Close() // the only possible error is that it is closed already
@@ -65,7 +63,7 @@ func (s *Server) beginStop() {
 }
 
 // waitForConns waits until all connections are closed, at most for the timeout.
-func (s *Server) waitForConns(ctx context.Context, timeout time.Duration) {
+func (s *connections) waitForConns(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for s.busy() {
@@ -79,7 +77,7 @@ func (s *Server) waitForConns(ctx context.Context, timeout time.Duration) {
 
 // interruptReads begins a stage and makes the reads return that end in it: see
 // fasthttpConn.shutdownError.
-func (s *Server) interruptReads(stage int32) {
+func (s *connections) interruptReads(stage int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stage.Store(stage)
@@ -92,11 +90,11 @@ func (s *Server) interruptReads(stage int32) {
 
 // sortedConns returns the connections in the order of their accepts: a shutdown in the simulator must
 // not depend on the order of a map. The caller holds mu.
-func (s *Server) sortedConns() []*serverConn {
+func (s *connections) sortedConns() []*serverConn {
 	return slices.SortedFunc(maps.Keys(s.conns), func(a, b *serverConn) int { return cmp.Compare(a.number, b.number) })
 }
 
-func (s *Server) busy() bool {
+func (s *connections) busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hijacked > 0 || len(s.conns) > 0
@@ -104,7 +102,7 @@ func (s *Server) busy() bool {
 
 // closeRemaining closes all connections. It returns the number of those that still waited for a
 // response.
-func (s *Server) closeRemaining() (unanswered int) {
+func (s *connections) closeRemaining() (unanswered int) {
 	s.mu.Lock()
 	left := s.sortedConns()
 	s.mu.Unlock()

@@ -40,7 +40,7 @@ func (f *fixture) overTCP() (dial func() *conn) {
 
 // stored reports whether a key exists.
 func (f *fixture) stored(key string) bool {
-	view, err := f.replica.Local()
+	view, err := f.member.Linearizable(context.Background())
 	require.NoError(f.t, err)
 	_, refused := view.Get(key)
 	return refused == nil
@@ -287,7 +287,7 @@ func TestStopUnderLoad(t *testing.T) {
 func TestShutdownTimeout(t *testing.T) {
 	f := newFixture(t, Limits{})
 	entered, leave := make(chan struct{}), make(chan struct{})
-	slow := New(Config{Replica: f.replica})
+	slow := newServer(f.node, Config{})
 	slow.http.Handler = func(*fasthttp.RequestCtx) {
 		close(entered)
 		<-leave

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/archive"
 )
 
@@ -61,8 +62,8 @@ func TestSnapshot(t *testing.T) {
 		require.Equal(t, strconv.FormatUint(uint64(about.Index), 10), resp.Header.Get("X-Consul-Index"))
 		require.Equal(t, about.Index, state.AppliedIndex())
 		require.Equal(t, index, about.StoreIndex)
-		require.Equal(t, "c1", about.ClusterID)
-		require.Equal(t, f.replica.Status().Term, about.Term)
+		require.Equal(t, "a1cb0234d02d7dec", about.ClusterID)
+		require.Equal(t, f.member.Status().Term, about.Term)
 		require.WithinDuration(t, time.Now(), about.Time, time.Minute)
 		node, refused := state.View().Get("/k")
 		require.Nil(t, refused)
@@ -81,7 +82,6 @@ func TestSnapshotRefusals(t *testing.T) {
 		want           string
 	}{
 		{"PUT", "/v1/snapshot?stale", 400, "stale not allowed for restore\n"},
-		{"PUT", "/v1/snapshot", 503, "503 this member has no upload directory configured; try another member\n"},
 		{"POST", "/v1/snapshot", 405, "Method Not Allowed\n"},
 		{"HEAD", "/v1/snapshot", 405, ""},
 		{"GET", "/v1/snapshot?stale&consistent", 400, "Cannot specify ?stale with ?consistent, conflicting semantics.\n"},
@@ -104,7 +104,7 @@ func TestSnapshotRefusals(t *testing.T) {
 	require.Contains(t, body, "use HTTP/1.1")
 	require.Zero(t, f.server.Stats().Snapshots.Now+f.server.Stats().Snapshots.Refused)
 
-	require.NoError(t, f.replica.Close())
+	require.NoError(t, f.node.Close())
 	for query, advice := range map[string]string{"": "or add ?stale", "?stale": "or use another member"} {
 		resp, body := f.dial().ask("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
@@ -120,7 +120,7 @@ func TestMaxSnapshots(t *testing.T) {
 	f.fillLarge()
 	var stuck []*conn
 	var last *http.Response
-	for range MaxSnapshots {
+	for range node.MaxSnapshots {
 		c := f.dial()
 		c.send(request("GET", "/v1/snapshot", ""))
 		last = c.head("GET")
@@ -131,11 +131,11 @@ func TestMaxSnapshots(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	require.Equal(t, "503 2 snapshot downloads are already in progress; try again later, or use another member\n", body)
 	stats := f.server.Stats().Snapshots
-	require.Equal(t, [3]uint64{MaxSnapshots, MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Refused})
+	require.Equal(t, [3]uint64{node.MaxSnapshots, node.MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Refused})
 	index := f.put("/beside", "v")
 
 	require.NoError(t, stuck[0].Close())
-	f.eventually("a place", func() bool { return f.server.Stats().Snapshots.Now == MaxSnapshots-1 })
+	f.eventually("a place", func() bool { return f.server.Stats().Snapshots.Now == node.MaxSnapshots-1 })
 	_, body = f.dial().ask("GET", "/v1/snapshot", "")
 	about, _ := restore(t, bytes.NewReader([]byte(body)))
 	require.Equal(t, index, about.StoreIndex)
@@ -153,7 +153,7 @@ func TestTruncatedSnapshot(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(f *fixture){
 		"server stops": func(f *fixture) { _ = f.server.Shutdown(context.Background()) },
-		"member stops": func(f *fixture) { require.NoError(f.t, f.replica.Close()) },
+		"member stops": func(f *fixture) { require.NoError(f.t, f.node.Close()) },
 		"too slow":     func(f *fixture) {},
 	} {
 		t.Run(name, func(t *testing.T) {

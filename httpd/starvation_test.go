@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/credentials"
+	"holdfast/node/auth"
 	"holdfast/transport"
 	"holdfast/transport/fair"
 )
@@ -111,7 +111,7 @@ func TestPasswordQueueBehindProxy(t *testing.T) {
 	resp, _ := f.dial().ask("PUT", "/v2/auth/enable", "")
 	require.Equal(t, 200, resp.StatusCode)
 	var guesses []*conn
-	for i := range 2 * credentials.MaxWaitingPerClient {
+	for i := range 2 * auth.MaxWaitingPerClient {
 		guess := "Authorization: Basic " + base64.StdEncoding.EncodeToString(fmt.Append(nil, "root:", i))
 		c := f.dial()
 		guesses = append(guesses, c)
@@ -131,14 +131,19 @@ func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
 	f := newFixture(t, Limits{})
 	blocked := make(chan struct{})
 	defer close(blocked)
-	f.server.HandleMetrics(func(*fasthttp.RequestCtx) { <-blocked })
+	f.server.opsRoutes = nil
+	MountAPIs(f.server, f.node, func(*fasthttp.RequestCtx) { <-blocked })
 	ln, err := f.network.Host("server").Listen("server:4200")
 	require.NoError(t, err)
 	go func() { _ = f.server.ServeOps(ln) }()
-	for range 1 + maxQueuedPerClient {
-		dialFrom(t, f.network, "client", "server:4200").send(request("GET", "/metrics", ""))
+	// One request runs, the queue fills up, and exactly one request is rejected, which is the first response.
+	statuses := make(chan string, 2+maxQueuedPerClient)
+	for range cap(statuses) {
+		c := dialFrom(t, f.network, "client", "server:4200")
+		c.send(request("GET", "/metrics", ""))
+		go func() { line, _ := c.br.ReadString('\n'); statuses <- line }()
 	}
-	f.eventually("a full queue", func() bool { n, _ := f.server.scrapes.Load(); return n == maxQueuedPerClient })
+	require.Contains(t, <-statuses, "503")
 	for path, status := range map[string]int{"/metrics": 503, "/healthz": 200, "/debug/kernel": 200} {
 		resp, _ := dialFrom(t, f.network, "client", "server:4200").ask("GET", path, "")
 		require.Equal(t, status, resp.StatusCode, path)
@@ -147,7 +152,7 @@ func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
 
 // The client that occupies the most memory gives way, even if it is more active or its requests are running.
 func TestClientMemoryIsShared(t *testing.T) {
-	server := &Server{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
+	server := &connections{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(host string, keep time.Time) *serverConn {
 		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server, client: fair.Client{Host: host}}
 		server.clientMemory.set(c, minTrackedBytes, nil, keep)

@@ -101,11 +101,11 @@ func TestCertificateUserOfAnotherMember(t *testing.T) {
 		resp, _ := c.dialTLS(3).ask(method, target, "", headers...)
 		return resp.StatusCode
 	}
-	c.members[3].Replica().StopServing()
-	require.True(t, member.mustProxy())
+	replicaOf(c.members[3].Member).StopServing()
+	require.True(t, c.members[3].CatchUp().NeedsProxy())
 	assert.Equal(t, 201, ask("PUT", "/v2/keys/dev?value=1"))
 	assert.Equal(t, 401, ask("PUT", "/v2/keys/other?value=1"))
-	voucher, done := c.members[2].Replica().Vouch("root")
+	voucher, done := replicaOf(c.members[2].Member).Vouch("root")
 	defer done()
 	assert.Equal(t, 401, ask("GET", "/v2/auth/users", "X-Holdfast-Voucher: "+voucher), "that of a client is not passed on")
 }

@@ -7,20 +7,17 @@ import (
 	"io"
 	"net/http/httputil"
 	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
-	"sync"
 	"time"
 
-	"holdfast/node/replica"
+	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
 )
 
-// An upload is a PUT of /v1/snapshot. Its body can be larger than memory, so fasthttp must not read it:
-// hideBody makes fasthttp believe that there is none, and the handler takes the connection over.
-
-const snapshotPath = "/v1/snapshot"
+// An upload is a PUT to a route with Upload. Its body can be larger than memory, so fasthttp must not read it. hideBody
+// removes the body from the header, and the handler reads it from the hijacked connection.
 
 // headerUpload contains the framing of a hidden body: its length, or "chunked". A client's header of this
 // name is replaced.
@@ -29,12 +26,12 @@ const headerUpload = "X-Holdfast-Upload"
 const chunkedUpload = "chunked"
 
 // isUpload reports whether the body of a request is not for fasthttp.
-func isUpload(h *fasthttp.RequestHeader) bool {
+func (s *Server) isUpload(h *fasthttp.RequestHeader) bool {
 	if !h.IsPut() {
 		return false
 	}
 	path, _, _ := bytes.Cut(h.RequestURI(), []byte{'?'})
-	return string(path) == snapshotPath
+	return slices.Contains(s.uploadPaths, string(path))
 }
 
 func hideBody(h *fasthttp.RequestHeader) {
@@ -62,7 +59,8 @@ const (
 	uploadCheckInterval = time.Second
 )
 
-var errSlowUpload = errors.New("the upload timed out")
+// ErrSlowUpload is the read error of an upload that stalls or is too slow.
+var ErrSlowUpload = errors.New("the upload timed out")
 
 // uploadReader reads an upload from a hijacked connection. A member accepts one upload at a time, so a client must not
 // be able to hold it open: it may pause for BodyTimeout, must sustain minUploadRate, and has streamedResponseTimeout in
@@ -75,9 +73,9 @@ type uploadReader struct {
 	deadline, end time.Time // deadline advances with the bytes received, up to end
 }
 
-func (s *Server) newUploadReader(c *hijackedConn) *uploadReader {
-	now, timeout := time.Now(), s.limits.BodyTimeout
-	return &uploadReader{c, func() bool { return true }, timeout, now.Add(timeout), now.Add(streamedResponseTimeout)}
+func newUploadReader(c *hijackedConn, permitted func() bool) *uploadReader {
+	now, timeout := time.Now(), c.server.limits.BodyTimeout
+	return &uploadReader{c, permitted, timeout, now.Add(timeout), now.Add(streamedResponseTimeout)}
 }
 
 // Read implements io.Reader.
@@ -91,9 +89,9 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 		left := min(time.Until(r.deadline), time.Until(r.end), r.timeout-time.Since(began))
 		switch {
 		case !r.permitted():
-			return 0, replica.ErrForbidden
+			return 0, node.ErrForbidden
 		case left <= 0:
-			return 0, errSlowUpload
+			return 0, ErrSlowUpload
 		}
 		until := time.Now().Add(min(left, uploadCheckInterval))
 		if err := r.c.serverConn.SetReadDeadline(until); err != nil {
@@ -108,55 +106,36 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	}
 }
 
-// uploads keeps the one file to which an upload is written before it is used.
-type uploads struct {
-	path string // "" if there is no directory for it
-	busy sync.Mutex
+// Upload is the destination of a request body.
+type Upload interface {
+	// Permitted reports whether the client may continue to send. If not, a read fails with node.ErrForbidden.
+	Permitted() bool
+	// Close is called once, when the upload has ended or was abandoned.
+	Close()
 }
 
-// open removes what an earlier process has left.
-func (u *uploads) open(dir string) {
-	if dir == "" {
+// Receive calls read with the body of a request to a route with Upload, usually after the handler has returned. read returns
+// the status and the text of the response.
+func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.Reader) (status int, text string)) {
+	s := r.server
+	if !s.isUpload(r.Header) { // the path was escaped, so fasthttp has read the body
+		defer upload.Close()
+		status, text := read(bytes.NewReader(ctx.Request.Body()))
+		SendText(ctx, status, text)
 		return
 	}
-	u.path = filepath.Join(dir, "restore")
-	_ = os.Remove(u.path) // there is none, or the next upload overwrites it
-}
-
-// minFreeBytes is what an upload leaves free on the disk. The log of the member is probably on it, and a
-// member whose log finds no room stops.
-const minFreeBytes = 512 << 20
-
-// errNoRoom says that the disk has no room for an upload.
-var errNoRoom = errors.New("not enough disk space on this member")
-
-// receive writes an upload to the file, and returns it at its start.
-func (u *uploads) receive(from io.Reader) (file *os.File, err error) {
-	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
-	}
-	const each = 16 << 20
-	for n := int64(each); err == nil && n == each; {
-		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+each {
-			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free", errNoRoom, free>>20, minFreeBytes>>20)
-			break
+	framing, line := string(r.Header.Peek(headerUpload)), newAuditLine(ctx, r)
+	s.hijack(ctx, func(c *hijackedConn) (again bool) {
+		defer upload.Close()
+		status, text := read(uploadBody(framing, newUploadReader(c, upload.Permitted)))
+		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
+			line.Time, line.Allowed = time.Now(), false
+			s.audit.add(line)
 		}
-		if n, err = io.CopyN(file, from, each); errors.Is(err, io.EOF) {
-			err = nil
-		}
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		u.discard(file)
-		return nil, err
-	}
-	return file, nil
-}
-
-func (u *uploads) discard(file *os.File) {
-	_ = file.Close()
-	_ = os.Remove(u.path) // what remains is overwritten by the next upload, or removed by the next start
+		response := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nDate: ", status, fasthttp.StatusMessage(status))
+		response = fasthttp.AppendHTTPDate(response, time.Now())
+		response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", typeText, len(text), text)
+		_, _ = c.writeUntil(response, time.Now().Add(s.limits.WriteTimeout), true) // fails only if the client has disconnected
+		return false
+	}, upload.Close)
 }

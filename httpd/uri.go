@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"net/url"
 	"path"
+	"strconv"
+	"unsafe"
 )
 
 // splitURI splits the URI of a request line as net/url does for a server. The path is still
@@ -27,7 +29,7 @@ func splitURI(uri []byte) (escaped, query []byte, ok bool) {
 			return nil, nil, false
 		}
 	}
-	return escaped, query, badEscape(escaped) == ""
+	return escaped, query, BadEscape(escaped) == ""
 }
 
 // pathOfAbsolute returns the path of "http://host/path". Clients send this form to proxies, but
@@ -82,4 +84,60 @@ func cleanPath(p string) string {
 func location(p string, query []byte) string {
 	u := url.URL{Path: p, RawQuery: string(query)}
 	return u.String()
+}
+
+// BadEscape returns the text of url.EscapeError for the first faulty escape in s, or "".
+func BadEscape(s []byte) string {
+	for i := 0; ; i += 3 {
+		n := bytes.IndexByte(s[i:], '%')
+		if n < 0 {
+			return ""
+		}
+		i += n
+		if i+2 >= len(s) || !isHex(s[i+1]) || !isHex(s[i+2]) {
+			return "invalid URL escape " + strconv.Quote(string(s[i:min(i+3, len(s))]))
+		}
+	}
+}
+
+// AppendUnescaped appends s with its escapes decoded. They must be valid. In a query a plus is a
+// space, in a path it is not.
+func AppendUnescaped(dst, s []byte, query bool) []byte {
+	if !query && bytes.IndexByte(s, '%') < 0 {
+		return append(dst, s...) // as nearly every path is
+	}
+	for i := 0; i < len(s); i++ {
+		switch c := s[i]; {
+		case c == '%':
+			dst = append(dst, unhex(s[i+1])<<4|unhex(s[i+2]))
+			i += 2
+		case c == '+' && query:
+			dst = append(dst, ' ')
+		default:
+			dst = append(dst, c)
+		}
+	}
+	return dst
+}
+
+func isHex(c byte) bool {
+	return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F'
+}
+
+func unhex(c byte) byte {
+	switch {
+	case c <= '9':
+		return c - '0'
+	case c >= 'a':
+		return c - 'a' + 10
+	}
+	return c - 'A' + 10
+}
+
+// UnsafeString returns b as a string without copying it. The string changes when b does.
+func UnsafeString(b []byte) string {
+	if len(b) == 0 {
+		return ""
+	}
+	return unsafe.String(unsafe.SliceData(b), len(b))
 }

@@ -50,7 +50,7 @@ func checkURI(t *testing.T, uri string) {
 	if !ok {
 		return
 	}
-	got := string(appendUnescaped(nil, escaped, false))
+	got := string(AppendUnescaped(nil, escaped, false))
 	require.Equal(t, want.Path, got, "%q", uri)
 	require.Equal(t, want.RawQuery, string(query), "%q", uri)
 	clean := muxClean(got)

@@ -1,8 +1,10 @@
 package httpd
 
 import (
+	"bytes"
 	"errors"
-	"strings"
+	"io"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,53 +12,38 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
 	"holdfast/node/watch"
 )
 
-// watch answers GET with wait=true. The head is sent at once, so that a client knows from which index
-// it watches.
-func (s *Server) watch(ctx *fasthttp.RequestCtx, x *requestState) {
-	w, err := s.newWatch(&ctx.Request.Header, x)
-	if err != nil {
-		s.sendError(ctx, x, errorOf(err))
-		return
-	}
-	s.hijack(ctx, w.serve, w.watcher.Close)
+// EventFormat is an API's encoding of watches. An event is encoded once and shared by all watches, so all watches of a key
+// space must use the same format.
+type EventFormat interface {
+	// AppendEvent appends an event and a newline.
+	AppendEvent(dst []byte, e *kernel.Event) []byte
+	// AppendHeaders appends the API's response headers, each preceded by CRLF. See [AppendHeader].
+	AppendHeaders(dst []byte, w *watch.Watcher) []byte
 }
 
-// newWatch begins the watch that a request asks for.
-func (s *Server) newWatch(h *fasthttp.RequestHeader, x *requestState) (*clientWatch, error) {
-	q := &x.request
-	// The watcher outlives the request, whose memory has the path.
-	path := strings.Clone(q.command.Path)
-	watcher, err := s.beginWatch(h, x, path)
-	if err != nil {
-		return nil, err
-	}
+// Watch is a started watch that is ready to be sent to a client.
+type Watch struct {
+	Watcher *watch.Watcher
+	// Stream is set unless the response ends with the first event.
+	Stream bool
+	Format EventFormat
+}
+
+// ServeWatch responds with the events of a watch, and closes the watcher. It sends the headers immediately, so that the
+// client learns the index at which the watch starts.
+func (r *Request) ServeWatch(ctx *fasthttp.RequestCtx, w Watch) {
+	r.server.hijack(ctx, r.newClientWatch(w).serve, w.Watcher.Close)
+}
+
+func (r *Request) newClientWatch(w Watch) *clientWatch {
+	s, h := r.server, r.Header
 	return &clientWatch{
-		server: s, watcher: watcher, origin: s.browsers.allowedOrigin(h), stream: q.stream, chunked: h.IsHTTP11(),
+		server: s, watcher: w.Watcher, format: w.Format, origin: s.browsers.allowedOrigin(h), stream: w.Stream, chunked: h.IsHTTP11(),
 		keepConn: h.IsHTTP11() && !h.ConnectionClose() && !s.stopping(),
-	}, nil
-}
-
-// beginWatch begins to watch what a request asks for, if it has the right.
-func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path string) (*watch.Watcher, error) {
-	q := &x.request
-	for range maxAccessTries {
-		a := s.replica.Access()
-		allowed, err := s.watchRight(a, h, x, path)
-		if err == nil {
-			var watcher *watch.Watcher
-			if watcher, err = s.replica.Watch(q.watchedPath(), q.recursive, q.stream, kernel.StoreIndex(q.waitIndex), allowed); err == nil {
-				return watcher, nil
-			}
-		}
-		if !errors.Is(err, replica.ErrForbidden) || !s.accessChanged(a) {
-			return nil, err
-		}
 	}
-	return nil, replica.ErrBusy
 }
 
 // clientWatch is a watch on a client's connection: a long poll, which ends with the first event, or a
@@ -68,6 +55,7 @@ func (s *Server) beginWatch(h *fasthttp.RequestHeader, x *requestState, path str
 type clientWatch struct {
 	server   *Server
 	watcher  *watch.Watcher
+	format   EventFormat
 	conn     *hijackedConn
 	origin   string // see BrowserPolicy.allowedOrigin
 	stream   bool
@@ -192,7 +180,7 @@ func (w *clientWatch) send(events []*watch.SharedEvent, ended, mayWait bool) (do
 		return false, nil
 	}
 	if w.isOneShared(events) {
-		e := chunkedEvent(events[0].Encoded(encodeChunked)) // encoded once for all watches
+		e := chunkedOf(events[0], w.format) // encoded once for all watches
 		if w.unwritten = e.chunk(); ended {
 			w.endBody()
 			w.unwritten = e.withEnd()
@@ -233,7 +221,7 @@ func (w *clientWatch) needsSeveralWrites(events []*watch.SharedEvent) bool {
 		size = len(w.out.bytes)
 	}
 	for _, e := range events {
-		if size += len(w.encoded(e)); size > maxPooled {
+		if size += len(w.encoded(e)); size > MaxPooled {
 			return true
 		}
 	}
@@ -282,11 +270,11 @@ func (w *clientWatch) encodeEvents(events []*watch.SharedEvent) error {
 		}
 		w.out.bytes = append(w.out.bytes, w.encoded(e)...)
 		events[i] = nil // free it: events replayed from the history are not shared with other watches
-		if len(w.out.bytes) <= maxPooled || !w.stream {
+		if len(w.out.bytes) <= MaxPooled || !w.stream {
 			continue
 		}
 		if until.IsZero() {
-			until = time.Now().Add(largeResponseTimeout)
+			until = time.Now().Add(LargeResponseTimeout)
 		}
 		if err := w.flushUntil(until); err != nil {
 			return err
@@ -300,7 +288,7 @@ func (w *clientWatch) encodeEvents(events []*watch.SharedEvent) error {
 
 // encoded returns an event as this watch's body needs it.
 func (w *clientWatch) encoded(event *watch.SharedEvent) []byte {
-	e := chunkedEvent(event.Encoded(encodeChunked))
+	e := chunkedOf(event, w.format)
 	if w.chunked {
 		return e.chunk()
 	}
@@ -375,12 +363,9 @@ func (w *clientWatch) appendHead(dst []byte) []byte {
 	add := func(name, value string) {
 		dst = append(append(append(append(dst, "\r\n"...), name...), ": "...), value...)
 	}
-	add("Content-Type", typeJSON)
+	add("Content-Type", TypeJSON)
 	corsHeaders(w.origin, add)
-	add(unsafeString(headerClusterID), unsafeString(w.server.clusterID))
-	dst = appendHeader(dst, headerEtcdIndex, uint64(w.watcher.Index))
-	dst = appendHeader(dst, headerRaftIndex, uint64(w.watcher.LogIndex))
-	dst = appendHeader(dst, headerRaftTerm, w.watcher.Term)
+	dst = w.format.AppendHeaders(dst, w.watcher)
 	if w.chunked {
 		dst = append(dst, "\r\nTransfer-Encoding: chunked"...)
 	}
@@ -398,8 +383,59 @@ var buffers = sync.Pool{New: func() any { return new(buffer) }}
 func newBuffer() *buffer { return buffers.Get().(*buffer) }
 
 func (b *buffer) release() {
-	if b.bytes = b.bytes[:0]; cap(b.bytes) > maxPooled {
+	if b.bytes = b.bytes[:0]; cap(b.bytes) > MaxPooled {
 		b.bytes = nil
 	}
 	buffers.Put(b)
+}
+
+// chunkedEvent is an event as the only chunk of a body, followed by the end of the body:
+//
+//	length in hex CRLF event CRLF 0 CRLF CRLF
+//
+// It is encoded once for all watches. Each watch sends the part that it needs.
+type chunkedEvent []byte
+
+const (
+	lastChunk = "0\r\n\r\n"
+	// maxLengthLine is the longest first line of a chunk: eight digits and CRLF.
+	maxLengthLine = 10
+)
+
+// encodeChunked returns a chunkedEvent, in a buffer of its own.
+func encodeChunked(format EventFormat, e *kernel.Event) []byte {
+	const after = "\r\n" + lastChunk
+	b := format.AppendEvent(make([]byte, maxLengthLine), e)
+	var line [maxLengthLine]byte
+	length := append(strconv.AppendUint(line[:0], uint64(len(b)-maxLengthLine), 16), "\r\n"...)
+	from := maxLengthLine - len(length)
+	copy(b[from:], length)
+	return append(b, after...)[from:]
+}
+
+// chunkedOf returns the encoding of an event that all watches share.
+func chunkedOf(event *watch.SharedEvent, format EventFormat) chunkedEvent {
+	return event.Encoded(func(e *kernel.Event) []byte { return encodeChunked(format, e) })
+}
+
+// EventsBody returns a body that consists of some events. It removes each event from the slice once it is written.
+func EventsBody(events []*watch.SharedEvent, format EventFormat) Body {
+	return Body{Write: func(to io.Writer) (err error) {
+		for i := 0; i < len(events) && err == nil; i++ {
+			_, err = to.Write(chunkedOf(events[i], format).json())
+			events[i] = nil
+		}
+		return err
+	}}
+}
+
+// withEnd returns the event as a chunk, and the end of the body.
+func (e chunkedEvent) withEnd() []byte { return e }
+
+// chunk returns the event as a chunk.
+func (e chunkedEvent) chunk() []byte { return e[:len(e)-len(lastChunk)] }
+
+// json returns the event without the lines of the chunk.
+func (e chunkedEvent) json() []byte {
+	return e[bytes.IndexByte(e, '\n')+1 : len(e)-len("\r\n"+lastChunk)]
 }

@@ -41,7 +41,7 @@ func TestLastWatchDoesNotReset(t *testing.T) {
 
 // A watch through a client agent closes the connection to its former server when it goes on at another.
 func TestPassedWatchClosesFormerConnection(t *testing.T) {
-	var w passedWatch
+	var w forwardedWatch
 	former, _ := net.Pipe()
 	next, _ := net.Pipe()
 	require.True(t, w.use(former, "n1"))

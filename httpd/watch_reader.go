@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node"
+
 	"github.com/valyala/fasthttp"
 )
 
@@ -81,34 +83,32 @@ func (w *clientWatch) checkRead() (done, again bool) {
 // nextWatch begins the next watch on a hijacked connection. Giving the connection back to fasthttp for
 // it would cost as much as the watch itself. It returns nil for all other requests, and for a watch
 // that is refused: they stay in c.buffered, and fasthttp reads them, after which they pass through
-// Server.routeRequest again.
+// Server.route again.
 func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	if !bytes.HasPrefix(c.buffered, watchPrefix) {
 		return nil
 	}
-	r := headReaders.Get().(*headReader)
-	defer headReaders.Put(r)
-	length, ok := r.read(c.buffered)
+	head := headReaders.Get().(*headReader)
+	defer headReaders.Put(head)
+	length, ok := head.read(c.buffered)
 	if !ok {
 		return nil
 	}
-	x := requestStates.Get().(*requestState)
-	defer x.release()
-	x.client = c.client
-	if s.routeRequest(&r.header, c.serverConn, x) != routed || x.route == nil || x.route.path != keysPrefix ||
-		x.parseKeysRequest(&r.header, nil) != nil || !x.request.watches() {
+	r := s.newRequest(&head.header, c.serverConn, c.client)
+	defer r.release()
+	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextWatch == nil || r.Member == nil {
 		return nil
 	}
-	w, err := s.newWatch(&r.header, x)
-	if err != nil {
+	w, ok := r.Route.NextWatch(r)
+	if !ok {
 		return nil
 	}
 	c.buffered = c.buffered[:copy(c.buffered, c.buffered[length:])]
 	s.requests.countWatch()
-	return w
+	return r.newClientWatch(w)
 }
 
-var watchPrefix = []byte("GET " + keysPrefix)
+var watchPrefix = []byte("GET ")
 
 // headReader parses the head of a request with fasthttp's parser.
 type headReader struct {

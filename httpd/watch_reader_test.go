@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/watch"
 )
 
@@ -26,7 +27,7 @@ func (f *fixture) requireNothingLeft() {
 		defer f.server.mu.Unlock()
 		return f.server.clientPort.conns.Total() == 0 && f.server.hijacked == 0
 	})
-	require.Zero(f.t, f.replica.Watchers())
+	require.Zero(f.t, f.watchers())
 	stats := f.server.Stats()
 	require.Zero(f.t, stats.LongPolls+stats.Streams)
 }
@@ -130,7 +131,7 @@ func slowStreamGetsAllEvents(t *testing.T, f *fixture) {
 		require.NoError(t, err)
 		require.Equal(t, fmt.Sprint(i, padding), parseEvent(t, line).Node.Value)
 	}
-	require.Equal(t, 1, f.replica.Watchers())
+	require.Equal(t, 1, f.watchers())
 }
 
 // A client that does not read delays no other client. The memory for its events is limited, for
@@ -172,7 +173,7 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 				require.Equal(t, value, parseEvent(t, line).Node.Value)
 			}
 			if row.events > watch.MaxQueuedEvents {
-				require.EqualValues(t, len(slow), f.replica.Metrics().WatchersLagged, "nothing more waits for the slow ones")
+				require.EqualValues(t, len(slow), f.member.Metrics().WatchersLagged, "nothing more waits for the slow ones")
 			}
 			for _, c := range slow {
 				require.NoError(t, c.Close())
@@ -247,9 +248,9 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	bare := &stoppingConn{countingConn: new(countingConn), stop: f.server.beginStop}
 	w := watchOn(bare)
-	watcher, err := f.replica.Watch("/k", false, false, 0, nil)
+	watcher, _, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
-	w.server, w.watcher, w.conn.serverConn.server, w.conn.serverConn.port = f.server, watcher, f.server, &f.server.clientPort
+	w.server, w.watcher, w.conn.serverConn.server, w.conn.serverConn.port = f.server, watcher, f.server.connections, &f.server.clientPort
 	require.True(t, f.server.addConn(w.conn.serverConn))
 	require.True(t, w.Receive(nil, true, true))
 	require.False(t, bare.torn)
@@ -398,8 +399,8 @@ func TestPanicDuringDelivery(t *testing.T) {
 	require.True(t, first.Receive([]*watch.SharedEvent{nil}, true, false))
 	require.Contains(t, <-f.logged, "panic while serving a request")
 	require.True(t, c.closed())
-	require.Equal(t, 1, f.replica.Watchers())
+	require.Equal(t, 1, f.watchers())
 	f.put("/k", "v")
-	f.eventually("the other has its event", func() bool { return f.replica.Watchers() == 0 })
+	f.eventually("the other has its event", func() bool { return f.watchers() == 0 })
 	require.False(t, other.closed())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/watch"
 )
 
@@ -43,20 +44,20 @@ func TestLongPollsOnOneConnection(t *testing.T) {
 		resp := c.head("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		require.Equal(t, strconv.Itoa(3+i), resp.Header.Get("X-Etcd-Index"))
-		require.Equal(t, "c1", resp.Header.Get("X-Etcd-Cluster-Id"))
+		require.Equal(t, "a1cb0234d02d7dec", resp.Header.Get("X-Etcd-Cluster-Id"))
 		require.Equal(t, "*", resp.Header.Get("Access-Control-Allow-Origin"))
 		require.NotEmpty(t, resp.Header.Get("X-Raft-Index"))
 		require.NotEmpty(t, resp.Header.Get("X-Raft-Term"))
 		require.Equal(t, "application/json", resp.Header.Get("Content-Type"))
 		require.Equal(t, []string{"chunked"}, resp.TransferEncoding)
-		require.Equal(t, 1, f.replica.Watchers())
+		require.Equal(t, 1, f.watchers())
 		index := f.put("/k", fmt.Sprint(i))
 		body, err := io.ReadAll(resp.Body)
 		require.NoError(t, err)
 		e := parseEvent(t, string(body))
 		require.Equal(t, uint64(index), e.Node.ModifiedIndex)
 		require.Equal(t, fmt.Sprint(i), e.Node.Value)
-		require.Equal(t, 0, f.replica.Watchers())
+		require.Equal(t, 0, f.watchers())
 		_, text := c.ask("GET", "/v2/keys/k", "")
 		require.Contains(t, text, fmt.Sprintf(`"value":"%d"`, i))
 	}
@@ -82,7 +83,7 @@ func TestPipelinedLongPolls(t *testing.T) {
 		require.Equal(t, want, parseEvent(t, body).Node.Value)
 	}
 	resp := c.head("GET")
-	view, err := f.replica.Local()
+	view, err := f.member.Linearizable(context.Background())
 	require.NoError(t, err)
 	_, refused := view.Get("/other")
 	require.NotNil(t, refused, "a request after a long poll waits for it")
@@ -107,10 +108,10 @@ func TestHangUpIsNoticed(t *testing.T) {
 			c.head("GET")
 			conns = append(conns, c)
 		}
-		require.Equal(t, 20, f.replica.Watchers())
+		require.Equal(t, 20, f.watchers())
 		for i, c := range conns {
 			require.NoError(t, c.Close())
-			f.eventually("the watcher is gone", func() bool { return f.replica.Watchers() == 19-i })
+			f.eventually("the watcher is gone", func() bool { return f.watchers() == 19-i })
 		}
 	}
 }
@@ -138,7 +139,7 @@ func TestStreamReplaysThenFollows(t *testing.T) {
 		require.True(t, lines.Scan())
 		require.Equal(t, fmt.Sprint(i), parseEvent(t, lines.Text()).Node.Value)
 	}
-	require.Equal(t, 1, f.replica.Watchers())
+	require.Equal(t, 1, f.watchers())
 }
 
 // As in etcd, a GET with quorum and wait is a read.
@@ -182,7 +183,7 @@ func TestClientThatStopsReading(t *testing.T) {
 	value := strings.Repeat("x", 10_000)
 	f.eventually("the watcher is gone", func() bool {
 		f.put("/k", value)
-		return f.replica.Watchers() == 0
+		return f.watchers() == 0
 	})
 	f.eventually("its connection is gone", func() bool {
 		f.server.mu.Lock()
@@ -194,8 +195,8 @@ func TestClientThatStopsReading(t *testing.T) {
 
 // watchOn returns a stream on a fake connection.
 func watchOn(bare net.Conn) *clientWatch {
-	server := &Server{limits: Limits{}.withDefaults(), clientMemory: newClientMemory(DefaultMaxClientMemory)}
-	return &clientWatch{server: server, stream: true, chunked: true, keepConn: true, conn: &hijackedConn{serverConn: &serverConn{Conn: bare, server: server}}}
+	server := &Server{connections: newConnections(Limits{}.withDefaults(), nil)}
+	return &clientWatch{server: server, format: plainFormat{}, stream: true, chunked: true, keepConn: true, conn: &hijackedConn{serverConn: &serverConn{Conn: bare, server: server.connections}}}
 }
 
 func largeEvents(n int) []*watch.SharedEvent {
@@ -217,7 +218,7 @@ func TestStreamUsesLittleMemory(t *testing.T) {
 	require.NoError(t, err)
 	require.Greater(t, bare.total, 10_000_000)
 	require.Greater(t, bare.largest, 10_000, "small ones go together")
-	require.Less(t, bare.largest, maxPooled+20_000)
+	require.Less(t, bare.largest, MaxPooled+20_000)
 	for _, e := range events {
 		require.Nil(t, e, "what is written is let go of")
 	}
@@ -232,7 +233,7 @@ func TestStreamStopsBetweenWrites(t *testing.T) {
 	done, err := w.send(events, false, true)
 	require.NoError(t, err)
 	require.True(t, done && w.finished())
-	require.Less(t, bare.total, maxPooled+20_000)
+	require.Less(t, bare.total, MaxPooled+20_000)
 	require.NotNil(t, events[99])
 
 	more := func() { w.out = &buffer{[]byte("more")} }
@@ -274,7 +275,7 @@ func TestPipelineLimitDuringWatch(t *testing.T) {
 			break // the connection is closed already
 		}
 	}
-	f.eventually("the watcher is gone", func() bool { return f.replica.Watchers() == 0 })
+	f.eventually("the watcher is gone", func() bool { return f.watchers() == 0 })
 	require.True(t, c.closed())
 }
 
@@ -345,7 +346,7 @@ func TestShutdownEndsWatches(t *testing.T) {
 	for _, c := range []*conn{silent, idle, idleAfterPoll} {
 		require.True(t, c.closed())
 	}
-	require.Equal(t, 0, f.replica.Watchers())
+	require.Equal(t, 0, f.watchers())
 	_, err = f.network.Host("client").Dial(context.Background(), clientAddr)
 	require.Error(t, err, "nobody listens any more")
 }
@@ -356,7 +357,7 @@ func TestReplicaStopsEndsWatches(t *testing.T) {
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
 	resp := c.head("GET")
-	require.NoError(t, f.replica.Close())
+	require.NoError(t, f.node.Close())
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Empty(t, body)
@@ -371,7 +372,7 @@ func TestReplicaStopsEndsWatches(t *testing.T) {
 // If fasthttp closes a connection before it runs the hijack handler, no watcher is left.
 func TestCanceledHijack(t *testing.T) {
 	f := newFixture(t, Limits{})
-	watcher, err := f.replica.Watch("/k", false, false, 0, nil)
+	watcher, _, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
 	f.server.beginHijack()
 	cancel := func() {
@@ -379,11 +380,11 @@ func TestCanceledHijack(t *testing.T) {
 		f.server.endHijack()
 	}
 	near, far := f.dial(), f.dial()
-	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server}}
+	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server.connections}}
 	c.cancelHijack.Store(&cancel)
-	require.Equal(t, 1, f.replica.Watchers())
+	require.Equal(t, 1, f.watchers())
 	require.NoError(t, c.Close())
-	require.Equal(t, 0, f.replica.Watchers())
+	require.Equal(t, 0, f.watchers())
 	require.Equal(t, 0, f.server.hijacked)
 	require.NoError(t, far.Close())
 }
@@ -398,4 +399,15 @@ func TestOutdatedWatch(t *testing.T) {
 	require.Equal(t, "1013", resp.Header.Get("X-Etcd-Index"))
 	require.Equal(t, `{"errorCode":401,"message":"The event in requested index is outdated and cleared",`+
 		`"cause":"the requested history has been cleared [14/5]","index":1013}`+"\n", body)
+}
+
+// An event is encoded once, and each kind of response sends a part of that encoding.
+func TestChunkedEvent(t *testing.T) {
+	for _, value := range []string{"", strings.Repeat("v", 70_000)} {
+		want := "7 " + value + "\n"
+		e := chunkedEvent(encodeChunked(plainFormat{}, &kernel.Event{Index: 7, Node: &kernel.Node{Value: value}}))
+		require.Equal(t, want, string(e.json()))
+		require.Equal(t, fmt.Sprintf("%x\r\n%s\r\n", len(want), want), string(e.chunk()))
+		require.Equal(t, string(e.chunk())+lastChunk, string(e.withEnd()))
+	}
 }

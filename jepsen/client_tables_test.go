@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
-	"holdfast/httpd/agent"
+	"holdfast/httpd/daemon"
+	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
@@ -24,14 +25,13 @@ func TestClientRestoresTables(t *testing.T) {
 	log := logs.New(logs.Options{Output: t.Output()})
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
+	n := node.New(node.Config{Backups: backup.Locations{Dirs: []string{dir}}, Config: cluster.Config{
+		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
+		ClientURLs: []string{"http://m1:2379"}, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+	}})
 	go func() {
-		ended <- agent.Run(ctx, agent.Config{
-			Member: cluster.Config{
-				Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
-				ClientURLs: []string{"http://m1:2379"}, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
-			},
-			Server: httpd.New(httpd.Config{Network: host, Log: log, TempDir: t.TempDir(), Backups: backup.Locations{Dirs: []string{dir}}}),
-			Logf:   log.Module("agent").Warnf,
+		ended <- daemon.Run(ctx, daemon.Config{
+			Node: n, Server: httpd.New(n, httpd.Config{Network: host, Log: log}), Log: log,
 			ClientPorts: func() ([]net.Listener, error) {
 				l, err := host.Listen("m1:2379")
 				return []net.Listener{l}, err

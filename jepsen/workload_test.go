@@ -18,7 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
 	"holdfast/jepsen"
+	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport"
@@ -118,13 +121,15 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
-	m, err := cluster.Start(context.Background(), cluster.Config{
+	m := node.New(node.Config{Config: cluster.Config{
 		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
 		ClientURLs: []string{"http://m1:2379"}, Token: "t", HistoryEvents: ring,
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
-	})
+	}})
+	err = m.Start(context.Background())
 	require.NoError(t, err)
-	server := httpd.New(httpd.Config{Replica: m.Replica(), Log: logs.New(logs.Options{Output: t.Output()}), TempDir: t.TempDir()})
+	server := httpd.New(m, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
+	daemon.Mount(server, m, ops.Config{})
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()
 	t.Cleanup(func() {
@@ -132,7 +137,7 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 		assert.NoError(t, <-served)
 		assert.NoError(t, m.Close())
 	})
-	require.Eventually(t, func() bool { return m.Replica().Status().Ready }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.Member().Status().Ready }, 20*time.Second, time.Millisecond)
 	return network, "http://m1:2379"
 }
 

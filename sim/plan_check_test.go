@@ -126,7 +126,7 @@ func TestQuickReturns(t *testing.T) {
 		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: trackedPeers, Value: 3}}}, false},
 		{Plan{Nodes: 3, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, true},
 		{Plan{Nodes: 3, Spares: 1, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, false},
-		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: "httpd.MaxSnapshots", Value: 1}}}, true},
+		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: "node.MaxSnapshots", Value: 1}}}, true},
 	} {
 		assert.Equal(t, c.want, c.plan.quickReturns(), "%+v", c.plan)
 	}

@@ -10,7 +10,7 @@ import (
 // passwordMemory is the limit that says how much memory the hash of a password takes, in KiB, and leastMemory the least
 // that the hash accepts. With the store's own 19 MiB passwords would cost more than the rest of a run.
 const (
-	passwordMemory = "httpd/credentials.memoryKiB"
+	passwordMemory = "node/auth.memoryKiB"
 	leastMemory    = 8
 )
 

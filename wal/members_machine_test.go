@@ -18,7 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
 	"holdfast/jepsen"
+	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -33,7 +36,7 @@ type machine struct {
 	disk *disk
 	life int
 
-	member *cluster.Member // nil while it is stopped
+	member *node.Node // nil while it is stopped
 	server *httpd.Server
 	served chan error
 	failed chan struct{} // closed when the member has failed and must stop
@@ -49,7 +52,7 @@ func (m *machine) start() error {
 	if err != nil {
 		return err
 	}
-	member, err := cluster.Start(m.w.t.Context(), cluster.Config{
+	member := node.New(node.Config{Config: cluster.Config{
 		Name: m.name, DataDir: m.dir, Network: network, ListenPeer: []string{m.name + ":2380"}, PeerURL: "http://" + m.name + ":2380",
 		ClientURLs: []string{m.url()}, Initial: m.w.initial, Token: "t",
 		Replica: replica.Config{
@@ -66,12 +69,14 @@ func (m *machine) start() error {
 			close(failed)
 			runtime.Goexit()
 		},
-	})
+	}})
+	err = member.Start(m.w.t.Context())
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	m.member, m.failed, m.served = member, failed, make(chan error, 1)
-	m.server = httpd.New(httpd.Config{Replica: member.Replica()})
+	m.server = httpd.New(member, httpd.Config{})
+	daemon.Mount(m.server, member, ops.Config{})
 	go func(s *httpd.Server, served chan error) { served <- s.Serve(listener) }(m.server, m.served)
 	return nil
 }

@@ -69,7 +69,7 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 	defer w.end()
 	w.work(func() {
 		w.progress()
-		hung := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.member.Replica().Status().State == "leader" })].disk
+		hung := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.member.Member().Status().State == "leader" })].disk
 		hung.slow.Store(int64(8 * time.Second))
 		for !hung.hanging.Load() {
 			time.Sleep(time.Millisecond)

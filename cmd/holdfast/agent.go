@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/redis"
 	"holdfast/kernel"
+	"holdfast/node/bootstrap"
 	"holdfast/node/cluster"
 )
 
@@ -159,7 +159,7 @@ func agentFlags() []cli.Flag {
 		topic("Redis Enterprise bootstrap API", []cli.Flag{
 			text("socket-dir", "", "socket `DIRECTORY`; must match the cluster's setting when joining through the bootstrap API"),
 			text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
-			text("max-clock-offset", redis.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
+			text("max-clock-offset", bootstrap.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
 		}),
 	)
 }

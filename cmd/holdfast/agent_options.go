@@ -18,11 +18,11 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/holdfast/internal/client"
-	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
+	"holdfast/node/schedule"
 	"holdfast/transport/certs"
 )
 

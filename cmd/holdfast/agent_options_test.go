@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/urfave/cli/v3"
 
-	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/httpd"
 	"holdfast/node/cluster"
+	"holdfast/node/schedule"
 	"holdfast/transport/certs"
 )
 

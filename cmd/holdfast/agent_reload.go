@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node"
 )
 
 // settingsOf returns the values of the agent's flags, from wherever they come.
@@ -86,10 +86,10 @@ func (s *service) change(name string, found *agentOptions) bool {
 	case "log-level": // reload does it
 	case "snapshot-count":
 		entries := found.SnapshotCount
-		s.changes = append(s.changes, func(m *cluster.Member) { m.Replica().SetSnapshotEntries(entries) })
+		s.changes = append(s.changes, func(m *node.Member) { m.SetSnapshotEntries(entries) })
 	case "dead-server-after":
 		limit := found.DeadServerAfter
-		s.changes = append(s.changes, func(m *cluster.Member) { m.SetDeadServerAfter(limit) })
+		s.changes = append(s.changes, func(m *node.Member) { m.SetDeadServerAfter(limit) })
 	default:
 		return false
 	}

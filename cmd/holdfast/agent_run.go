@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,13 +21,14 @@ import (
 	"holdfast/cmd/holdfast/internal/host"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
-	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
-	"holdfast/httpd/agent"
+	"holdfast/httpd/daemon"
 	"holdfast/httpd/metrics"
-	"holdfast/httpd/redis"
+	"holdfast/httpd/ops"
+	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/bootstrap"
 	"holdfast/node/cluster"
 	"holdfast/node/keystore"
 	"holdfast/node/logs"
@@ -71,7 +71,6 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
 		log.Warnf("TLS: %v", err)
 	}
-	service := startService(ctx, log, o.settings, audit, o.peerPortIsOpen(), files, usable)
 	if warning := limit.Warning(process); warning != "" {
 		log.Warnf("%s", warning)
 	}
@@ -79,63 +78,54 @@ func runAgent(ctx context.Context, o agentOptions) error {
 		limit.ClientConns /= 2 // a watch has a connection to a server, too
 	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
-	server := httpd.New(httpd.Config{
-		Audit: audit.writer(), OwnerFile: cluster.OwnerFile(o.DataDir), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers,
-		Network: network, TLSNetwork: secured, Build: program.Version, Revision: program.Revision(), ClientMetrics: o.ClientMetrics, Log: log.Module("httpd"),
-		Backups: backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
-		Limits:  httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes, MaxRestoreBytes: limit.RestoreBytes},
-		TempDir: filepath.Join(o.DataDir, "tmp"), Bootstrap: bootstrapConfig(&o),
-		Secrets: secrets,
+	cfg := node.Config{
+		Config: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Revision: program.Revision(), Secrets: secrets,
+		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
+		MaxRestoreBytes: limit.RestoreBytes, Schedule: o.Schedule, Checks: bootstrapConfig(&o),
+	}
+	cfg.Replica.Warnings, cfg.DefaultQuotaBytes = files.warnings, usable.DefaultQuota()
+	cfg.Schedule.Log, cfg.Schedule.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
+		return openLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
+	}
+	n := node.New(cfg)
+	startService(ctx, &service{node: n, log: log, settings: o.settings, audit: audit, openPeerPort: o.peerPortIsOpen(), files: files, memory: usable})
+	server := httpd.New(n, httpd.Config{
+		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
+		Limits: httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes},
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	metricsHandler, err := metrics.Handler(server, metrics.Build{Version: program.Version, Revision: program.Revision()},
-		metrics.Sources{Certificates: files.expiries})
-	if err != nil {
+	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics}
+	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	server.HandleMetrics(metricsHandler)
 	if o.Pprof {
-		server.HandlePprof(pprofHandler())
+		opsConfig.Pprof = pprofHandler()
 	}
 	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
-	started := func(m *cluster.Member) {
-		service.member.Store(m)
-		if c := o.Schedule; c.Location != "" {
-			c.Log, c.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
-				return openLocation(ctx, c.Location, writer, secrets.Resolve)
-			}
-			snapshots := schedule.New(c, m.Replica())
-			service.snapshots.Store(snapshots)
-			go snapshots.Run(ctx)
-		}
+	started := func(m *node.Member) {
 		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
 		go memory.ReleaseWhenIdle(background)
-		go secrets.CheckAtStart(log.Warnf)
 	}
-	waiting := func(a *cluster.Agent) {
-		service.waiting.Store(a)
+	waiting := func() {
 		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
-		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) && !a.JoinsAtStart() {
+		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
 	}
 	// The deferred call comes before that of stop, which would look like a signal.
 	defer context.AfterFunc(ctx, func() {
-		if service.member.Load() != nil {
+		if n.Member() != nil {
 			log.Infof("received a signal, shutting down; this node remains a member of the cluster")
 		} else {
 			log.Infof("received a signal, shutting down")
 		}
 		stop() // a second signal ends the process at once
 	})()
-	member := memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns))
-	member.Replica.Warnings = service.warnings
-	member.DefaultQuotaBytes = usable.DefaultQuota()
-	err = agent.Run(ctx, agent.Config{
-		Member: member, Server: server,
-		Waiting: waiting, Started: started, Leave: leave, Logf: log.Warnf,
+	err = daemon.Run(ctx, daemon.Config{
+		Node: n, Server: server, Ops: opsConfig,
+		Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")
 		},
@@ -156,12 +146,12 @@ func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
 func (e escapedError) Unwrap() error { return e.error }
 
 // bootstrapConfig returns what Redis Enterprise's API needs to know of this machine and the flags.
-func bootstrapConfig(o *agentOptions) redis.Config {
+func bootstrapConfig(o *agentOptions) bootstrap.Config {
 	var listen []string
 	for _, u := range slices.Concat(o.ListenClientURLs, o.ListenPeerURLs) {
 		listen = append(listen, urlHost(u))
 	}
-	return redis.Config{
+	return bootstrap.Config{
 		Host: host.Host{Listen: listen}, MaxClockOffset: o.MaxClockOffset, SocketDir: o.SocketDir, LicenseKey: o.LicenseKey, Now: now,
 		Settings: map[string]string{
 			"heartbeat-interval": strconv.FormatInt(o.HeartbeatInterval.Milliseconds(), 10),
@@ -199,7 +189,7 @@ func memberConfig(o agentOptions, log *logs.Logger, network transport.Network) c
 		Name: o.Name, DataDir: o.DataDir, Network: network,
 		PeerURL: o.InitialAdvertisePeerURL, ClientURLs: o.AdvertiseClientURLs,
 		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
-		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log.Module("cluster"), Build: program.Version, Datacenter: o.Datacenter,
+		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log, Build: program.Version, Datacenter: o.Datacenter,
 		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
 		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
 		Replica: replica.Config{

@@ -6,16 +6,14 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"holdfast/cmd/holdfast/internal/limits"
-	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 )
@@ -30,16 +28,13 @@ const (
 // service tells the service manager that has started this process, such as systemd, how this node is, and
 // reads the configuration and the certificates and opens the audit log again on SIGHUP. If no service manager listens, it tells nobody.
 type service struct {
+	node     *node.Node
 	log      *logs.Logger
 	settings map[string]string // the values of the flags that are in force
 	audit    *auditLog
 	files    *certificates
 	// changes are for the member, when there is one.
-	changes []func(*cluster.Member)
-
-	waiting   atomic.Pointer[cluster.Agent]     // of an idle server or a client agent
-	member    atomic.Pointer[cluster.Member]    // nil before it has started
-	snapshots atomic.Pointer[schedule.Schedule] // nil without a schedule
+	changes []func(*node.Member)
 
 	openPeerPort bool // the peer port requires no credential, and there has been no warning yet
 
@@ -52,17 +47,15 @@ type service struct {
 
 // startService starts the service of a node with these settings. It ends with ctx, which ends when the node
 // begins to stop.
-func startService(ctx context.Context, log *logs.Logger, settings map[string]string, audit *auditLog, openPeerPort bool, files *certificates, memory limits.Memory) *service {
-	s := &service{log: log, settings: settings, audit: audit, openPeerPort: openPeerPort, files: files, memory: memory}
+func startService(ctx context.Context, s *service) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
 	go s.run(ctx, hangups)
 	if interval, err := daemon.SdWatchdogEnabled(false); err != nil {
-		log.Warnf("watchdog: invalid WATCHDOG_USEC or WATCHDOG_PID: %v; check the systemd unit", err)
+		s.log.Warnf("watchdog: invalid WATCHDOG_USEC or WATCHDOG_PID: %v; check the systemd unit", err)
 	} else if interval > 0 {
 		go s.feedWatchdog(ctx, interval/3)
 	}
-	return s
 }
 
 func (s *service) run(ctx context.Context, hangups chan os.Signal) {
@@ -92,28 +85,19 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 	}
 }
 
-// warnings returns the problems of this node that make the cluster degraded.
-func (s *service) warnings() []string {
-	list := s.files.warnings()
-	if snapshots := s.snapshots.Load(); snapshots != nil {
-		list = append(list, snapshots.Warnings()...)
-	}
-	return list
-}
-
 // look tells the service manager what has changed.
 func (s *service) look(tick *time.Ticker) {
 	s.log.EndQuiet()
-	for _, warning := range s.warnings() { // this also loads changed TLS files
+	for _, warning := range s.node.Warnings() { // this also loads changed TLS files
 		s.log.Warnf("%s", warning)
 	}
-	if m := s.member.Load(); m != nil {
+	if m := s.node.Member(); m != nil {
 		for _, change := range s.changes {
 			change(m)
 		}
 		s.changes = nil
-		s.logUsage(m.Replica().Usage())
-		if s.openPeerPort && m.Replica().Applied().Access.Enabled {
+		s.logUsage(m.Usage())
+		if s.openPeerPort && m.Applied().Access.Enabled {
 			s.openPeerPort = false
 			s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
 				"use --encrypt or peer certificates (see docs/tls.md)")
@@ -157,24 +141,23 @@ func (s *service) logUsage(u kernel.Usage) {
 
 // describe returns whether the start of this node is complete, and a sentence about its state.
 func (s *service) describe() (ready bool, status string) {
-	m := s.member.Load()
+	starting, m := s.node.State() == node.Starting, s.node.Member()
 	if m == nil {
-		a := s.waiting.Load()
-		switch {
-		case a == nil:
+		switch upstream := s.node.Upstream(); {
+		case starting:
 			return false, "loading the snapshot and log"
-		case len(a.ServerURLs()) > 0:
+		case upstream != nil && len(upstream.ServerURLs()) > 0:
 			return true, "forwarding requests to the members"
 		}
-		return true, a.Lacks()
+		return true, s.node.UnavailableReason()
 	}
-	state := m.Replica().Status()
+	state := m.Status()
 	switch {
 	case state.Diverged:
 		return true, "member states have diverged; see docs/troubleshooting.md"
 	case !state.Ready:
 		return false, "waiting to catch up with a leader"
-	case !m.Replica().Votes():
+	case !m.Votes():
 		return false, "waiting to become a voter"
 	case state.LeaderID == 0:
 		return true, "no leader; serving reads only"
@@ -188,8 +171,8 @@ func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		if m := s.member.Load(); m != nil {
-			m.Replica().AwaitProgress()
+		if m := s.node.Member(); m != nil {
+			m.AwaitProgress()
 		}
 		s.tell(daemon.SdNotifyWatchdog)
 		select {

@@ -10,7 +10,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/credentials"
+	"holdfast/node/auth"
 	"holdfast/node/cluster"
 )
 
@@ -28,7 +28,7 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 		return err
 	}
 	defer c.Close()
-	header, done, err := credentials.ProveOwner(cluster.OwnerFile(dir))
+	header, done, err := auth.ProveOwner(cluster.OwnerFile(dir))
 	if err != nil {
 		return fail(program.CommandName(cmd), dir, err, "set --data-dir to the data directory of a running member, and run as a user with write access to it")
 	}

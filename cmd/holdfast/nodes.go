@@ -109,8 +109,8 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	return printEither(cmd, map[string]any{"joined": joined}, fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
 }
 
-// node is an entry of /v1/agent/members.
-type node struct {
+// nodeInfo is an entry of /v1/agent/members.
+type nodeInfo struct {
 	Name        string
 	Addr        string
 	Port        int
@@ -133,7 +133,7 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	var all, nodes []node
+	var all, nodes []nodeInfo
 	var whole, entries []json.RawMessage // the same, with the fields that node does not have
 	if err = json.Unmarshal(body, &all); err == nil {
 		err = json.Unmarshal(body, &whole)
@@ -155,14 +155,14 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	return printNodes(cmd, nodes)
 }
 
-func statusOf(n *node) string {
+func statusOf(n *nodeInfo) string {
 	if n.Status < 0 || n.Status >= len(nodeStatus) {
 		return nodeStatus[0]
 	}
 	return nodeStatus[n.Status]
 }
 
-func printNodes(cmd *cli.Command, nodes []node) error {
+func printNodes(cmd *cli.Command, nodes []nodeInfo) error {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	if cmd.Bool("detailed") {

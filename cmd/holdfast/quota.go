@@ -17,7 +17,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd"
+	"holdfast/httpd/etcdv2"
 	"holdfast/kernel"
 )
 
@@ -40,7 +40,7 @@ func duCommand() *cli.Command {
 	return &cli.Command{
 		Name: "du", Category: categoryKeys, ArgsUsage: "[DIR]", Action: du,
 		Usage: "show the largest keys and directories",
-		Flags: []cli.Flag{&numberFlag{Name: "limit", Config: parseNumber, Value: httpd.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}},
+		Flags: []cli.Flag{&numberFlag{Name: "limit", Config: parseNumber, Value: etcdv2.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}},
 	}
 }
 
@@ -73,7 +73,7 @@ func (p *optionParser) quota() int64 {
 
 func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
 
-func describeQuota(q httpd.Quota) string {
+func describeQuota(q etcdv2.Quota) string {
 	if q.QuotaBytes == 0 {
 		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n", formatSize(q.SizeBytes))
 	}
@@ -106,19 +106,19 @@ func du(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	limit := cmd.Uint64("limit")
-	if limit < 1 || limit > httpd.MaxUsageEntries {
-		return program.Usage(cmd, "--limit must be between 1 and %d", httpd.MaxUsageEntries)
+	if limit < 1 || limit > etcdv2.MaxUsageEntries {
+		return program.Usage(cmd, "--limit must be between 1 and %d", etcdv2.MaxUsageEntries)
 	}
 	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Answer, error) {
 		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})
 	})
 }
 
-func describeUsage(u httpd.Usage) string {
+func describeUsage(u etcdv2.Usage) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SIZE\tNODES\tKEY")
-	row := func(e httpd.UsageEntry, name string) {
+	row := func(e etcdv2.UsageEntry, name string) {
 		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(e.Bytes), e.Nodes, name)
 	}
 	for _, e := range u.Children {

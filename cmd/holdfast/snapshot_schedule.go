@@ -16,10 +16,10 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/holdfast/internal/bucket"
-	"holdfast/cmd/holdfast/internal/schedule"
 	"holdfast/cmd/internal/program"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
+	"holdfast/node/schedule"
 )
 
 // scheduleFlags configure scheduled snapshots. text and number make a flag.

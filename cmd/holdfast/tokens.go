@@ -12,7 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/client"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/credentials"
+	"holdfast/node/auth"
 )
 
 func tokenCommand() *cli.Command {
@@ -79,6 +79,6 @@ func tokenRevoke(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	id := credentials.TokenID(text)
+	id := auth.TokenID(text)
 	return changeAccess(ctx, cmd, http.MethodDelete, "tokens/"+id, nil, "Token "+id+" revoked")
 }

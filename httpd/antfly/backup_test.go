@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/valyala/fasthttp"
 
+	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/replica"
 )
 
 // What is wrong with a body is said in the words of JSON.
@@ -23,7 +23,7 @@ func TestBodies(t *testing.T) {
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetBodyString(body)
-		(&Handler{}).createBackup(t.Context(), &ctx, "")
+		createBackup(call{RequestCtx: &ctx})
 		assert.Equal(t, fasthttp.StatusBadRequest, ctx.Response.StatusCode())
 		assert.Contains(t, string(ctx.Response.Body()), `{"error":"`+want)
 	}
@@ -31,16 +31,16 @@ func TestBodies(t *testing.T) {
 
 // An unknown outcome is 500 whatever ended the last attempt, because 503 means that nothing was done.
 func TestUnknownOutcome(t *testing.T) {
-	status := func(fail func(*fasthttp.RequestCtx, error), err error) int {
+	status := func(advice advice, err error) int {
 		var ctx fasthttp.RequestCtx
-		fail(&ctx, err)
+		call{RequestCtx: &ctx}.respond(fasthttp.StatusOK, nil, err, advice)
 		return ctx.Response.StatusCode()
 	}
-	for _, fail := range []func(*fasthttp.RequestCtx, error){failBackup, failSecret} {
-		for _, cause := range temporary {
-			assert.Equal(t, fasthttp.StatusServiceUnavailable, status(fail, cause), cause)
-			assert.Equal(t, fasthttp.StatusInternalServerError, status(fail, fmt.Errorf("%w (%w)", replica.ErrUnknown, cause)), cause)
+	for _, advice := range []advice{backupAdvice, secretAdvice} {
+		for _, cause := range []error{backup.ErrBusy, backup.ErrRestoring, node.ErrNoLeader, node.ErrNotReady, node.ErrStopped, node.ErrTimeout, node.ErrBusy} {
+			assert.Equal(t, fasthttp.StatusServiceUnavailable, status(advice, cause), cause)
+			assert.Equal(t, fasthttp.StatusInternalServerError, status(advice, fmt.Errorf("%w (%w)", node.ErrUnknown, cause)), cause)
 		}
 	}
-	assert.Equal(t, fasthttp.StatusInternalServerError, status(failBackup, backup.ErrNoResult))
+	assert.Equal(t, fasthttp.StatusInternalServerError, status(backupAdvice, backup.ErrNoResult))
 }

@@ -1,7 +1,3 @@
-// Package antfly answers Antfly's cluster management API: the paths below /api/v1, and below /db/v1,
-// the later name of the same paths.
-//
-// Errors are always {"error":"a sentence"}.
-//
-// It keeps no state. Which requests are allowed is decided above: see httpd.
+// Package antfly serves Antfly's cluster management API: status, secrets, and backups of tables. The paths are below /api/v1,
+// and also below /db/v1, which later versions of Antfly use. Errors have the form {"error":"message"}. See docs/antfly.md.
 package antfly

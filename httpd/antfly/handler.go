@@ -1,106 +1,152 @@
 package antfly
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
+	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/cluster"
 	"holdfast/node/keystore"
-	"holdfast/node/replica"
 )
 
-// Prefixes are the two names of the API's base path.
-var Prefixes = []string{"/api/v1", "/db/v1"}
+// prefixes are the two names of the API's base path.
+var prefixes = []string{"/api/v1", "/db/v1"}
 
-// PermissionDenied is the error of a 403 response.
-const PermissionDenied = "this operation requires a user or token with the root role"
+const permissionDenied = "this operation requires a user or token with the root role"
 
-// Handler answers requests for one node. Its methods may be called from any goroutine.
-type Handler struct {
-	// Agent is this node's part in the cluster.
-	Agent *cluster.Agent
-	// Secrets are those of this node.
-	Secrets *keystore.Keystore
-	// Backups makes the backups of this node.
-	Backups *backup.Backups
-	// Restores restores them.
-	Restores *backup.Restores
-	// Health returns the health of the cluster, and Applied what this member has applied of its state, nil for
-	// nothing. They are all that GET /status needs.
-	Health  func() replica.Health
-	Applied func() *kernel.View
+// call is one request to a member.
+type call struct {
+	*fasthttp.RequestCtx
+	work     context.Context //nolint:containedctx // lasts as long as the request
+	member   *node.Member
+	caller   node.Caller
+	argument string // the rest of the path
 }
 
-// endpoint is a path below the base path with one of its methods. With an argument, the rest of the
-// path is passed.
-type endpoint struct {
-	method, path string
-	argument     bool
-	serve        func(h *Handler, work context.Context, ctx *fasthttp.RequestCtx, argument string)
+var endpoints = []httpd.Endpoint[func(call)]{
+	{Method: "GET", Path: "/secrets", Serve: listSecrets},
+	{Method: "POST", Path: "/secrets/rotate", Serve: rotateSecrets},
+	{Method: "PUT", Path: "/secrets/", Serve: setSecret},
+	{Method: "DELETE", Path: "/secrets/", Serve: deleteSecret},
+	{Method: "POST", Path: "/backup", Serve: createBackup},
+	{Method: "GET", Path: "/backup", Serve: backupProgress},
+	{Method: "GET", Path: "/backups", Serve: listBackups},
+	{Method: "POST", Path: "/restore", Serve: startRestore},
+	{Method: "GET", Path: "/restore", Serve: restoreProgress},
+	{Method: "DELETE", Path: "/restore", Serve: cancelRestore},
 }
 
-var endpoints = []endpoint{
-	{"GET", "/secrets", false, (*Handler).listSecrets},
-	{"POST", "/secrets/rotate", false, (*Handler).rotateSecrets},
-	{"PUT", "/secrets/", true, (*Handler).setSecret},
-	{"DELETE", "/secrets/", true, (*Handler).deleteSecret},
-	{"POST", "/backup", false, (*Handler).createBackup},
-	{"GET", "/backup", false, (*Handler).backupProgress},
-	{"GET", "/backups", false, (*Handler).listBackups},
-	{"POST", "/restore", false, (*Handler).startRestore},
-	{"GET", "/restore", false, (*Handler).restoreProgress},
-	{"DELETE", "/restore", false, (*Handler).cancelRestore},
-	{"GET", "/status", false, (*Handler).status},
-}
-
-// Serve serves one request. work carries the caller's permission: see [replica.WithPermission].
-func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
-	path := string(ctx.Path())
-	for _, prefix := range Prefixes {
-		if rest, below := strings.CutPrefix(path, prefix); below {
-			path = rest
-			break
-		}
+// API returns the routes of the API for a node.
+func API(n *node.Node) *httpd.API {
+	api := &httpd.API{Deny: deny}
+	for _, prefix := range prefixes {
+		api.Routes = append(api.Routes, httpd.Route{
+			Path: prefix + "/status", Read: node.AnyUser, Write: node.AnyUser, Local: httpd.AllStates, Error: fail,
+			Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) { serveStatus(ctx, r, n) },
+		}, httpd.Route{
+			Path: prefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serve, Error: fail, Slow: usesBackups, Redact: redact,
+		})
 	}
-	var allowed []string
-	for _, e := range endpoints {
-		argument, matches := strings.CutPrefix(path, e.path)
-		if !matches || (argument != "") != e.argument {
-			continue
-		}
-		if string(ctx.Method()) == e.method {
-			e.serve(h, work, ctx, argument)
-			return
-		}
-		allowed = append(allowed, e.method)
+	return api
+}
+
+func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	serve, argument, allowed := httpd.FindEndpoint(endpoints, ctx.Method(), r.Path[len(r.Route.Path):])
+	switch {
+	case serve != nil:
+		work, stop := r.Context(ctx)
+		defer stop()
+		serve(call{ctx, work, r.Member, r.Caller(), argument})
+	case allowed != nil:
+		methodNotAllowed(ctx, allowed...)
+	default:
+		fail(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
 	}
-	if len(allowed) == 0 {
-		Fail(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
+}
+
+// usesBackups reports whether a request reads or writes a backup location, which may take any time.
+func usesBackups(ctx *fasthttp.RequestCtx) bool {
+	return ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) || ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
+}
+
+// redact hides the name of a secret that does not exist, because it could be a mistyped value.
+func redact(r *httpd.Request) string {
+	prefix := r.Route.Path + "/secrets/"
+	name, isSecret := strings.CutPrefix(string(r.Path), prefix)
+	if !isSecret || name == "rotate" ||
+		r.Member != nil && slices.ContainsFunc(r.Member.Applied().Secrets, func(s kernel.Secret) bool { return s.Name == name }) {
+		return string(r.Path)
+	}
+	return prefix + "?"
+}
+
+func deny(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
+	if status == fasthttp.StatusForbidden {
+		fail(ctx, status, permissionDenied)
 		return
 	}
-	ctx.Response.Header.Set("Allow", strings.Join(allowed, ","))
-	Fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed; use "+strings.Join(allowed, " or "))
-}
-
-// Fail answers with an error: a sentence that says what is wrong and what to do.
-func Fail(ctx *fasthttp.RequestCtx, status int, sentence string) {
-	send(ctx, status, struct {
-		Error string `json:"error"`
-	}{sentence})
-}
-
-// send answers with JSON.
-func send(ctx *fasthttp.RequestCtx, status int, v any) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		body, status = []byte(`{"error":"internal error"}`), fasthttp.StatusInternalServerError
+	if len(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)) == 0 {
+		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, "Basic, ApiKey, Bearer")
 	}
-	ctx.Response.Header.SetContentType("application/json")
-	ctx.SetStatusCode(status)
-	ctx.Response.SetBody(append(body, '\n'))
+	fail(ctx, status, "invalid or missing credentials; provide a user name and password, or a token")
+}
+
+func methodNotAllowed(ctx *fasthttp.RequestCtx, allowed ...string) {
+	ctx.Response.Header.Set(fasthttp.HeaderAllow, strings.Join(allowed, ","))
+	fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed; use "+strings.Join(allowed, " or "))
+}
+
+func fail(ctx *fasthttp.RequestCtx, status int, message string) {
+	httpd.SendJSON(ctx, status, map[string]string{"error": message})
+}
+
+// advice tells the client what to do after an unknown outcome, after a temporary error, and after any other failure.
+type advice struct {
+	unknown, temporary, other string
+	otherStatus               int
+	retryAfter                string // seconds; empty: no header
+}
+
+var (
+	secretAdvice = advice{"retry the request", "retry the request", "retry the request", fasthttp.StatusServiceUnavailable, ""}
+	backupAdvice = advice{
+		"check GET /api/v1/restore before retrying", "try again later", "check that the backup location is accessible, then try again",
+		fasthttp.StatusInternalServerError, "10",
+	}
+)
+
+// respond sends the result of an operation, or maps its error to a response.
+func (c call) respond(status int, result any, err error, advice advice) {
+	ctx := c.RequestCtx
+	secret, isSecret := errors.AsType[*keystore.Refusal](err)
+	switch outcome := node.OutcomeOf(err); {
+	case outcome == node.Applied && result == nil:
+		ctx.SetStatusCode(status)
+	case outcome == node.Applied:
+		httpd.SendJSON(ctx, status, result)
+	case outcome == node.Unknown:
+		fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; "+advice.unknown)
+	case isSecret:
+		fail(ctx, map[keystore.Cause]int{
+			keystore.Invalid: fasthttp.StatusBadRequest, keystore.NotFound: fasthttp.StatusNotFound, keystore.Unavailable: fasthttp.StatusServiceUnavailable,
+		}[secret.Cause], err.Error())
+	case errors.As(err, new(*backup.Refusal)):
+		fail(ctx, fasthttp.StatusBadRequest, err.Error())
+	case errors.Is(err, node.ErrForbidden):
+		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+	case node.Temporary(err) != nil || errors.Is(err, backup.ErrBusy) || errors.Is(err, backup.ErrRestoring):
+		if advice.retryAfter != "" {
+			ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, advice.retryAfter)
+		}
+		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; "+advice.temporary)
+	default:
+		fail(ctx, advice.otherStatus, err.Error()+"; "+advice.other)
+	}
 }

@@ -1,16 +1,14 @@
 package antfly
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"time"
 	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
 	"holdfast/node/keystore"
-	"holdfast/node/replica"
 )
 
 // secret describes a secret. No answer contains a value.
@@ -38,65 +36,35 @@ func describeSecret(e *keystore.Entry) secret {
 	return s
 }
 
-func (h *Handler) listSecrets(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
+func listSecrets(c call) {
 	list := []secret{}
-	for _, e := range h.Secrets.List() {
+	for _, e := range c.member.Secrets() {
 		list = append(list, describeSecret(&e))
 	}
-	send(ctx, fasthttp.StatusOK, map[string][]secret{"secrets": list})
+	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, map[string][]secret{"secrets": list})
 }
 
-func (h *Handler) setSecret(work context.Context, ctx *fasthttp.RequestCtx, name string) {
+func setSecret(c call) {
 	var body struct {
 		Value string `json:"value"`
 	}
-	if !utf8.Valid(ctx.PostBody()) { // the decoder would change the value
-		Fail(ctx, fasthttp.StatusBadRequest, "the request body is not valid UTF-8; encode binary values, for example as base64")
-		return
-	}
-	if json.Unmarshal(ctx.PostBody(), &body) != nil {
-		// The error of the decoder could show a part of the value.
-		Fail(ctx, fasthttp.StatusBadRequest, `invalid request body; send a JSON object of the form {"value":"..."}`)
-		return
-	}
-	e, err := h.Secrets.Set(work, name, body.Value)
-	if err != nil {
-		failSecret(ctx, err)
-		return
-	}
-	send(ctx, fasthttp.StatusOK, describeSecret(&e))
-}
-
-func (h *Handler) deleteSecret(work context.Context, ctx *fasthttp.RequestCtx, name string) {
-	if err := h.Secrets.Delete(work, name); err != nil {
-		failSecret(ctx, err)
-		return
-	}
-	ctx.SetStatusCode(fasthttp.StatusNoContent)
-}
-
-// rotateSecrets answers a request that Antfly does not have.
-func (h *Handler) rotateSecrets(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	n, err := h.Secrets.Rotate(work)
-	if err != nil {
-		failSecret(ctx, err)
-		return
-	}
-	send(ctx, fasthttp.StatusOK, map[string]int{"secrets": n})
-}
-
-func failSecret(ctx *fasthttp.RequestCtx, err error) {
-	var refusal *keystore.Refusal
 	switch {
-	case errors.As(err, &refusal):
-		Fail(ctx, map[keystore.Cause]int{
-			keystore.Invalid: fasthttp.StatusBadRequest, keystore.NotFound: fasthttp.StatusNotFound, keystore.Unavailable: fasthttp.StatusServiceUnavailable,
-		}[refusal.Cause], err.Error())
-	case errors.Is(err, replica.ErrForbidden):
-		Fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
-	case errors.Is(err, replica.ErrUnknown):
-		Fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; retry the request")
+	case !utf8.Valid(c.PostBody()): // the decoder would change the value
+		fail(c.RequestCtx, fasthttp.StatusBadRequest, "the request body is not valid UTF-8; encode binary values, for example as base64")
+	case json.Unmarshal(c.PostBody(), &body) != nil: // the decoder's error could reveal part of the value
+		fail(c.RequestCtx, fasthttp.StatusBadRequest, `invalid request body; send a JSON object of the form {"value":"..."}`)
 	default:
-		Fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; retry the request")
+		e, err := c.member.SetSecret(c.work, c.caller, c.argument, body.Value)
+		c.respond(fasthttp.StatusOK, describeSecret(&e), err, secretAdvice)
 	}
+}
+
+func deleteSecret(c call) {
+	c.respond(fasthttp.StatusNoContent, nil, c.member.DeleteSecret(c.work, c.caller, c.argument), secretAdvice)
+}
+
+// rotateSecrets is an extension of Antfly's API.
+func rotateSecrets(c call) {
+	n, err := c.member.RotateSecrets(c.work, c.caller)
+	c.respond(fasthttp.StatusOK, map[string]int{"secrets": n}, err, secretAdvice)
 }

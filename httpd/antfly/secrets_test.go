@@ -3,45 +3,54 @@ package antfly
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/cluster"
-	"holdfast/node/keystore"
 	"holdfast/transport"
 )
 
-// withSecrets returns a handler of a running member that can store secrets.
-func withSecrets(t *testing.T) *Handler {
-	dir := t.TempDir()
-	a, err := cluster.StartAgent(context.Background(), cluster.Config{
-		Name: "m1", DataDir: dir, Network: transport.NewMemory().Host("m1"), ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
-		Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
-	})
+// startMember returns a client of a member that serves the API at m1:2379.
+func startMember(t *testing.T) *http.Client {
+	host := transport.NewMemory().Host("m1")
+	n := node.New(node.Config{Config: cluster.Config{Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380", ClientURLs: []string{"http://m1:2379"}}})
+	require.NoError(t, n.Start(t.Context()))
+	require.True(t, n.Member().WaitReady(20*time.Second))
+	server := httpd.New(n, httpd.Config{})
+	server.Mount(API(n))
+	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, a.Close()) })
-	require.True(t, a.Member().Replica().WaitReady(20*time.Second))
-	h := &Handler{Agent: a, Secrets: keystore.New(keystore.KeyFile(dir))}
-	h.Secrets.SetReplica(a.Member().Replica())
-	return h
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(ln) }()
+	t.Cleanup(func() { assert.NoError(t, errors.Join(server.Shutdown(context.Background()), <-served, n.Close())) })
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }
+	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
-func ask(h *Handler, method, path, body string) (status int, answer string) {
-	var ctx fasthttp.RequestCtx
-	ctx.Request.Header.SetMethod(method)
-	ctx.Request.SetRequestURI(path)
-	ctx.Request.SetBodyString(body)
-	h.Serve(context.Background(), &ctx)
-	return ctx.Response.StatusCode(), string(ctx.Response.Body())
+func send(t *testing.T, client *http.Client, method, path, body string) (status int, response string) {
+	request, err := http.NewRequest(method, "http://m1:2379"+path, strings.NewReader(body))
+	require.NoError(t, err)
+	resp, err := client.Do(request)
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	content, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	return resp.StatusCode, string(content)
 }
 
 // The answers are those of Antfly's document, under both names of the API.
 func TestSecrets(t *testing.T) {
-	h := withSecrets(t)
+	client := startMember(t)
 	t.Setenv("AWS_SESSION_TOKEN", "environment")
 	for _, row := range []struct {
 		method, path, body string
@@ -64,7 +73,7 @@ func TestSecrets(t *testing.T) {
 		{"DELETE", "/api/v1/secrets/openai.api_key", "", 204, ""},
 		{"DELETE", "/api/v1/secrets/openai.api_key", "", 404, "secret openai.api_key not found"},
 	} {
-		status, answer := ask(h, row.method, row.path, row.body)
+		status, answer := send(t, client, row.method, row.path, row.body)
 		assert.Equal(t, row.status, status, "%s %s %s: %s", row.method, row.path, row.body, answer)
 		assert.Contains(t, answer, row.answer, "%s %s", row.method, row.path)
 		if status >= 400 {

@@ -1,11 +1,12 @@
 package antfly
 
 import (
-	"context"
-
 	"github.com/valyala/fasthttp"
 
-	"holdfast/httpd/credentials"
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/replica"
 )
@@ -23,7 +24,7 @@ type status struct {
 	// Restore is the last restore of tables, null without one, and while authentication is on.
 	Restore *backup.RestoreProgress `json:"restore"`
 	// GuestAccess is present while authentication is on.
-	GuestAccess *credentials.GuestAccess `json:"guest_access,omitempty"`
+	GuestAccess *auth.GuestAccess `json:"guest_access,omitempty"`
 }
 
 type member struct {
@@ -35,22 +36,38 @@ type member struct {
 	Voter   bool                `json:"voter"`
 }
 
-// status answers with 200 in every state: otherwise "unhealthy" and "unknown" could not be read.
-func (h *Handler) status(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	health := h.Health()
-	answer := status{
+// serveStatus responds with 200 in every state, because clients could not read "unhealthy" or "unknown" otherwise. With
+// fresh=true, the leader contacts all members first.
+func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
+	switch fresh := ctx.QueryArgs().GetBool("fresh"); {
+	case fresh && n.State() == node.ClientAgent:
+		r.Forward(ctx)
+	case !ctx.IsGet():
+		methodNotAllowed(ctx, "GET")
+	case r.Member == nil:
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), nil))
+	case fresh:
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(r.Member.FreshHealth(), r.Member.Applied()))
+	default:
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), r.Member.Applied()))
+	}
+}
+
+// newStatus describes the cluster. v is the member's applied state, or nil.
+func newStatus(health replica.Health, v *kernel.View) status {
+	s := status{
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},
 		Confirmed: health.Confirmed,
 	}
-	if v := h.Applied(); v != nil {
-		answer.GuestAccess = credentials.GuestAccessOf(v.Access)
-		// Everybody may ask for the status, and the restore names tables. With users, GET /restore has it for root.
-		if answer.AuthEnabled = v.Access.Enabled; !answer.AuthEnabled {
-			answer.Restore = backup.LastRestore(v)
+	if v != nil {
+		s.GuestAccess = auth.GuestAccessOf(v.Access)
+		// Any user may read the status, but table names are only for root, which can use GET /restore.
+		if s.AuthEnabled = v.Access.Enabled; !s.AuthEnabled {
+			s.Restore = backup.LastRestore(v)
 		}
 	}
 	for _, m := range health.Members {
-		answer.Members = append(answer.Members, member{Name: m.Name, UID: m.UID, Address: m.Addr, State: m.State, Leader: m.Leader, Voter: m.Voter})
+		s.Members = append(s.Members, member{Name: m.Name, UID: m.UID, Address: m.Addr, State: m.State, Leader: m.Leader, Voter: m.Voter})
 	}
-	send(ctx, fasthttp.StatusOK, answer)
+	return s
 }

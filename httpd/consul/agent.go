@@ -12,6 +12,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/cluster"
 )
 
@@ -30,13 +32,13 @@ type member struct {
 	DelegateCur uint8
 }
 
-func (h *Handler) newMember(n *cluster.Node) member {
+func (h handler) newMember(n *cluster.Node) member {
 	host, portText, _ := net.SplitHostPort(n.PeerAddr)
 	port, _ := strconv.ParseUint(portText, 10, 16)
 	m := member{
 		Name: n.Name, Addr: host, Port: uint16(port), Status: int(n.Status),
 		ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4,
-		Tags: map[string]string{"build": n.Build + ":", "dc": h.Agent.Datacenter(), "role": "node", "vsn": "2"},
+		Tags: map[string]string{"build": n.Build + ":", "dc": h.node.Datacenter(), "role": "node", "vsn": "2"},
 	}
 	if n.Role == cluster.RoleServer {
 		m.Tags["role"], m.Tags["id"], m.Tags["port"] = "consul", formatID(n.Member), portText
@@ -50,22 +52,23 @@ func (h *Handler) newMember(n *cluster.Node) member {
 	return m
 }
 
-func (h *Handler) members(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
+func (h handler) members(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	list := []member{}
 	if wan := string(ctx.QueryArgs().Peek("wan")); wan != "1" {
-		for _, n := range h.Agent.Nodes() {
+		for _, n := range h.node.Nodes() {
 			list = append(list, h.newMember(&n))
 		}
 	}
 	send(ctx, list)
 }
 
-func (h *Handler) self(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	self := h.Agent.Self()
+func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	self := h.node.Self()
+	version, revision := h.node.Build()
 	send(ctx, map[string]any{
 		"Config": map[string]any{
-			"Datacenter": h.Agent.Datacenter(), "PrimaryDatacenter": h.Agent.Datacenter(), "NodeName": self.Name, "NodeID": formatID(self.Member),
-			"Revision": h.Revision, "Server": self.Role == cluster.RoleServer, "Version": h.Version,
+			"Datacenter": h.node.Datacenter(), "PrimaryDatacenter": h.node.Datacenter(), "NodeName": self.Name, "NodeID": formatID(self.Member),
+			"Revision": revision, "Server": self.Role == cluster.RoleServer, "Version": version,
 		},
 		"Member": h.newMember(&self),
 		"Meta":   map[string]string{},
@@ -74,8 +77,8 @@ func (h *Handler) self(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
 }
 
 // stats are the values of the command "info".
-func (h *Handler) stats(self *cluster.Node) map[string]map[string]string {
-	nodes := h.Agent.Nodes()
+func (h handler) stats(self *cluster.Node) map[string]map[string]string {
+	nodes := h.node.Nodes()
 	count := func(matches func(*cluster.Node) bool) string {
 		n := 0
 		for i := range nodes {
@@ -85,9 +88,10 @@ func (h *Handler) stats(self *cluster.Node) map[string]map[string]string {
 		}
 		return strconv.Itoa(n)
 	}
-	version, prerelease, _ := strings.Cut(h.Version, "-")
+	version, revision := h.node.Build()
+	version, prerelease, _ := strings.Cut(version, "-")
 	stats := map[string]map[string]string{
-		"build": {"version": version, "prerelease": prerelease, "revision": h.Revision, "version_metadata": ""},
+		"build": {"version": version, "prerelease": prerelease, "revision": revision, "version_metadata": ""},
 		"runtime": {
 			"arch": runtime.GOARCH, "os": runtime.GOOS, "version": runtime.Version(), "cpu_count": strconv.Itoa(runtime.NumCPU()),
 			"max_procs": strconv.Itoa(runtime.GOMAXPROCS(0)), "goroutines": strconv.Itoa(runtime.NumGoroutine()),
@@ -106,10 +110,10 @@ func (h *Handler) stats(self *cluster.Node) map[string]map[string]string {
 	}
 	consul := map[string]string{"acl": "disabled", "server": "true", "bootstrap": strconv.FormatBool(self.Bootstrap), "leader": "false", "leader_addr": ""}
 	stats["consul"], stats["raft"] = consul, idleRaft()
-	if m := h.Agent.Member(); m != nil {
-		consul["leader"] = strconv.FormatBool(m.Replica().Status().LeaderID == m.ID())
-		consul["leader_addr"] = leaderAddr(m.Replica())
-		stats["raft"] = m.Replica().RaftStats()
+	if m := h.node.Member(); m != nil {
+		consul["leader"] = strconv.FormatBool(m.Status().LeaderID == m.ID())
+		consul["leader_addr"] = leaderAddr(m)
+		stats["raft"] = m.RaftStats()
 	}
 	return stats
 }
@@ -126,24 +130,29 @@ func idleRaft() map[string]string {
 	return stats
 }
 
-func (h *Handler) join(work context.Context, ctx *fasthttp.RequestCtx, addr string) {
-	if err := h.Agent.Join(work, addr, h.Credential(ctx)); err != nil {
-		failWith(ctx, err)
-	}
+func (h handler) join(ctx *fasthttp.RequestCtx, r *httpd.Request, addr string) {
+	failWith(ctx, h.node.Join(context.Background(), r.Caller(), addr))
 }
 
-func (h *Handler) leave(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	if err := h.Agent.Leave(work); err != nil {
-		failWith(ctx, err)
-	}
+func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	failWith(ctx, h.node.Leave(context.Background(), r.Caller()))
 }
 
-func (h *Handler) forceLeave(work context.Context, ctx *fasthttp.RequestCtx, name string) {
-	err := h.Agent.ForceLeave(work, name, ctx.QueryArgs().Has("prune"))
-	switch {
+// forceLeave removes a node. A client agent has a member do that, and with prune then updates its own list of nodes.
+func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	prune, isAgent := ctx.QueryArgs().Has("prune"), h.node.State() == node.ClientAgent
+	if isAgent {
+		if r.Forward(ctx); ctx.Response.StatusCode() != fasthttp.StatusOK || !prune {
+			return
+		}
+	}
+	switch err := h.node.ForceLeave(context.Background(), r.Caller(), name, prune); {
+	case isAgent && err != nil && !errors.Is(err, cluster.ErrNoNode):
+		fail(ctx, fasthttp.StatusInternalServerError, "the node was removed from the cluster, but this client agent failed to update its local member list: "+err.Error())
+	case isAgent:
 	case errors.Is(err, cluster.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
-	case err != nil:
+	default:
 		failWith(ctx, err)
 	}
 }
@@ -155,10 +164,10 @@ type gauge struct {
 	Labels map[string]string
 }
 
-func (h *Handler) metrics(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
+func (h handler) metrics(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	gauges := []gauge{{"consul.runtime.num_goroutines", float64(runtime.NumGoroutine()), map[string]string{}}}
-	if m := h.Agent.Member(); m != nil {
-		s := m.Replica().Status()
+	if m := h.node.Member(); m != nil {
+		s := m.Status()
 		gauges = append(gauges, gauge{"consul.raft.applied_index", float64(s.Applied), map[string]string{}},
 			gauge{"consul.raft.commit_index", float64(s.Commit), map[string]string{}})
 	}

@@ -1,7 +1,6 @@
 package consul
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,142 +9,129 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/cluster"
-	"holdfast/node/replica"
 )
 
-// Prefixes of the paths that this package answers.
 const (
-	AgentPrefix    = "/v1/agent"
-	StatusPrefix   = "/v1/status"
-	OperatorPrefix = "/v1/operator"
+	joinPath       = "/v1/agent/join"
+	forceLeavePath = "/v1/agent/force-leave/"
+
+	permissionDenied = "Permission denied: this operation requires a user or token with the root role"
 )
 
-// Paths below AgentPrefix. The address or the name of a node follows JoinPath and ForceLeavePath.
-const (
-	SelfPath       = AgentPrefix + "/self"
-	JoinPath       = AgentPrefix + "/join"
-	LeavePath      = AgentPrefix + "/leave"
-	ForceLeavePath = AgentPrefix + "/force-leave"
-)
+type handler struct{ node *node.Node }
 
-// PermissionDenied is the body of a 403 response.
-const PermissionDenied = "Permission denied: this operation requires a user or token with the root role"
+// endpoint serves one path. argument is the rest of a path that ends with a slash.
+type endpoint func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, argument string)
 
-const typeText = "text/plain; charset=utf-8"
-
-// Handler answers requests for one node. Its methods may be called from any goroutine.
-type Handler struct {
-	// Agent is this node's part in the cluster.
-	Agent *cluster.Agent
-	// Credential returns the credentials of a request to join.
-	Credential func(*fasthttp.RequestCtx) cluster.Credential
-	// Version and Revision are those of the program.
-	Version, Revision string
+var endpoints = []httpd.Endpoint[endpoint]{
+	{Method: "GET", Path: "/v1/agent/self", Serve: handler.self},
+	{Method: "GET", Path: "/v1/agent/members", Serve: handler.members},
+	{Method: "GET", Path: "/v1/agent/metrics", Serve: handler.metrics},
+	{Method: "PUT", Path: joinPath + "/", Serve: handler.join},
+	{Method: "PUT", Path: "/v1/agent/leave", Serve: handler.leave},
+	{Method: "PUT", Path: forceLeavePath, Serve: handler.forceLeave},
+	{Method: "GET", Path: "/v1/status/leader", Serve: handler.leader},
+	{Method: "GET", Path: "/v1/status/peers", Serve: handler.peers},
+	{Method: "GET", Path: "/v1/operator/raft/configuration", Serve: onLeader(handler.configuration)},
+	{Method: "POST", Path: "/v1/operator/raft/transfer-leader", Serve: onLeader(handler.transfer)},
+	{Method: "DELETE", Path: "/v1/operator/raft/peer", Serve: handler.removePeer},
+	{Method: "GET", Path: "/v1/operator/autopilot/health", Serve: onLeader(handler.health)},
 }
 
-// endpoint is a path with its only method. With an argument, the rest of the path is passed.
-type endpoint struct {
-	method, path string
-	argument     bool
-	serve        func(h *Handler, work context.Context, ctx *fasthttp.RequestCtx, argument string)
-}
-
-var endpoints = []endpoint{
-	{"GET", SelfPath, false, (*Handler).self},
-	{"GET", "/v1/agent/members", false, (*Handler).members},
-	{"GET", "/v1/agent/metrics", false, (*Handler).metrics},
-	{"PUT", JoinPath + "/", true, (*Handler).join},
-	{"PUT", LeavePath, false, (*Handler).leave},
-	{"PUT", ForceLeavePath + "/", true, (*Handler).forceLeave},
-	{"GET", "/v1/status/leader", false, (*Handler).leader},
-	{"GET", "/v1/status/peers", false, (*Handler).peers},
-	{"GET", "/v1/operator/raft/configuration", false, (*Handler).configuration},
-	{"POST", "/v1/operator/raft/transfer-leader", false, (*Handler).transfer},
-	{"DELETE", "/v1/operator/raft/peer", false, (*Handler).removePeer},
-	{"GET", "/v1/operator/autopilot/health", false, (*Handler).health},
-}
-
-// Serve serves one request. work carries the caller's permission: see [replica.WithPermission].
-func (h *Handler) Serve(work context.Context, ctx *fasthttp.RequestCtx) {
-	path := string(ctx.Path())
-	if h.OtherDatacenter(ctx.QueryArgs()) {
-		fail(ctx, fasthttp.StatusInternalServerError, "No path to datacenter")
-		return
+// API returns the routes of the API for a node.
+func API(n *node.Node) *httpd.API {
+	h, agents := handler{n}, node.Idle|node.ClientAgent
+	return &httpd.API{
+		Routes: []httpd.Route{
+			{Path: "/v1/snapshot", Read: node.Root, Write: node.Root, Serve: h.serveSnapshot, Upload: true, Delegate: isConsistentRead},
+			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: agents},
+			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: agents},
+			{Path: "/v1/status", Subtree: true, Read: node.Public, Write: node.Public, Serve: h.serve, Local: node.Idle},
+			{Path: "/v1/operator", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve},
+		},
+		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
+			fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+		},
+		Unimplemented: func(ctx *fasthttp.RequestCtx, path string) bool {
+			if isPath(path) {
+				notImplemented(ctx)
+			}
+			return isPath(path)
+		},
 	}
-	for _, e := range endpoints {
-		argument, matches := strings.CutPrefix(path, e.path)
-		if !matches || (argument != "") != e.argument {
-			continue
-		}
-		if method := string(ctx.Method()); method != e.method {
-			ctx.Response.Header.Set("Allow", "OPTIONS,"+e.method)
-			fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+method+" not allowed")
-			return
-		}
-		if len(ctx.QueryArgs().Peek("filter")) > 0 {
-			fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement Consul's filter parameter; filter the result in the client")
-			return
-		}
-		e.serve(h, work, ctx, argument)
-		return
+}
+
+func (h handler) serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	switch serve, argument, allowed := httpd.FindEndpoint(endpoints, ctx.Method(), r.Path); {
+	case h.otherDatacenter(ctx):
+		fail(ctx, fasthttp.StatusInternalServerError, noDatacenter)
+	case serve == nil && allowed == nil:
+		notImplemented(ctx)
+	case serve == nil:
+		ctx.Response.Header.Set(fasthttp.HeaderAllow, "OPTIONS,"+allowed[0])
+		fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed")
+	case len(ctx.QueryArgs().Peek("filter")) > 0:
+		fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement Consul's filter parameter; filter the result in the client")
+	default:
+		serve(h, ctx, r, argument)
 	}
-	NotImplemented(ctx)
+}
+
+// onLeader makes a follower proxy an endpoint to the leader, unless the request accepts a stale result.
+func onLeader(serve endpoint) endpoint {
+	return func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, argument string) {
+		switch status := r.Member.Status(); {
+		case status.LeaderID == status.ID || ctx.QueryArgs().Has("stale"):
+			serve(h, ctx, r, argument)
+		case status.LeaderID == 0 || !r.Proxy(ctx, ctx.RequestURI()):
+			fail(ctx, fasthttp.StatusServiceUnavailable, "No cluster leader")
+		}
+	}
 }
 
 // families are the first elements below /v1 of the paths in Consul's HTTP API.
 var families = strings.Fields(`acl agent catalog config connect coordinate discovery-chain event exported-services health
 	imported-services internal kv namespace namespaces operator partition partitions peering peerings query session status txn`)
 
-// IsPath reports whether a path belongs to Consul's HTTP API, whether Holdfast implements it or not.
-func IsPath(path string) bool {
+// isPath reports whether a path belongs to Consul's HTTP API, whether Holdfast implements it or not.
+func isPath(path string) bool {
 	rest, ok := strings.CutPrefix(path, "/v1/")
 	family, _, _ := strings.Cut(rest, "/")
 	return ok && slices.Contains(families, family)
 }
 
-// NotImplemented responds with 501. Consul's clients would take a 404 for an empty result.
-func NotImplemented(ctx *fasthttp.RequestCtx) {
+// notImplemented responds with 501. Consul's clients would take a 404 for an empty result.
+func notImplemented(ctx *fasthttp.RequestCtx) {
 	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
 }
 
-// OtherDatacenter reports whether a request is for another datacenter than ours, to which there is no path.
-// A nil Handler is in the default datacenter.
-func (h *Handler) OtherDatacenter(query *fasthttp.Args) bool {
-	dc := string(query.Peek("dc"))
-	if h == nil {
-		return dc != "" && dc != cluster.DefaultDatacenter
-	}
-	return dc != "" && !strings.EqualFold(dc, h.Agent.Datacenter())
+const noDatacenter = "No path to datacenter"
+
+// otherDatacenter reports whether a request is for another datacenter, which Holdfast cannot reach.
+func (h handler) otherDatacenter(ctx *fasthttp.RequestCtx) bool {
+	dc := string(ctx.QueryArgs().Peek("dc"))
+	return dc != "" && !strings.EqualFold(dc, h.node.Datacenter())
 }
 
-// NotFound answers a path that does not exist.
-func NotFound(ctx *fasthttp.RequestCtx) {
-	fail(ctx, fasthttp.StatusNotFound, "Invalid URL path: not a recognized HTTP API endpoint")
-}
+// fail responds with an error as Consul does, in plain text without a newline.
+func fail(ctx *fasthttp.RequestCtx, status int, text string) { httpd.SendText(ctx, status, text) }
 
-// fail answers with an error, as Consul does: the bare text.
-func fail(ctx *fasthttp.RequestCtx, status int, text string) {
-	ctx.Response.Header.SetContentType(typeText)
-	ctx.SetStatusCode(status)
-	ctx.Response.SetBodyString(text)
-}
-
-// failWith answers with the status of an error.
+// failWith maps the error of an operation, which may be nil, to a response.
 func failWith(ctx *fasthttp.RequestCtx, err error) {
-	if errors.Is(err, replica.ErrForbidden) {
-		fail(ctx, fasthttp.StatusForbidden, PermissionDenied)
-		return
+	switch temporary := node.Temporary(err); {
+	case err == nil:
+	case errors.Is(err, node.ErrForbidden):
+		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+	case errors.Is(err, cluster.ErrNoConsent):
+		fail(ctx, fasthttp.StatusForbidden, err.Error())
+	case temporary == node.ErrNoLeader || temporary == node.ErrNotReady:
+		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+	default:
+		fail(ctx, fasthttp.StatusInternalServerError, err.Error())
 	}
-	status := fasthttp.StatusInternalServerError
-	// 503 means that nothing was done, and ErrUnknown may wrap the other two.
-	if !errors.Is(err, replica.ErrUnknown) && (errors.Is(err, replica.ErrNoLeader) || errors.Is(err, replica.ErrNotReady)) {
-		status = fasthttp.StatusServiceUnavailable
-	}
-	if errors.Is(err, cluster.ErrNoConsent) {
-		status = fasthttp.StatusForbidden
-	}
-	fail(ctx, status, err.Error())
 }
 
 // send answers with JSON, indented if the client asks for that.
@@ -162,15 +148,6 @@ func send(ctx *fasthttp.RequestCtx, v any) {
 	ctx.Response.Header.SetContentType("application/json")
 	ctx.Response.Header.Set("X-Consul-Default-Acl-Policy", "allow")
 	ctx.Response.SetBody(body)
-}
-
-// replica returns this node's replica. Without one it answers that there is none.
-func (h *Handler) replica(ctx *fasthttp.RequestCtx) *replica.Replica {
-	if m := h.Agent.Member(); m != nil {
-		return m.Replica()
-	}
-	fail(ctx, fasthttp.StatusServiceUnavailable, "No cluster leader: this server is "+cluster.NoCluster)
-	return nil
 }
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }

@@ -8,13 +8,15 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/cluster"
-	"holdfast/node/replica"
 )
 
-func leaderAddr(r *replica.Replica) string {
-	leader := r.Status().LeaderID
-	for _, s := range r.Servers() {
+func leaderAddr(m *node.Member) string {
+	leader := m.Status().LeaderID
+	servers, _ := m.Servers()
+	for _, s := range servers {
 		if s.ID == leader {
 			return s.Addr
 		}
@@ -22,18 +24,19 @@ func leaderAddr(r *replica.Replica) string {
 	return ""
 }
 
-func (h *Handler) leader(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
+func (h handler) leader(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	addr := ""
-	if m := h.Agent.Member(); m != nil {
-		addr = leaderAddr(m.Replica())
+	if m := h.node.Member(); m != nil {
+		addr = leaderAddr(m)
 	}
 	send(ctx, addr)
 }
 
-func (h *Handler) peers(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
+func (h handler) peers(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	addrs := []string{}
-	if m := h.Agent.Member(); m != nil {
-		for _, s := range m.Replica().Servers() {
+	if m := h.node.Member(); m != nil {
+		servers, _ := m.Servers()
+		for _, s := range servers {
 			addrs = append(addrs, s.Addr)
 		}
 	}
@@ -51,17 +54,15 @@ type server struct {
 	LastIndex       uint64
 }
 
-func (h *Handler) configuration(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	r := h.replica(ctx)
-	if r == nil {
-		return
-	}
-	leader, voters, nodes := r.Status().LeaderID, r.Voters(), h.Agent.Nodes()
+func (h handler) configuration(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	m := r.Member
+	servers, voters := m.Servers()
+	leader, nodes := m.Status().LeaderID, h.node.Nodes()
 	list := []server{}
-	for _, s := range r.Servers() {
+	for _, s := range servers {
 		list = append(list, server{
 			ID: formatID(s.ID), Node: find(nodes, s.ID).Name, Address: s.Addr, Leader: s.ID == leader, ProtocolVersion: "3",
-			Voter: slices.Contains(voters, s), LastIndex: r.Contact(s.ID).Index,
+			Voter: slices.Contains(voters, s), LastIndex: m.Contact(s.ID).Index,
 		})
 	}
 	send(ctx, map[string]any{"Servers": list, "Index": 0})
@@ -75,37 +76,33 @@ func find(nodes []cluster.Node, id uint64) cluster.Node {
 	return cluster.Node{Status: cluster.Failed}
 }
 
-func (h *Handler) transfer(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	r := h.replica(ctx)
-	if r == nil {
-		return
-	}
+func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	m := r.Member
+	_, voters := m.Servers()
 	var to uint64
 	if text := string(ctx.QueryArgs().Peek("id")); text != "" {
 		id, err := strconv.ParseUint(text, 16, 64)
-		known := slices.ContainsFunc(r.Voters(), func(v replica.Server) bool { return v.ID == id })
+		known := slices.ContainsFunc(voters, func(v node.Server) bool { return v.ID == id })
 		switch {
 		case err != nil || !known:
 			fail(ctx, fasthttp.StatusInternalServerError, "Could not find address for server id "+text)
 			return
-		case id == r.Status().ID:
+		case id == m.Status().ID:
 			fail(ctx, fasthttp.StatusInternalServerError, "cannot transfer leadership to itself")
 			return
 		}
 		to = id
 	}
-	if err := r.TransferLeadership(to); err != nil {
+	if err := m.TransferLeadership(to); err != nil {
 		failWith(ctx, err)
 		return
 	}
 	send(ctx, map[string]bool{"Success": true})
 }
 
-func (h *Handler) removePeer(work context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	r := h.replica(ctx)
-	if r == nil {
-		return
-	}
+func (h handler) removePeer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	m := r.Member
+	servers, _ := m.Servers()
 	id, addr := string(ctx.QueryArgs().Peek("id")), string(ctx.QueryArgs().Peek("address"))
 	switch {
 	case id == "" && addr == "":
@@ -116,17 +113,14 @@ func (h *Handler) removePeer(work context.Context, ctx *fasthttp.RequestCtx, _ s
 		return
 	}
 	number, err := strconv.ParseUint(id, 16, 64)
-	servers := r.Servers()
-	i := slices.IndexFunc(servers, func(s replica.Server) bool { return addr != "" && s.Addr == addr || err == nil && s.ID == number })
+	i := slices.IndexFunc(servers, func(s node.Server) bool { return addr != "" && s.Addr == addr || err == nil && s.ID == number })
 	switch {
 	case i < 0 && id != "":
 		fail(ctx, fasthttp.StatusInternalServerError, `id "`+id+`" was not found in the Raft configuration`)
 	case i < 0:
 		fail(ctx, fasthttp.StatusInternalServerError, `address "`+addr+`" was not found in the Raft configuration`)
 	default:
-		if err := h.Agent.RemoveMember(work, servers[i].ID); err != nil {
-			failWith(ctx, err)
-		}
+		failWith(ctx, m.RemoveServer(context.Background(), r.Caller(), servers[i].ID))
 	}
 }
 
@@ -147,15 +141,13 @@ type serverHealth struct {
 }
 
 // health answers 429 if a server is not healthy, as Consul does.
-func (h *Handler) health(_ context.Context, ctx *fasthttp.RequestCtx, _ string) {
-	r := h.replica(ctx)
-	if r == nil {
-		return
-	}
-	status, voters, nodes := r.Status(), r.Voters(), h.Agent.Nodes()
+func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+	m := r.Member
+	servers, voters := m.Servers()
+	status, nodes := m.Status(), h.node.Nodes()
 	list, healthy, answering := []serverHealth{}, true, 0
-	for _, s := range r.Servers() {
-		n, c, voter := find(nodes, s.ID), r.Contact(s.ID), slices.Contains(voters, s)
+	for _, s := range servers {
+		n, c, voter := find(nodes, s.ID), m.Contact(s.ID), slices.Contains(voters, s)
 		healthy = healthy && c.Answers
 		if c.Answers && voter {
 			answering++

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"holdfast/node"
 
-	"holdfast/node/replica"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // family describes one metric: its name, its meaning, and how its values are read from a scrape.
@@ -16,7 +16,7 @@ type family struct {
 	labels     []string
 	collect    func(s *scrape, emit emit)
 	// histogram replaces kind and collect for histograms. Its values are multiplied by unit.
-	histogram func(s *scrape, emit func(h replica.Histogram, labels ...string))
+	histogram func(s *scrape, emit func(h node.Histogram, labels ...string))
 	unit      float64
 }
 
@@ -31,13 +31,13 @@ func gauge(name, help string, read func(s *scrape) uint64) family {
 	return family{name: name, help: help, kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) { emit(float64(read(s))) }}
 }
 
-func histogram(name, help string, unit float64, read func(s *scrape) replica.Histogram) family {
-	return family{name: name, help: help, unit: unit, histogram: func(s *scrape, emit func(replica.Histogram, ...string)) { emit(read(s)) }}
+func histogram(name, help string, unit float64, read func(s *scrape) node.Histogram) family {
+	return family{name: name, help: help, unit: unit, histogram: func(s *scrape, emit func(node.Histogram, ...string)) { emit(read(s)) }}
 }
 
 // bounded returns the families of a queue or table: its current size and its limit. A unit is
 // appended to both names.
-func bounded(name, unit, help string, read func(s *scrape) replica.Gauge) []family {
+func bounded(name, unit, help string, read func(s *scrape) node.Gauge) []family {
 	if unit != "" {
 		unit = "_" + unit
 	}
@@ -48,7 +48,7 @@ func bounded(name, unit, help string, read func(s *scrape) replica.Gauge) []fami
 }
 
 // boundedRefusing returns the same families and a counter of what was refused.
-func boundedRefusing(name, unit, help string, read func(s *scrape) replica.Gauge) []family {
+func boundedRefusing(name, unit, help string, read func(s *scrape) node.Gauge) []family {
 	pair := bounded(name, unit, help, read)
 	return append(pair,
 		counter(name+"_refused_total", "Number of rejections due to reaching "+pair[1].name+".",
@@ -94,7 +94,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 			return
 		}
 		if f.histogram != nil {
-			f.histogram(&s, func(h replica.Histogram, labels ...string) { out <- constHistogram(c.descs[i], h, f.unit, labels...) })
+			f.histogram(&s, func(h node.Histogram, labels ...string) { out <- constHistogram(c.descs[i], h, f.unit, labels...) })
 			continue
 		}
 		f.collect(&s, func(value float64, labels ...string) {
@@ -117,7 +117,7 @@ func constMetric(desc *prometheus.Desc, kind prometheus.ValueType, value float64
 	return m
 }
 
-func constHistogram(desc *prometheus.Desc, h replica.Histogram, unit float64, labels ...string) prometheus.Metric {
+func constHistogram(desc *prometheus.Desc, h node.Histogram, unit float64, labels ...string) prometheus.Metric {
 	buckets, count := make(map[float64]uint64, len(h.Bounds)), uint64(0)
 	for i, n := range h.Counts {
 		count += n

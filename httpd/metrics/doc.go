@@ -11,6 +11,6 @@
 //     or the state is replaced.
 //
 // Only this package links the Prometheus library. The simulator's guest, which links package httpd and
-// what it imports, must not. The package does not decide what is counted: see replica.Metrics and
+// what it imports, must not. The package does not decide what is counted: see node.Metrics and
 // httpd.Stats.
 package metrics

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/replica"
 )
 
@@ -16,7 +17,7 @@ var infoFamilies = []family{
 	{
 		name: "holdfast_build_info", help: "Version and commit of the binary. Always 1.",
 		kind: prometheus.GaugeValue, labels: []string{"version", "revision"},
-		collect: func(s *scrape, emit emit) { emit(1, s.build.Version, s.build.Revision) },
+		collect: func(s *scrape, emit emit) { emit(1, s.version, s.revision) },
 	},
 	{
 		name: "holdfast_health", help: "Cluster health as seen by this node: 1 for the current state, otherwise 0.",
@@ -74,7 +75,7 @@ var httpFamilies = slices.Concat([]family{
 	{
 		name: "holdfast_http_request_seconds", help: "Request latency on the client port, excluding watches.",
 		labels: []string{"method"}, unit: perNanosecond,
-		histogram: func(s *scrape, emit func(replica.Histogram, ...string)) {
+		histogram: func(s *scrape, emit func(node.Histogram, ...string)) {
 			for m, method := range httpd.Methods {
 				emit(s.http.Latency[m], method)
 			}
@@ -103,16 +104,16 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) replica.Gauge { return s.http.Snapshots }),
+	boundedRefusing("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) node.Gauge { return s.http.Snapshots }),
 	boundedRefusing("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
-		func(s *scrape) replica.Gauge { return s.http.ClientMemory }),
-	boundedRefusing("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) replica.Gauge { return s.http.Passwords }),
+		func(s *scrape) node.Gauge { return s.http.ClientMemory }),
+	boundedRefusing("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) node.Gauge { return s.http.Passwords }),
 	bounded("holdfast_http_proxied", "requests", "Number of in-flight requests that this node is proxying to other members.",
-		func(s *scrape) replica.Gauge { return s.http.Proxied }),
+		func(s *scrape) node.Gauge { return s.http.Proxied }),
 )
 
 var watchFamilies = slices.Concat(
-	boundedRefusing("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) replica.Gauge { return s.member.Watchers }),
+	boundedRefusing("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) node.Gauge { return s.member.Watchers }),
 	[]family{
 		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),
@@ -124,9 +125,9 @@ var watchFamilies = slices.Concat(
 			func(s *scrape) uint64 { return s.member.WatchQueueLimit }),
 	},
 	bounded("holdfast_watch_backlog", "bytes", "Size of the events buffered for slow watchers.",
-		func(s *scrape) replica.Gauge { return s.member.OldestQueuedDistance }),
+		func(s *scrape) node.Gauge { return s.member.OldestQueuedDistance }),
 	bounded("holdfast_watch_queue", "events", "Number of events awaiting dispatch to watchers. Writes stall at the limit.",
-		func(s *scrape) replica.Gauge { return s.member.EventQueue }),
+		func(s *scrape) node.Gauge { return s.member.EventQueue }),
 )
 
 // timestamp returns a gauge of seconds since 1970, which is 0 for the zero time.

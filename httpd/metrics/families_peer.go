@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holdfast/node"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
@@ -65,16 +66,16 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) replica.Gauge {
+	boundedRefusing("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) node.Gauge {
 		t := &s.member.Transport
-		return replica.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Refused: t.ClosedTooMany}
+		return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Refused: t.ClosedTooMany}
 	}),
-	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
+	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
 	}),
 	bounded("holdfast_peer_pending_connections", "", "Number of peer connections waiting for the protocol handshake.",
-		func(s *scrape) replica.Gauge {
-			return replica.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}
+		func(s *scrape) node.Gauge {
+			return node.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}
 		}),
 	[]family{
 		gauge("holdfast_peer_accept_queue_limit", "Maximum number of peer connections queued per protocol.",

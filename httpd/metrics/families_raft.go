@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// raftStates are the states of raft, with the names of replica.Status.
+// raftStates are the states of raft, with the names of node.Status.
 var raftStates = []string{"follower", "candidate", "leader", "shutdown"}
 
 var raftFamilies = []family{

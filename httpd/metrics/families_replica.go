@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"holdfast/node"
 
-	"holdfast/node/replica"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // perNanosecond converts nanoseconds into seconds.
@@ -18,27 +18,27 @@ var replicaFamilies = slices.Concat([]family{
 		kind: prometheus.CounterValue, labels: []string{"outcome"},
 		collect: func(s *scrape, emit emit) {
 			for o, n := range s.member.Proposals {
-				emit(float64(n), replica.Outcome(o).String())
+				emit(float64(n), node.ProposalKind(o).String())
 			}
 		},
 	},
 	counter("holdfast_replica_failed_conditions_total", "Number of conditional writes that the leader rejected without writing a log entry.",
 		func(s *scrape) uint64 { return s.member.RefusedUnlogged }),
 	histogram("holdfast_replica_batch_commands", "Number of commands per Raft log entry.", 1,
-		func(s *scrape) replica.Histogram { return s.member.BatchCommands }),
+		func(s *scrape) node.Histogram { return s.member.BatchCommands }),
 	histogram("holdfast_replica_batch_bytes", "Size of each Raft log entry.", 1,
-		func(s *scrape) replica.Histogram { return s.member.BatchBytes }),
+		func(s *scrape) node.Histogram { return s.member.BatchBytes }),
 	histogram("holdfast_replica_propose_seconds", "Time from proposing a log entry to applying it. Leader only.", perNanosecond,
-		func(s *scrape) replica.Histogram { return s.member.CommitTime }),
+		func(s *scrape) node.Histogram { return s.member.CommitTime }),
 	histogram("holdfast_replica_apply_seconds", "Time to apply a batch of log entries.", perNanosecond,
-		func(s *scrape) replica.Histogram { return s.member.ApplyTime }),
+		func(s *scrape) node.Histogram { return s.member.ApplyTime }),
 },
 	boundedRefusing("holdfast_replica_queue", "commands", "Number of commands waiting to be proposed. Leader only.",
-		func(s *scrape) replica.Gauge { return s.member.QueuedCommands }),
+		func(s *scrape) node.Gauge { return s.member.QueuedCommands }),
 	bounded("holdfast_replica_queue", "bytes", "Size of the commands waiting to be proposed.",
-		func(s *scrape) replica.Gauge { return s.member.QueuedBytes }),
+		func(s *scrape) node.Gauge { return s.member.QueuedBytes }),
 	bounded("holdfast_replica_inflight", "entries", "Number of log entries proposed but not yet applied.",
-		func(s *scrape) replica.Gauge { return s.member.InflightEntries }),
+		func(s *scrape) node.Gauge { return s.member.InflightEntries }),
 	[]family{
 		gauge("holdfast_replica_apply_waiters", "Number of requests waiting for this member to apply a log entry.",
 			func(s *scrape) uint64 { return s.member.ApplyWaiters }),
@@ -52,17 +52,17 @@ var replicaFamilies = slices.Concat([]family{
 		},
 	},
 	boundedRefusing("holdfast_read_waiters", "", "Number of quorum reads waiting for a leadership check.",
-		func(s *scrape) replica.Gauge { return s.member.WaitingReads }),
+		func(s *scrape) node.Gauge { return s.member.WaitingReads }),
 	[]family{
 		counter("holdfast_forwards_sent_total", "Number of requests forwarded to the leader.",
 			func(s *scrape) uint64 { return s.member.ForwardsSent }),
 	},
 	boundedRefusing("holdfast_forwards", "", "Number of forwarded requests awaiting a response.",
-		func(s *scrape) replica.Gauge { return s.member.Forwards }),
+		func(s *scrape) node.Gauge { return s.member.Forwards }),
 	boundedRefusing("holdfast_forward_backlog", "bytes", "Size of the requests waiting to be forwarded to the leader.",
-		func(s *scrape) replica.Gauge { return s.member.ForwardUnsent }),
+		func(s *scrape) node.Gauge { return s.member.ForwardUnsent }),
 	boundedRefusing("holdfast_forward_server_connections", "", "Number of incoming connections for forwarded requests.",
-		func(s *scrape) replica.Gauge { return s.member.ForwardConns }),
+		func(s *scrape) node.Gauge { return s.member.ForwardConns }),
 	boundedRefusing("holdfast_forward_server_backlog", "bytes", "Size of the largest backlog of unsent responses on a forwarding connection.",
-		func(s *scrape) replica.Gauge { return s.member.AnswerUnsent }),
+		func(s *scrape) node.Gauge { return s.member.AnswerUnsent }),
 )

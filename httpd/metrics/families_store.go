@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node"
 )
 
 var storeFamilies = slices.Concat([]family{
@@ -14,32 +14,32 @@ var storeFamilies = slices.Concat([]family{
 	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Size) }),
 	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until all members support quotas.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
 },
-	bounded("holdfast_kernel_ring", "bytes", "Size of the event history.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Store.HistoryBytes), Limit: uint64(s.member.Store.HistoryBytesLimit)}
+	bounded("holdfast_kernel_ring", "bytes", "Size of the event history.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.HistoryBytes), Limit: uint64(s.member.Store.HistoryBytesLimit)}
 	}),
-	bounded("holdfast_kernel_ring", "events", "Number of events in the event history.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Store.Events), Limit: uint64(s.member.Store.EventsLimit)}
+	bounded("holdfast_kernel_ring", "events", "Number of events in the event history.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.Events), Limit: uint64(s.member.Store.EventsLimit)}
 	}),
-	bounded("holdfast_kernel_members", "", "Number of cluster members.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Store.Members), Limit: kernel.MaxMembers}
+	bounded("holdfast_kernel_members", "", "Number of cluster members.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.Members), Limit: kernel.MaxMembers}
 	}),
-	bounded("holdfast_kernel_secrets", "", "Number of stored secrets.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Store.Secrets), Limit: kernel.MaxSecrets}
+	bounded("holdfast_kernel_secrets", "", "Number of stored secrets.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.Secrets), Limit: kernel.MaxSecrets}
 	}),
-	bounded("holdfast_kernel_access", "bytes", "Size of all users and roles.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Store.AccessBytes), Limit: kernel.MaxAccessBytes}
+	bounded("holdfast_kernel_access", "bytes", "Size of all users and roles.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.AccessBytes), Limit: kernel.MaxAccessBytes}
 	}),
 	[]family{
 		histogram("holdfast_wal_fsync_seconds", "Duration of write-ahead log (WAL) syncs, including segment rotation.", perNanosecond,
-			func(s *scrape) replica.Histogram { return s.member.SyncTime }),
+			func(s *scrape) node.Histogram { return s.member.SyncTime }),
 		counter("holdfast_wal_written_entries_total", "Number of entries written to the WAL.", func(s *scrape) uint64 { return s.member.Log.EntriesWritten }),
 		counter("holdfast_wal_written_bytes_total", "Total size of the entries written to the WAL.", func(s *scrape) uint64 { return s.member.Log.BytesWritten }),
 		gauge("holdfast_wal_segments", "Number of WAL segment files.", func(s *scrape) uint64 { return uint64(s.member.Log.Segments) }),
 		gauge("holdfast_wal_bytes", "Size of the WAL segment files.", func(s *scrape) uint64 { return s.member.Log.Bytes }),
 	},
-	bounded("holdfast_wal_cache", "bytes", "Size of the in-memory cache of log entries.", func(s *scrape) replica.Gauge {
-		return replica.Gauge{Now: uint64(s.member.Log.CacheBytes), Limit: uint64(s.member.Log.CacheLimitBytes)}
+	bounded("holdfast_wal_cache", "bytes", "Size of the in-memory cache of log entries.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Log.CacheBytes), Limit: uint64(s.member.Log.CacheLimitBytes)}
 	}),
 	bounded("holdfast_wal_behind_snapshot", "bytes", "Size of the log since the latest snapshot. Reaching the limit triggers a snapshot.",
-		func(s *scrape) replica.Gauge { return s.member.LogSinceSnapshot }),
+		func(s *scrape) node.Gauge { return s.member.LogSinceSnapshot }),
 )

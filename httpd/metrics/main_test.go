@@ -21,7 +21,9 @@ import (
 	"go.uber.org/goleak"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
+	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -50,28 +52,29 @@ type fixture struct {
 	t       *testing.T
 	network *transport.Memory
 	server  *httpd.Server
-	member  *replica.Replica
+	member  *node.Member
 }
 
 func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	f := &fixture{t: t, network: transport.NewMemory()}
 	host := f.network.Host("n1")
-	m, err := cluster.Start(context.Background(), cluster.Config{
-		Name: "one", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",
+	m := node.New(node.Config{Revision: "abc", Config: cluster.Config{
+		Name: "one", Build: "0.0.0-test", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",
 		ListenPeer: []string{"n1:2380"}, PeerURL: "http://n1:2380", ClientURLs: []string{"http://" + clientAddr},
 		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
 		Fatal:   func(err error) { panic(err) },
-	})
+	}})
+	err := m.Start(context.Background())
 	require.NoError(t, err)
-	f.member = m.Replica()
-	f.server = httpd.New(httpd.Config{Replica: f.member, Limits: limits})
-	shown, err := Handler(f.server, Build{Version: "0.0.0-test", Revision: "abc"}, sources)
+	f.member = m.Member()
+	f.server = httpd.New(m, httpd.Config{Limits: limits})
+	shown, err := Handler(m, f.server, sources)
 	require.NoError(t, err)
-	f.server.HandleMetrics(shown)
+	daemon.Mount(f.server, m, ops.Config{Metrics: shown})
 	t.Cleanup(func() { require.NoError(t, m.Close()) })
 	f.serve()
 	f.eventually("set up", func() bool {
-		members, _, _ := f.member.Cluster()
+		members, _ := f.member.Members()
 		m := f.member.Metrics() // an entry is applied before it is counted
 		return f.member.Status().Ready && len(members) == 1 && members[0].Name == "one" && observed(m.CommitTime) == observed(m.BatchCommands)
 	})
@@ -80,7 +83,7 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 		m := f.member.Metrics()
 		return m.LeaderChanges > 0 && m.ReadRounds > 0
 	})
-	_, err = f.member.Local() // reads again if that read has not returned yet
+	_, err = f.member.Linearizable(t.Context()) // reads again if that read has not returned yet
 	require.NoError(t, err)
 	return f
 }
@@ -100,7 +103,7 @@ func (f *fixture) serve() {
 	})
 }
 
-func observed(h replica.Histogram) (n uint64) {
+func observed(h node.Histogram) (n uint64) {
 	for _, count := range h.Counts {
 		n += count
 	}
@@ -220,7 +223,7 @@ func moved(before, after figures, want map[string]float64, prefixes ...string) (
 
 // withFollower adds a member that never starts, because some metrics exist only for followers.
 func (f *fixture) withFollower() *fixture {
-	_, err := f.member.Propose(f.t.Context(), &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://n2:2380"}}})
+	_, err := f.member.AddMember(f.t.Context(), node.Caller{}, []string{"http://n2:2380"})
 	require.NoError(f.t, err)
 	return f
 }

@@ -11,15 +11,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/replica"
 	"holdfast/transport/certs"
 )
-
-// Build identifies the program.
-type Build struct {
-	// Version is the release. Revision is the commit from which it was built.
-	Version, Revision string
-}
 
 // Sources are the parts of a node that the server does not know. Each may be nil.
 type Sources struct {
@@ -27,13 +22,14 @@ type Sources struct {
 	Certificates func() []certs.Expiry
 }
 
-// Handler returns the handler of /metrics for a server. Pass it to the server's HandleMetrics. As long as
-// the server has no replica, there are only the metrics of the process. If the metrics cannot be gathered,
+// Handler returns the handler of /metrics for a node and its server, to be used in ops.Config. Until
+// the node is a member, there are only the metrics of the process. If the metrics cannot be gathered,
 // it answers 500 with the cause.
-func Handler(server *httpd.Server, build Build, sources Sources) (fasthttp.RequestHandler, error) {
+func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
 	registry, err := register(func() scrape {
-		s := scrape{http: server.Stats(), health: server.Health().State, build: build, sources: sources}
-		if r := server.Replica(); r != nil {
+		s := scrape{http: server.Stats(), health: n.Health().State, sources: sources}
+		s.version, s.revision = n.Build()
+		if r := n.Member(); r != nil {
 			member := r.Metrics()
 			s.member = &member
 		}
@@ -56,11 +52,11 @@ func Handler(server *httpd.Server, build Build, sources Sources) (fasthttp.Reque
 
 // scrape is the data for one response.
 type scrape struct {
-	http    httpd.Stats
-	health  replica.HealthState
-	member  *replica.Metrics // nil without a replica
-	build   Build
-	sources Sources
+	http              httpd.Stats
+	health            replica.HealthState
+	member            *node.Metrics // nil without a replica
+	version, revision string
+	sources           Sources
 }
 
 // runtimeMetrics selects the metrics of the Go runtime that are shown besides the library's

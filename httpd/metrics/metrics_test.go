@@ -15,6 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
+	"holdfast/node"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -140,7 +143,7 @@ func TestCounters(t *testing.T) {
 	require.NoError(t, stream.Close())
 	f.eventually("watches gone", func() bool {
 		now := f.server.Stats()
-		return f.member.Watchers() == 0 && now.LongPolls == 0 && now.Streams == 0
+		return f.member.Metrics().Watchers.Now == 0 && now.LongPolls == 0 && now.Streams == 0
 	})
 	gone := f.figures()
 	require.Zero(t, gone[`holdfast_http_watches{kind="long_poll"}`]+gone[`holdfast_http_watches{kind="stream"}`])
@@ -187,10 +190,11 @@ func TestMethods(t *testing.T) {
 
 // A server without a replica shows the metrics of its process, also on the client port if it should.
 func TestWithoutReplica(t *testing.T) {
-	server := httpd.New(httpd.Config{ClientMetrics: true})
-	shown, err := Handler(server, Build{}, sources)
+	n := node.New(node.Config{})
+	server := httpd.New(n, httpd.Config{})
+	shown, err := Handler(n, server, sources)
 	require.NoError(t, err)
-	server.HandleMetrics(shown)
+	daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true})
 	f := &fixture{t: t, network: transport.NewMemory(), server: server}
 	f.serve()
 	for _, addr := range []string{clientAddr, opsAddr} {
@@ -214,7 +218,7 @@ func TestLabelsAreEscaped(t *testing.T) {
 		{`\n`, `\n`}, {`"} 1` + "\n" + `injected{a="`, `"} 1` + "\n" + `injected{a="`}, {"München 北", "München 北"},
 		{"\xff\xfe", "\uFFFD"}, {"nul\x00", "nul\x00"}, {"tab\tand\rreturn", "tab\tand\rreturn"},
 	} {
-		shown := pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: c.name}}, build: Build{Version: c.name}})
+		shown := pageOf(t, scrape{member: &node.Metrics{Status: node.Status{Name: c.name}}, version: c.name})
 		parsed := parse(t, shown)
 		require.NotContains(t, parsed, "injected")
 		assert.Equal(t, c.want, labelOf(parsed["holdfast_member_info"], "name"), "%q", c.name)
@@ -227,7 +231,7 @@ func FuzzLabels(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		parsed := parse(t, pageOf(t, scrape{member: &replica.Metrics{Status: replica.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}, sources: sources}))
+		parsed := parse(t, pageOf(t, scrape{member: &node.Metrics{Status: node.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}, sources: sources}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))
 		require.Len(t, parsed, len(families()))
 	})
@@ -253,8 +257,8 @@ func labelOf(one *dto.MetricFamily, name string) string {
 
 // The buckets of a histogram are cumulative, and in its unit.
 func TestHistogram(t *testing.T) {
-	h := replica.Histogram{Bounds: []uint64{1e6, 2e9}, Counts: []uint64{3, 0, 2}, Sum: 10e9}
-	page := string(pageOf(t, scrape{member: &replica.Metrics{SyncTime: h}}))
+	h := node.Histogram{Bounds: []uint64{1e6, 2e9}, Counts: []uint64{3, 0, 2}, Sum: 10e9}
+	page := string(pageOf(t, scrape{member: &node.Metrics{SyncTime: h}}))
 	for _, line := range []string{
 		`holdfast_wal_fsync_seconds_bucket{le="0.001"} 3`, `holdfast_wal_fsync_seconds_bucket{le="2"} 3`,
 		`holdfast_wal_fsync_seconds_bucket{le="+Inf"} 5`, `holdfast_wal_fsync_seconds_sum 10`, `holdfast_wal_fsync_seconds_count 5`,

@@ -71,8 +71,8 @@ func SenderOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonic
 // IsProxied reports whether a request comes from another member that proxies it.
 func IsProxied(h *fasthttp.RequestHeader) bool { return len(SenderOf(h)) > 0 }
 
-// WantsPastEvents reports whether a watch comes from a member, which waits for later events itself.
-func WantsPastEvents(h *fasthttp.RequestHeader) bool {
+// FromMember reports whether a request was proxied by a member rather than by a client agent.
+func FromMember(h *fasthttp.RequestHeader) bool {
 	return IsProxied(h) && string(SenderOf(h)) != AgentSender
 }
 

@@ -1,6 +1,5 @@
-// Package redis answers Redis Enterprise's bootstrap API, with which scripts bring up a cluster over HTTP: one node gets
-// create_cluster, the others join_cluster, and each is asked for its state until that is completed.
+// Package redis serves Redis Enterprise's bootstrap API, which scripts use to set up a cluster over HTTP. A script sends
+// create_cluster to one node and join_cluster to the others, and polls each node until its state is "completed".
 //
-// A [Bootstrap] carries the actions out, one at a time. Before a node joins, it asks a member of the cluster what it has
-// to know for the checks: see question.go. The paths of the API that only read the cluster are in nodes.go.
+// Package node/bootstrap runs the actions. See docs/redis-enterprise.md.
 package redis

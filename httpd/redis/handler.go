@@ -1,68 +1,62 @@
 package redis
 
 import (
-	"bytes"
-	"encoding/json"
+	"errors"
 	"mime"
 	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/bootstrap"
 )
 
-// Paths of the API. The document spells the first one in three ways.
-var (
-	StatusPaths = []string{"/v1/bootstrap", "/bootstrap", "/v1/boostrap"}
-	// ReadPaths are those that need a cluster.
-	ReadPaths = []string{"/v1/cluster", "/v1/nodes", "/v1/cluster/check"}
-)
+// StatusPaths are the three spellings of the bootstrap path in Redis Enterprise's documentation.
+var StatusPaths = []string{"/v1/bootstrap", "/bootstrap", "/v1/boostrap"}
 
-// Serves reports whether a path is one of this API.
-func Serves(path []byte) bool {
-	under := func(prefix string) bool {
-		rest, ok := bytes.CutPrefix(path, []byte(prefix))
-		return ok && (len(rest) == 0 || rest[0] == '/')
+type handler struct{ node *node.Node }
+
+// API returns the routes of the API for a node.
+func API(n *node.Node) *httpd.API {
+	h := handler{n}
+	api := &httpd.API{Deny: h.deny, DeniesUnknown: true}
+	add := func(path string, subtree bool, serve httpd.Handler) {
+		api.Routes = append(api.Routes, httpd.Route{Path: path, Subtree: subtree, Read: node.Root, Write: node.Root, Serve: serve, Local: node.Idle})
 	}
-	return slices.ContainsFunc(StatusPaths, under) || slices.Contains(ReadPaths, string(path))
+	for _, path := range StatusPaths {
+		add(path, true, h.serveBootstrap)
+	}
+	add("/v1/cluster", false, read(h.cluster))
+	add("/v1/nodes", false, read(h.nodes))
+	add("/v1/cluster/check", false, read(h.check))
+	return api
 }
 
-// Serve answers one request. Who sends it may do that: that was decided above.
-func (b *Bootstrap) Serve(ctx *fasthttp.RequestCtx) {
-	path := string(ctx.Path())
-	if slices.Contains(ReadPaths, path) {
-		b.read(ctx, path)
-		return
-	}
-	for _, prefix := range StatusPaths {
-		rest, ok := strings.CutPrefix(path, prefix)
-		action, isValidation := strings.CutPrefix(strings.TrimPrefix(rest, "/"), "validate/")
-		_, known := actions[action]
-		switch {
-		case !ok:
-			continue
-		case rest == "" || rest == "/":
-			if allows(ctx, "GET", "HEAD") {
-				send(ctx, fasthttp.StatusOK, struct {
-					Status Status    `json:"bootstrap_status"`
-					Node   localNode `json:"local_node_info"`
-				}{b.Status(), b.localNode()})
-			}
-		case !known:
-			fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown action; use create_cluster, join_cluster or recover_cluster")
-		case allows(ctx, "POST"):
-			b.act(ctx, action, isValidation)
+// serveBootstrap serves the status, the actions and their validations.
+func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	rest := strings.TrimPrefix(string(r.Path[len(r.Route.Path):]), "/")
+	switch action, validate := strings.CutPrefix(rest, "validate/"); {
+	case rest == "":
+		if allows(ctx, "GET", "HEAD") {
+			httpd.SendJSON(ctx, fasthttp.StatusOK, struct {
+				Status bootstrap.Status `json:"bootstrap_status"`
+				Node   localNode        `json:"local_node_info"`
+			}{h.node.Bootstrap().Status(), h.localNode()})
 		}
-		return
+	case !bootstrap.IsAction(action):
+		fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown action; use create_cluster, join_cluster or recover_cluster")
+	case allows(ctx, "POST"):
+		h.act(ctx, r, action, validate)
 	}
-	fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown API path")
 }
 
-// act answers a POST. An idle node obeys everybody who reaches it, but no web page: a form cannot have this type, and a browser
-// names the origin of a script.
-func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bool) {
-	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != "application/json" {
+// act starts or validates an action. An idle node accepts actions without credentials, so it must exclude web pages: a form
+// cannot send JSON, and a script's request has an Origin header.
+func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
+	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != httpd.TypeJSON {
 		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema", "the request body must be JSON; set Content-Type: application/json")
 		return
 	}
@@ -70,98 +64,78 @@ func (b *Bootstrap) act(ctx *fasthttp.RequestCtx, action string, isValidation bo
 		fail(ctx, fasthttp.StatusForbidden, "forbidden", "cross-origin requests are not allowed")
 		return
 	}
-	if action != joinCluster && b.Agent.JoinsAtStart() && b.Agent.Member() == nil {
-		fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", "this server is already configured to join a cluster; restart it without --join and --retry-join")
-		return
+	parse := func() (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
+		request, warnings, problem := parseRequest(action, ctx.PostBody())
+		if request != nil {
+			request.OverTLS = r.Caller().OverTLS
+		}
+		return request, warnings, problem
 	}
-	if isValidation {
-		b.validate(ctx, action)
-		return
+	var status bootstrap.Status
+	var err error
+	if validate {
+		status, err = h.node.Bootstrap().Validate(action, parse)
+	} else {
+		err = h.node.Bootstrap().Start(action, parse)
 	}
-	problem, busy := b.start(action, ctx.PostBody(), b.OverTLS(ctx))
-	switch {
-	case busy:
-		b.conflict(ctx)
-	case problem != nil:
+	switch { // a success has no body, because scripts treat any JSON as a failure
+	case err != nil:
+		sendError(ctx, err)
+	case status.State == bootstrap.Failed:
+		httpd.SendJSON(ctx, fasthttp.StatusNotAcceptable, status)
+	}
+}
+
+// sendError maps an error of package bootstrap to a response.
+func sendError(ctx *fasthttp.RequestCtx, err error) {
+	switch problem, invalid := errors.AsType[*bootstrap.Problem](err); {
+	case invalid:
 		fail(ctx, fasthttp.StatusBadRequest, string(problem.Code), problem.Details["message"])
-	} // else 200 without a body: scripts take any JSON for a failure
+	case errors.Is(err, bootstrap.ErrValidating):
+		fail(ctx, fasthttp.StatusServiceUnavailable, "busy", err.Error())
+	default:
+		fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", err.Error())
+	}
 }
 
-func (b *Bootstrap) conflict(ctx *fasthttp.RequestCtx) {
-	state := b.Status().State
-	text := "this node's bootstrap state is " + string(state) + "; a bootstrap can start only in the idle or error state"
-	if action, _, _ := strings.Cut(b.Agent.Unfinished(), " "); action != "" && state == Failed {
-		text = "this node has not finished setting up its cluster; the only allowed action is " + action
+// read returns the handler of a path that describes the cluster.
+func read(describe func(*kernel.View) any) httpd.Handler {
+	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+		switch {
+		case r.Member == nil:
+			fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster", "this node is not part of a cluster yet; see docs/redis-enterprise.md")
+		case allows(ctx, "GET", "HEAD"):
+			httpd.SendJSON(ctx, fasthttp.StatusOK, describe(r.Member.Applied()))
+		}
 	}
-	fail(ctx, fasthttp.StatusConflict, "bootstrap_in_progress", text)
 }
 
-// validate makes the checks of an action, and changes nothing.
-func (b *Bootstrap) validate(ctx *fasthttp.RequestCtx, action string) {
-	if s := b.Status().State; s != Idle && s != Failed {
-		b.conflict(ctx)
-		return
-	}
-	if !b.validating.TryLock() {
-		fail(ctx, fasthttp.StatusServiceUnavailable, "busy", "another validation is in progress; try again")
-		return
-	}
-	defer b.validating.Unlock()
-	s := Status{State: Idle, StartTime: timestamp()}
-	r, warnings, problem := parseRequest(action, ctx.PostBody())
-	if problem == nil {
-		r.overTLS = b.OverTLS(ctx)
-		problem = problemOf(b.tryChecks(action, r))
-	}
-	s.Warnings, s.EndTime = warnings, timestamp()
-	if problem == nil {
-		return
-	}
-	s.State, s.Code, s.Details = Failed, problem.Code, problem.Details
-	send(ctx, fasthttp.StatusNotAcceptable, s)
-}
-
-// read answers a path that needs a cluster.
-func (b *Bootstrap) read(ctx *fasthttp.RequestCtx, path string) {
-	m := b.Agent.Member()
-	if m == nil {
-		fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster", "this node is not part of a cluster yet; see docs/redis-enterprise.md")
-		return
-	}
-	if !allows(ctx, "GET", "HEAD") {
-		return
-	}
-	map[string]func(*Bootstrap, *fasthttp.RequestCtx, *kernel.View){
-		ReadPaths[0]: (*Bootstrap).cluster, ReadPaths[1]: (*Bootstrap).nodes, ReadPaths[2]: (*Bootstrap).check,
-	}[path](b, ctx, m.Replica().Applied())
-}
-
-// Deny responds to a request that is not allowed. status is 401, 403, or 503 if the permissions are unknown.
+// deny responds to a request that is not allowed.
 //
-// Scripts that bootstrap a node send no credentials. So the response includes the state, they can follow an action until
-// it completes, and a POST gets the 409 that tells them that there is nothing left to do.
-func (b *Bootstrap) Deny(ctx *fasthttp.RequestCtx, status int) {
-	state := b.Status().State
+// Scripts that bootstrap a node send no credentials. The response therefore includes the state, so that they can follow an
+// action until it completes, and a POST receives the 409 that tells them that there is nothing left to do.
+func (h handler) deny(ctx *fasthttp.RequestCtx, r *httpd.Request, status int) {
+	b := h.node.Bootstrap()
 	body := map[string]any{"error_code": "unauthorized", "description": map[int]string{
 		fasthttp.StatusUnauthorized:       "invalid or missing credentials; provide an administrator's user name and password",
 		fasthttp.StatusForbidden:          "this operation requires a user with the root role",
 		fasthttp.StatusServiceUnavailable: "cannot check permissions: this node has not caught up with its cluster; try again later",
 	}[status]}
-	if !slices.Contains(ReadPaths, string(ctx.Path())) {
-		body["bootstrap_status"] = map[string]State{"state": state}
-		switch active := state != Idle && state != Failed; {
-		case active && ctx.IsPost():
-			b.conflict(ctx)
+	if state := b.Status().State; slices.Contains(StatusPaths, r.Route.Path) {
+		body["bootstrap_status"] = map[string]bootstrap.State{"state": state}
+		switch {
+		case state.Active() && ctx.IsPost():
+			sendError(ctx, b.Conflict())
 			return
-		case active && state != Completed && status == fasthttp.StatusServiceUnavailable:
-			send(ctx, fasthttp.StatusOK, map[string]any{"bootstrap_status": body["bootstrap_status"]})
+		case state.Active() && state != bootstrap.Completed && status == fasthttp.StatusServiceUnavailable:
+			httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"bootstrap_status": body["bootstrap_status"]})
 			return
 		}
 	}
 	if status == fasthttp.StatusUnauthorized {
 		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, `Basic realm="holdfast"`)
 	}
-	send(ctx, status, body)
+	httpd.SendJSON(ctx, status, body)
 }
 
 func allows(ctx *fasthttp.RequestCtx, methods ...string) bool {
@@ -174,15 +148,5 @@ func allows(ctx *fasthttp.RequestCtx, methods ...string) bool {
 }
 
 func fail(ctx *fasthttp.RequestCtx, status int, code string, description any) {
-	send(ctx, status, map[string]any{"error_code": code, "description": description})
-}
-
-func send(ctx *fasthttp.RequestCtx, status int, v any) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		body, status = []byte(`{"error_code":"`+InternalError+`"}`), fasthttp.StatusInternalServerError
-	}
-	ctx.Response.Header.SetContentType("application/json")
-	ctx.SetStatusCode(status)
-	ctx.Response.SetBody(append(body, '\n'))
+	httpd.SendJSON(ctx, status, map[string]any{"error_code": code, "description": description})
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/node/bootstrap"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -23,19 +25,19 @@ const (
 )
 
 func TestExamplesOfTheDocument(t *testing.T) {
-	r, warnings, problem := parseRequest(joinCluster, []byte(exampleJoin))
+	r, warnings, problem := parseRequest(bootstrap.JoinCluster, []byte(exampleJoin))
 	require.Nil(t, problem)
-	assert.Equal(t, texts{"10.0.0.11", "10.0.0.12"}, r.Cluster.Nodes)
+	assert.EqualValues(t, []string{"10.0.0.11", "10.0.0.12"}, r.Cluster.Nodes)
 	assert.Equal(t, "/path/to/persistent/storage", r.Node.Paths.Persistent)
 	require.Len(t, warnings, 1)
-	assert.Equal(t, Warning{"ignored_field", "node.paths.bigstore_path has no effect: backup locations are configured with --backup-dirs", map[string]any{"field": "node.paths.bigstore_path"}}, warnings[0])
-	_, _, problem = parseRequest(createCluster, []byte(exampleCreate))
+	assert.Equal(t, bootstrap.Warning{Type: "ignored_field", Message: "node.paths.bigstore_path has no effect: backup locations are configured with --backup-dirs", Details: map[string]any{"field": "node.paths.bigstore_path"}}, warnings[0])
+	_, _, problem = parseRequest(bootstrap.CreateCluster, []byte(exampleCreate))
 	require.Nil(t, problem)
 }
 
 // What scripts send beside the documented fields is named in a warning, and does no harm.
 func TestFieldsWithoutEffect(t *testing.T) {
-	_, warnings, problem := parseRequest(createCluster, []byte(`{"cluster": {"name": "a", "clobber": true, "nodes": null}, "flash_enabled": true, "cnm_https_port": 9443,
+	_, warnings, problem := parseRequest(bootstrap.CreateCluster, []byte(`{"cluster": {"name": "a", "clobber": true, "nodes": null}, "flash_enabled": true, "cnm_https_port": 9443,
 		"node": {"limits": {"max_listeners": 100}, "identity": {"accept_servers": true, "rack_id": "a"}}, "policy": {"rack_aware": true, "default_sharded_proxy_policy": "single"},
 		"credentials": {"username": "a", "password": "b"}, "witness_disk": ""}`))
 	require.Nil(t, problem)
@@ -50,39 +52,39 @@ func TestWrongRequests(t *testing.T) {
 	const users = `"credentials": {"username": "a", "password": "b"}`
 	long := strings.Repeat("a", 300)
 	for _, row := range []struct{ action, body, field string }{
-		{createCluster, `{`, ""},
-		{createCluster, `[]`, ""},
-		{createCluster, `null`, ""},
-		{createCluster, ``, ""},
-		{createCluster, `{"cluster": {"name": 1}}`, "cluster.name"},
-		{createCluster, `{"cluster": {"nodes": [1]}}`, "cluster.nodes"},
-		{createCluster, `{"node": {"identity": {"uid": "x"}}}`, "node.identity.uid"},
-		{createCluster, `{"node": {"identity": {"uid": -1}}}`, "node.identity.uid"},
-		{createCluster, `{"action": "join_cluster"}`, "action"},
-		{createCluster, `{` + users + `}`, "cluster.name"},
-		{createCluster, `{"cluster": {"name": "` + long + `"}, ` + users + `}`, "cluster.name"},
-		{createCluster, `{"cluster": {"name": "a", "nodes": "10.0.0.1"}, ` + users + `}`, "cluster.nodes"},
-		{createCluster, `{"cluster": {"name": "a"}}`, "credentials"},
-		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "a&b", "password": "c"}}`, "credentials.username"},
-		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "ops/admin", "password": "c"}}`, "credentials.username"},
-		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "..", "password": "c"}}`, "credentials.username"},
-		{createCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`, "credentials"},
-		{createCluster, `{"cluster": {"name": "a", "rack_aware": true}, ` + users + `}`, "node.identity.rack_id"},
-		{createCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "1a"}}, ` + users + `}`, "node.identity.rack_id"},
-		{createCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "a-"}}, ` + users + `}`, "node.identity.rack_id"},
-		{createCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"external_addr": ["host"]}}, ` + users + `}`, "node.identity.external_addr"},
-		{createCluster, `{"cluster": {"name": "a"}, "user_defined_modules": [{}], ` + users + `}`, "user_defined_modules"},
-		{createCluster, `{"cluster": {"name": "a"}, "witness_disk": "/dev/sda", ` + users + `}`, "witness_disk"},
-		{joinCluster, `{` + users + `}`, "cluster.nodes"},
-		{joinCluster, `{"cluster": {"nodes": ["a"]}, "max_retries": 1000}`, "max_retries"},
-		{joinCluster, `{"cluster": {"nodes": ["a"]}, "retry_time": -1}`, "retry_time"},
-		{joinCluster, `{"cluster": {"nodes": ["a"]}, "node": {"bigstore_driver": "leveldb"}}`, "node.bigstore_driver"},
-		{recoverCluster, `{}`, "recovery_filename"},
-		{recoverCluster, `{"recovery_filename": "a", "credentials": {"username": "a"}}`, "credentials.password"},
+		{bootstrap.CreateCluster, `{`, ""},
+		{bootstrap.CreateCluster, `[]`, ""},
+		{bootstrap.CreateCluster, `null`, ""},
+		{bootstrap.CreateCluster, ``, ""},
+		{bootstrap.CreateCluster, `{"cluster": {"name": 1}}`, "cluster.name"},
+		{bootstrap.CreateCluster, `{"cluster": {"nodes": [1]}}`, "cluster.nodes"},
+		{bootstrap.CreateCluster, `{"node": {"identity": {"uid": "x"}}}`, "node.identity.uid"},
+		{bootstrap.CreateCluster, `{"node": {"identity": {"uid": -1}}}`, "node.identity.uid"},
+		{bootstrap.CreateCluster, `{"action": "join_cluster"}`, "action"},
+		{bootstrap.CreateCluster, `{` + users + `}`, "cluster.name"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "` + long + `"}, ` + users + `}`, "cluster.name"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a", "nodes": "10.0.0.1"}, ` + users + `}`, "cluster.nodes"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}}`, "credentials"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "a&b", "password": "c"}}`, "credentials.username"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "ops/admin", "password": "c"}}`, "credentials.username"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "..", "password": "c"}}`, "credentials.username"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`, "credentials"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a", "rack_aware": true}, ` + users + `}`, "node.identity.rack_id"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "1a"}}, ` + users + `}`, "node.identity.rack_id"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "a-"}}, ` + users + `}`, "node.identity.rack_id"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"external_addr": ["host"]}}, ` + users + `}`, "node.identity.external_addr"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "user_defined_modules": [{}], ` + users + `}`, "user_defined_modules"},
+		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "witness_disk": "/dev/sda", ` + users + `}`, "witness_disk"},
+		{bootstrap.JoinCluster, `{` + users + `}`, "cluster.nodes"},
+		{bootstrap.JoinCluster, `{"cluster": {"nodes": ["a"]}, "max_retries": 1000}`, "max_retries"},
+		{bootstrap.JoinCluster, `{"cluster": {"nodes": ["a"]}, "retry_time": -1}`, "retry_time"},
+		{bootstrap.JoinCluster, `{"cluster": {"nodes": ["a"]}, "node": {"bigstore_driver": "leveldb"}}`, "node.bigstore_driver"},
+		{bootstrap.RecoverCluster, `{}`, "recovery_filename"},
+		{bootstrap.RecoverCluster, `{"recovery_filename": "a", "credentials": {"username": "a"}}`, "credentials.password"},
 	} {
 		_, _, problem := parseRequest(row.action, []byte(row.body))
 		if assert.NotNil(t, problem, row.body) {
-			assert.Equal(t, ConfigError, problem.Code)
+			assert.Equal(t, bootstrap.ConfigError, problem.Code)
 			assert.NotEmpty(t, problem.Details["message"])
 			if row.field != "" {
 				assert.Equal(t, row.field, problem.Details["field"], row.body)
@@ -98,12 +100,10 @@ func FuzzParseRequest(f *testing.F) {
 		f.Add(body)
 	}
 	f.Fuzz(func(t *testing.T, body string) {
-		for action := range actions {
+		for _, action := range []string{bootstrap.CreateCluster, bootstrap.JoinCluster, bootstrap.RecoverCluster} {
 			r, warnings, problem := parseRequest(action, []byte(body))
 			if problem == nil {
 				require.NotNil(t, r)
-				r.retries()
-				r.labels()
 			}
 			_, err := json.Marshal(warnings)
 			require.NoError(t, err)

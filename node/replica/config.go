@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -129,8 +130,10 @@ func (c Config) complete() (Config, error) {
 	return c, nil
 }
 
-// requestTimeout is how long a request may take: etcd's five seconds and two elections.
-func (c *Config) requestTimeout() time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
+// RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts.
+func (c *Config) RequestTimeout() time.Duration {
+	return 5*time.Second + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
+}
 
 func serverID(id uint64) raft.ServerID { return raft.ServerID(strconv.FormatUint(id, 16)) }
 

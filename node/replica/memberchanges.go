@@ -209,7 +209,7 @@ func (r *Replica) alignConfiguration() (possible, settled bool) {
 // changeConfiguration makes one change and waits until it is committed. raft refuses it if the
 // configuration is no longer the current one.
 func (r *Replica) changeConfiguration(rf *raftInstance, step configurationStep, current *committedConfiguration) error {
-	s, timeout := step.server, r.cfg.requestTimeout()
+	s, timeout := step.server, r.cfg.RequestTimeout()
 	switch {
 	case step.kind == stepTransfer:
 		successor, ok := r.successor(current)

@@ -73,7 +73,7 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	err := r.submit(proposal{command: command, done: w.done})
 	if err == nil {
 		var result ProposeResult
-		if result, err = w.wait(ctx, r.cfg.requestTimeout()); !errors.Is(err, ErrNoLeader) {
+		if result, err = w.wait(ctx, r.cfg.RequestTimeout()); !errors.Is(err, ErrNoLeader) {
 			return result, err
 		}
 	} else {
@@ -82,7 +82,7 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	if !errors.Is(err, ErrNoLeader) {
 		return ProposeResult{}, err
 	}
-	return r.proposeToLeader(ctx, command, r.cfg.requestTimeout()-time.Since(began))
+	return r.proposeToLeader(ctx, command, r.cfg.RequestTimeout()-time.Since(began))
 }
 
 // proposeToLeader proposes to the current leader. It tries again, until the timeout, as long as the
@@ -108,7 +108,7 @@ func (r *Replica) proposeOnce(ctx context.Context, command []byte) (ProposeResul
 	w := newWaiter()
 	err := r.submit(proposal{command: command, done: w.done})
 	if err == nil {
-		return w.wait(ctx, r.cfg.requestTimeout())
+		return w.wait(ctx, r.cfg.RequestTimeout())
 	}
 	w.release()
 	if errors.Is(err, ErrNoLeader) {

@@ -124,4 +124,4 @@ func (r *Replica) catchUpAtStart() {
 }
 
 // RequestTimeout returns the longest time that a request waits for the cluster.
-func (r *Replica) RequestTimeout() time.Duration { return r.cfg.requestTimeout() }
+func (r *Replica) RequestTimeout() time.Duration { return r.cfg.RequestTimeout() }

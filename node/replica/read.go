@@ -108,7 +108,7 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 	if ok && r.state.appliedIndex.Load() >= uint64(index) {
 		return r.viewAt(index)
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.requestTimeout()-time.Since(began))
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout()-time.Since(began))
 	defer cancel()
 	if ok && r.state.waitApplied(ctx, index) == nil {
 		return r.viewAt(index)

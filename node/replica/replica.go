@@ -201,7 +201,7 @@ func (r *Replica) start() error {
 	r.opened = time.Now()
 	r.peerServer = newPeerServer(peerServerEnv{
 		submit: r.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
-		requestTimeout: r.cfg.requestTimeout(), answer: r.answerMember, checkMove: r.checkMove, isMember: r.isMember, counters: r.counters, logf: r.warnf,
+		requestTimeout: r.cfg.RequestTimeout(), answer: r.answerMember, checkMove: r.checkMove, isMember: r.isMember, counters: r.counters, logf: r.warnf,
 	}, r.cfg.Mux.Listener(transport.ProtoMember))
 	for _, run := range []func(){
 		r.batcher.run, r.readIndexer.run, r.takeSnapshots, r.restartRaftWhenAsked, r.deliverCommitNotices, r.audit, r.exchangeCommitted, r.manageMembers, r.catchUpAtStart,
@@ -246,13 +246,13 @@ func (r *Replica) startTransport() (err error) {
 // that it needs of the others.
 func (r *Replica) connectParts() {
 	r.readIndexer = newReadIndexer(readIndexerEnv{
-		self: serverID(r.cfg.ID), electionTimeout: r.cfg.ElectionTimeout, requestTimeout: r.cfg.requestTimeout(), stop: r.stop,
+		self: serverID(r.cfg.ID), electionTimeout: r.cfg.ElectionTimeout, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
 		raft: func() leaderRaft { return r.currentRaft() }, lastCommandTerm: r.state.lastCommandTerm.Load,
 		lastAppend: r.transport.LastRequestNumber, heartbeatAfter: r.transport.ForceHeartbeats,
 		counters: r.counters, notifyReached: r.notifyReached,
 	})
 	r.batcher = newBatcher(batcherEnv{
-		state: r.state, counters: r.counters, requestTimeout: r.cfg.requestTimeout(), stop: r.stop,
+		state: r.state, counters: r.counters, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
 		soleVoterIndex: r.readIndexer.soleVoterIndex, readIndex: r.readIndexer.readIndex,
 		notifyCommitted: func(index kernel.LogIndex, term uint64) { r.peerServer.notifyCommitted(index, term) },
 		notifyReached:   r.notifyReached,

@@ -60,7 +60,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	var refusal *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &refusal) {
 		// The leader would give the restore up, but later. Until then there can be no other one.
-		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.requestTimeout())
+		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.RequestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
 			err = errors.Join(err, failed)

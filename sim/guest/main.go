@@ -27,7 +27,7 @@ func run(args []string) error {
 	case "member":
 		return member(args[1:])
 	case "node":
-		return node(args[1:])
+		return gossipNode(args[1:])
 	case "client":
 		cfg, err := client.ParseArgs(args[1:])
 		if err != nil {

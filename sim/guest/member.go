@@ -8,19 +8,18 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/httpd"
-	"holdfast/httpd/agent"
+	"holdfast/httpd/daemon"
 	"holdfast/jepsen"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
-	"holdfast/node/keystore"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
@@ -38,19 +37,19 @@ func member(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: member: %w", err)
 	}
-	run.Member.Existing, run.Member.Token = existing, "sim"
+	run.Existing, run.Token = existing, "sim"
 	for _, one := range strings.Split(args[2], ",") {
 		peer, url, ok := strings.Cut(one, "=")
 		if !ok {
 			return fmt.Errorf("guest: member: invalid initial cluster %q; expected NAME=URL", one)
 		}
-		run.Member.Initial = append(run.Member.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
+		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
 	}
-	return serve(args[1], run)
+	return serve(args[1], *run, daemon.Config{})
 }
 
 // configure returns the settings that all nodes have.
-func configure(name, ip, knobsArg string, network transport.Network) (*agent.Config, error) {
+func configure(name, ip, knobsArg string, network transport.Network) (*node.Config, error) {
 	knobs, err := note.ParseKnobs(knobsArg)
 	if err != nil {
 		return nil, err
@@ -59,7 +58,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*agent.Con
 	cfg := cluster.Config{
 		Name: name, DataDir: "/" + name + ".data", Network: network,
 		ListenPeer: []string{ip + ":2380"}, PeerURL: "http://" + ip + ":2380", ClientURLs: []string{"http://" + ip + ":2379"},
-		Token: cluster.DefaultToken, Log: log.Module("cluster"), HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
+		Token: cluster.DefaultToken, Log: log, HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
 		Replica: replica.Config{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
@@ -70,26 +69,24 @@ func configure(name, ip, knobsArg string, network transport.Network) (*agent.Con
 			os.Exit(1)
 		},
 	}
-	return &agent.Config{
-		Member: cfg, Logf: log.Module("agent").Warnf,
-		Server: httpd.New(httpd.Config{
-			Network: network, Log: log.Module("httpd"), TempDir: filepath.Join(cfg.DataDir, "tmp"), Secrets: keystore.New(keystore.KeyFile(cfg.DataDir)),
-			Backups: backup.Locations{Dirs: []string{"/"}}, // as with --backup-dirs
-		}),
-		ClientPorts: func() ([]net.Listener, error) {
-			l, err := network.Listen(ip + ":2379")
-			return []net.Listener{l}, err
-		},
-	}, nil
+	return &node.Config{Config: cfg, Backups: backup.Locations{Dirs: []string{"/"}}}, nil // as with --backup-dirs
 }
 
-// serve runs a node until it ends by itself or is asked to stop.
-func serve(ip string, run *agent.Config) error {
+// serve runs a node until it exits by itself or is signaled to stop. run may have a node already.
+func serve(ip string, cfg node.Config, run daemon.Config) error {
 	ctx, err := onSignal(ip, note.SignalPort)
 	if err != nil {
 		return err
 	}
-	return agent.Run(ctx, *run)
+	if run.Log = cfg.Log.Module("agent"); run.Node == nil {
+		run.Node = node.New(cfg)
+	}
+	run.Server = httpd.New(run.Node, httpd.Config{Network: cfg.Network, Log: cfg.Log.Module("httpd")})
+	run.ClientPorts = func() ([]net.Listener, error) {
+		l, err := cfg.Network.Listen(ip + ":2379")
+		return []net.Listener{l}, err
+	}
+	return daemon.Run(ctx, run)
 }
 
 // onSignal returns a context that ends with the first connection to a port.

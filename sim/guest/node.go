@@ -11,13 +11,15 @@ import (
 	"time"
 	"unsafe"
 
+	"holdfast/httpd/daemon"
+	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )
 
-// node runs a server or a client agent that finds its cluster by gossip.
-func node(args []string) error {
+// gossipNode runs a server or a client agent that finds its cluster by gossip.
+func gossipNode(args []string) error {
 	if len(args) != 2 {
 		return fmt.Errorf("guest: node: invalid arguments %q; expected FLAGS KNOBS", args)
 	}
@@ -25,31 +27,31 @@ func node(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	run, err := configure(flags.Name, flags.IP, args[1], resolving{transport.Sim()})
+	cfg, err := configure(flags.Name, flags.IP, args[1], resolving{transport.Sim()})
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg := &run.Member
 	cfg.Mode, cfg.PeerURL, cfg.LookupHost = cluster.Server, "http://"+flags.Advertise+":2380", lookupHost
 	cfg.Bootstrap, cfg.BootstrapExpect, cfg.Join, cfg.RetryJoin = flags.Bootstrap, flags.Expect, flags.Join, flags.RetryJoin
 	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
 		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
 	}
+	var run daemon.Config
 	run.OpsPorts = func() ([]net.Listener, error) {
 		l, err := cfg.Network.Listen(fmt.Sprint(flags.IP, ":", note.OpsPort))
 		return []net.Listener{l}, err
 	}
-	run.Started = func(m *cluster.Member) { noteIdentity(m.Replica().Status().ClusterID, m.ID()) }
+	run.Started = func(m *node.Member) { noteIdentity(m.Status().ClusterID, m.ID()) }
 	if flags.Client {
 		cfg.Mode = cluster.Client
-		run.Waiting = func(a *cluster.Agent) { go noteServers(a) }
+		run.Waiting = func() { go noteServers(run.Node.Upstream()) }
 	}
 	interrupted, err := onSignal(flags.IP, note.LeavePort)
 	if err != nil {
 		return err
 	}
-	run.Leave = interrupted.Done()
-	return serve(flags.IP, run)
+	run.Node, run.Leave = node.New(*cfg), interrupted.Done()
+	return serve(flags.IP, *cfg, run)
 }
 
 func noteIdentity(cluster, member uint64) {
@@ -59,7 +61,7 @@ func noteIdentity(cluster, member uint64) {
 }
 
 // noteServers reports when a client agent has found its first server.
-func noteServers(a *cluster.Agent) {
+func noteServers(a node.Upstream) {
 	for len(a.ServerURLs()) == 0 {
 		time.Sleep(200 * time.Millisecond)
 	}

@@ -23,7 +23,8 @@ const Raft = "github.com/hashicorp/raft"
 func Folders() []string {
 	return []string{
 		"node/replica", "node/logs", "node/watch", "node/cluster", "node/backup", "node/keystore", "wal",
-		"transport", "transport/certs", "transport/fair", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/credentials", "httpd/redis",
+		"transport", "transport/certs", "transport/fair", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/etcdv2",
+		"node", "node/auth", "node/bootstrap", "node/schedule",
 	}
 }
 

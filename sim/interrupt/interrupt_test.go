@@ -83,7 +83,7 @@ func TestFile(t *testing.T) {
 
 // A package of a member that gets its first lock or atomic fails here until it is listed.
 func TestFoldersAreComplete(t *testing.T) {
-	packages, err := exec.Command("go", "list", "-deps", "holdfast/httpd/agent").Output()
+	packages, err := exec.Command("go", "list", "-deps", "holdfast/httpd/daemon").Output()
 	require.NoError(t, err)
 	require.Contains(t, string(packages), "holdfast/wal")
 	shares := regexp.MustCompile(`sync\.(RW)?Mutex|"sync/atomic"`)

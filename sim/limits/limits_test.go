@@ -12,15 +12,15 @@ import (
 func TestValuesOfAProcess(t *testing.T) {
 	before := values
 	defer func() { values = before }()
-	one, other := ByName("node/replica.maxInflight"), ByName("httpd.chunkBytes")
+	one, other := ByName("node/replica.maxInflight"), ByName("httpd.ChunkBytes")
 	require.NotEqual(t, -1, one)
 	require.NotEqual(t, -1, other)
-	text := Encode([]Value{{"node/replica.maxInflight", 1}, {"httpd.chunkBytes", 99}})
-	assert.Equal(t, "node/replica.maxInflight=1,httpd.chunkBytes=99", text)
-	values = decode(text + ",httpd.none=3,httpd.maxPooled=x")
+	text := Encode([]Value{{"node/replica.maxInflight", 1}, {"httpd.ChunkBytes", 99}})
+	assert.Equal(t, "node/replica.maxInflight=1,httpd.ChunkBytes=99", text)
+	values = decode(text + ",httpd.none=3,httpd.MaxPooled=x")
 	assert.Equal(t, 1, Of(one, 2))
 	assert.Equal(t, int64(99), Of(other, int64(5)))
-	assert.Equal(t, 7, Of(ByName("httpd.maxPooled"), 7))
+	assert.Equal(t, 7, Of(ByName("httpd.MaxPooled"), 7))
 	values = decode("")
 	assert.Equal(t, 2, Of(one, 2))
 }

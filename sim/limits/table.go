@@ -32,15 +32,18 @@ func fixed(folder, unreached string, constants ...string) []Limit {
 func All() []Limit { return slices.Clone(all) }
 
 var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofTransport,
-	fixed("httpd", kind, "stageCloseIdle", "stageRejectPartial", "paramTTL", "paramValue", "watchDone"),
-	fixed("httpd", answered, "kernel.MaxValueBytes", "kernel.MaxTTLSeconds", "MaxURIBytes", "MaxHeadBytes", "minFreeBytes"),
+	fixed("httpd", kind, "stageCloseIdle", "stageRejectPartial", "watchDone"),
+	fixed("httpd/etcdv2", kind, "paramTTL", "paramValue"),
+	fixed("httpd", answered, "MaxURIBytes", "MaxHeadBytes"),
+	fixed("node", answered, "minFreeBytes"),
+	fixed("node", kind, "AnyUser"),
 	fixed("httpd", uncompared, "acceptPauseMax", "idleGraceTime", "uploadCheckInterval", "proxyRetryPause"),
 	fixed("httpd", absent, "maxAuditedDenials", "maxAuditedDenialsPerHost", "maxAuditedFieldBytes"),
-	fixed("httpd", answered, "maxTokenTTL"),
-	fixed("httpd", kind, "accessLevel", "kernel.PrivilegedLevel"),
-	fixed("httpd/credentials", answered, "maxRunning"),
-	fixed("httpd/credentials", kind, "alphabet", "tokenIDChars"),
-	fixed("httpd/redis", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
+	fixed("httpd/etcdv2", answered, "maxTokenTTL", "kernel.MaxValueBytes", "kernel.MaxTTLSeconds"),
+	fixed("node/schedule", absent, "maxGrace", "minGrace", "maxRetryPause"),
+	fixed("node/auth", answered, "maxRunning"),
+	fixed("node/auth", kind, "alphabet", "tokenIDChars"),
+	fixed("node/bootstrap", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
 	fixed("kernel", kind, "OpMemberAdd", "OpMemberRemove", "OpSet", "OpCompareAndDelete", "OpLabel", "labelLevel", "parentLimitLevel", "PrivilegedLevel", "accessFlagsEnd", "stepFlagsEnd", "swapFlagsEnd", "RecoveryLevel", "actionEnd", "nodeFlagsEnd", "eventFlagsEnd"),
 	fixed("kernel", format, "blockHeadBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "ChunkBytes", "MaxValueBytes"),
 	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxURLBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
@@ -65,8 +68,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel", uncompared, "historyDivisor"),
 	fixed("node/replica", kind, "SlowThreshold", "QuotaWarnPercent"),
 	fixed("node/cluster", kind, "kernel.QuotaLevel", "kernel.DefaultQuotaBytes"),
-	fixed("httpd", kind, "kernel.QuotaLevel"),
-	fixed("httpd", absent, "kernel.MinQuotaBytes", "kernel.MaxQuotaBytes", "MaxUsageEntries"),
+	fixed("httpd/etcdv2", absent, "kernel.MinQuotaBytes", "kernel.MaxQuotaBytes", "MaxUsageEntries"),
 	fixed("node/archive", format, "version", "maxRatio"),
 	fixed("node/keystore", answered, "MaxValueBytes", "kernel.MaxSecrets", "maxKeys", "maxKeyFileBytes"),
 	fixed("node/keystore", format, "headerBytes", "featureLevel"),
@@ -88,13 +90,13 @@ const second = int64(time.Second)
 var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultMaxConns", Low: 16, High: 40, Compared: []string{"addConn: p.limit"}},
 	{Package: "httpd", Const: "DefaultMaxClientMemory", Type: "uint64", Large: true, Low: 3 << 20, High: 4 << 20, Compared: []string{"set: m.limit"}},
-	{Package: "httpd", Const: "minTrackedBytes", OtherTypes: []string{"copyResponse: int64", "longestIdle: uint64"}, Low: 64, High: 2 << 10},
-	{Package: "httpd", Const: "maxPooled", Low: 64, High: 4 << 10},
-	{Package: "httpd", Const: "lengthBytes", Low: 64, High: 2 << 10},
-	{Package: "httpd", Const: "maxBuffered", Low: 64, High: 4 << 10, Compared: []string{"flushIfLarge: w.limit"}},
-	{Package: "httpd", Const: "chunkBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
+	{Package: "httpd", Const: "minTrackedBytes", OtherTypes: []string{"CopyResponse: int64", "longestIdle: uint64"}, Low: 64, High: 2 << 10},
+	{Package: "httpd", Const: "MaxPooled", Low: 64, High: 4 << 10},
+	{Package: "httpd/etcdv2", Const: "lengthBytes", Low: 64, High: 2 << 10},
+	{Package: "httpd/etcdv2", Const: "maxBuffered", Low: 64, High: 4 << 10, Compared: []string{"flushIfLarge: w.limit"}},
+	{Package: "httpd", Const: "ChunkBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
 	{Package: "httpd", Const: "MaxProxied", Low: 1, High: 8},
-	{Package: "httpd", Const: "MaxSnapshots", Type: "uint64", Low: 1, High: 2},
+	{Package: "node", Const: "MaxSnapshots", Type: "uint64", Low: 1, High: 2},
 	{Package: "httpd", Const: "maxPipelined", Low: 100, High: 2 << 10},
 	{Package: "httpd", Const: "pipelineBuffer", Low: 16, High: 512},
 	{Package: "httpd/proxy", Const: "maxIdle", Low: 1, High: 3},
@@ -103,14 +105,14 @@ var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultIdleTimeout", Type: "time.Duration", Low: second / 4, High: 8 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultWriteTimeout", Type: "time.Duration", Low: 2 * second, High: 8 * second, Unreached: uncompared},
 	// A slow member takes more than a second to send its whole state to a client that reads at once.
-	{Package: "httpd", Const: "largeResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
+	{Package: "httpd", Const: "LargeResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "streamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd/proxy", Const: "idleTime", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
 }
 
 // The cost of passwords only decides how much processor time a run takes. Runs with users always have the least.
 var ofCredentials = []Limit{
-	{Package: "httpd/credentials", Const: "memoryKiB", Type: "uint32", Low: 8, High: 64, Unreached: uncompared},
+	{Package: "node/auth", Const: "memoryKiB", Type: "uint32", Low: 8, High: 64, Unreached: uncompared},
 }
 
 var ofReplica = []Limit{

@@ -128,12 +128,12 @@ func (s *State) ExpireHere(later Time) {
 		Known: "synthetic: remaining TTLs in responses",
 		Edits: []patch.Edit{
 			{
-				File: "httpd/json.go",
+				File: "httpd/etcdv2/json.go",
 				Old:  "	if ttl := clock.TTLSeconds(n.Deadline); ttl > 0 {\n",
 				New:  "	if ttl := shownTTL(n, clock); ttl > 0 {\n",
 			},
 			{
-				File: "httpd/json.go",
+				File: "httpd/etcdv2/json.go",
 				Old:  "// appendComma separates ",
 				New: `var shownTTLs sync.Map
 
@@ -145,7 +145,7 @@ func shownTTL(n *kernel.Node, clock kernel.Clock) int64 {
 // appendComma separates `,
 			},
 			{
-				File: "httpd/json.go",
+				File: "httpd/etcdv2/json.go",
 				Old:  "	\"strconv\"\n",
 				New:  "	\"strconv\"\n	\"sync\"\n",
 			},

@@ -19,7 +19,7 @@ var formation = []Mutant{
 		Fault: "a server accepts requests from a client agent of another cluster",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "httpd/proxy.go",
+			File: "httpd/forward_member.go",
 			Old:  "meant := proxy.ClusterOf(h); len(meant) > 0 &&",
 			New:  "meant := proxy.ClusterOf(h); len(meant) < 0 &&",
 		}},

@@ -59,9 +59,9 @@ var members = []Mutant{
 			"changes membership. With `--faults add-member,remove-member,replace-member,stale-leader`, the second seed " +
 			"from 0x26900000 caught the mutant.",
 		Edits: []patch.Edit{{
-			File: "httpd/member_changes.go",
-			Old:  "	case err != nil:\n		sendChangeError(ctx, err)\n	case answer.Err == nil && adds:\n",
-			New:  "	case err != nil && !errors.Is(err, replica.ErrUnknown):\n		sendChangeError(ctx, err)\n	case answer.Err == nil && adds:\n",
+			File: "node/member.go",
+			Old:  "	if err == nil && result.Err != nil {",
+			New:  "	if errors.Is(err, ErrUnknown) {\n		return nil\n	}\n	if err == nil && result.Err != nil {",
 		}},
 	},
 	{
@@ -91,9 +91,9 @@ var members = []Mutant{
 		Hard: "A request must arrive at the moment of the removal, and few 14-second runs remove a member. Longer runs would " +
 			"help.",
 		Edits: []patch.Edit{{
-			File: "httpd/agent/agent.go",
-			Old:  "		if errors.Is(err, replica.ErrRemoved) {",
-			New:  "		if errors.Is(err, replica.ErrRemoved) && cfg.Logf == nil {",
+			File: "node/node.go",
+			Old:  "n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved)",
+			New:  "n.cfg.Fatal == nil",
 		}},
 	},
 }

@@ -39,7 +39,7 @@ func TestAll(t *testing.T) {
 func TestMutantsCompile(t *testing.T) {
 	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(All())}, nil)
 	require.NoError(t, err)
-	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/agent") // not a program, because linking is slow
+	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/daemon") // not a program, because linking is slow
 	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(output))

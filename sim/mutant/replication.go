@@ -88,25 +88,26 @@ var replication = []Mutant{
 				New:  "	return true\n",
 			},
 			{
-				File: "httpd/keys.go",
-				Old:  "	answer, err := s.replica.Propose(context.Background(), &q.command)\n",
-				New: `	if refused := s.compareHere(&q.command); refused != nil {
-		s.sendError(ctx, x, refused)
-		return
-	}
-	answer, err := s.replica.Propose(context.Background(), &q.command)
+				File: "node/keys.go",
+				Old:  "		mayRead, err := m.authorizeWrite(a, c, command, asDir)\n",
+				New: `		mayRead, err := m.authorizeWrite(a, c, command, asDir)
+		if err == nil {
+			if failed := m.compareHere(command); failed != nil {
+				return Result{}, failed
+			}
+		}
 `,
 			},
 			{
-				File: "httpd/keys.go",
-				Old:  "func (s *Server) sendEvent(",
-				New: `func (s *Server) compareHere(c *kernel.KeyCommand) *kernel.Error {
+				File: "node/keys.go",
+				Old:  "// authorizeWrite checks",
+				New: `func (m *Member) compareHere(c *kernel.KeyCommand) error {
 	if c.Op != kernel.OpCompareAndSwap && c.Op != kernel.OpCompareAndDelete {
 		return nil
 	}
-	v, err := s.replica.Local()
+	v, err := m.replica.Local()
 	if err != nil {
-		return errorOf(err)
+		return err
 	}
 	n, refused := v.Get(c.Path)
 	if refused != nil {
@@ -125,7 +126,7 @@ var replication = []Mutant{
 	return nil
 }
 
-func (s *Server) sendEvent(`,
+// authorizeWrite checks`,
 			},
 		},
 	},

@@ -45,9 +45,9 @@ var rights = []Mutant{
 				New:  "r.previewed(&r.fullPreview, 0*math.MaxUint64); complete || p != nil {",
 			},
 			{
-				File: "httpd/snapshot.go",
-				Old:  "s.decide(c.Access(), rootOnly,",
-				New:  "s.decide(x.access, rootOnly,",
+				File: "node/snapshot.go",
+				Old:  "m.node.Check(state.Access(), c, Root)",
+				New:  "nil",
 			},
 		},
 	},
@@ -56,9 +56,9 @@ var rights = []Mutant{
 		Fault: "a restore is authorized only when its headers arrive",
 		Known: "Holdfast, until a security audit",
 		Edits: []patch.Edit{{
-			File: "httpd/restore.go",
-			Old:  "s.onBehalf(context.Background(), &ctx.Request.Header, x)",
-			New:  "replica.Internal(context.Background())",
+			File: "node/snapshot.go",
+			Old:  "	return &Restore{m, c}, nil",
+			New:  "	return &Restore{m, Embedder()}, nil",
 		}},
 	},
 }

@@ -64,7 +64,7 @@ var snapshots = []Mutant{
 			"log that is longer than the snapshot it receives. More seeds of this kind would help.",
 		Edits: []patch.Edit{
 			{
-				File: "node/logstore.go",
+				File: "node/replica/logstore.go",
 				Old:  "emptied: r.logEmptied,",
 				New:  "emptied: func() {},",
 			},

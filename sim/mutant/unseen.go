@@ -27,11 +27,11 @@ var unseen = []Mutant{
 		Fault: "a read takes its content from one view and its headers from the next",
 		Known: "synthetic: preemption between two statements",
 		Edits: []patch.Edit{{
-			File: "httpd/keys.go",
+			File: "httpd/etcdv2/keys.go",
 			Old:  "	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)\n	w := lister{view: view.View,",
 			New: `	shown := view
-	if next, err := s.replica.Local(); err == nil {
-		shown = next
+	if next, err := r.Member.Get(context.Background(), node.Embedder(), node.Query{Path: "/"}, false); err == nil {
+		shown = &next.View
 	}
 	setIndices(&ctx.Response.Header, shown.Index, shown.AppliedIndex, shown.Term)
 	w := lister{view: view.View,`,
@@ -52,7 +52,7 @@ var unseen = []Mutant{
 		Fault: "a write with prevExist=true ignores its other conditions",
 		Known: "synthetic: requests that no workload sent",
 		Edits: []patch.Edit{{
-			File: "httpd/keys_request.go",
+			File: "httpd/etcdv2/keys_request.go",
 			Old:  "	compares := c.PrevIndex > 0 || c.PrevValue != \"\"\n",
 			New:  "	compares := !q.prevExist && (c.PrevIndex > 0 || c.PrevValue != \"\")\n",
 		}},
@@ -72,7 +72,7 @@ var unseen = []Mutant{
 		Fault: "the expiration time in responses is truncated to whole seconds",
 		Known: "synthetic: fields that no checker read",
 		Edits: []patch.Edit{{
-			File: "httpd/json.go",
+			File: "httpd/etcdv2/json.go",
 			Old:  "clock.UnixNano(n.Deadline)).UTC()",
 			New:  "clock.UnixNano(n.Deadline)).Truncate(time.Second).UTC()",
 		}},
@@ -92,7 +92,7 @@ var unseen = []Mutant{
 		Fault: "listing a directory that contains only hidden nodes panics, and the client receives an internal error",
 		Known: "synthetic: a checker that tolerated every response with status 500",
 		Edits: []patch.Edit{{
-			File: "httpd/listing.go",
+			File: "httpd/etcdv2/listing.go",
 			Old:  "		if child.Hidden() ||",
 			New:  "		if child.Hidden() && child.Dir {\n			panic(\"planted\")\n		}\n		if child.Hidden() ||",
 		}},

@@ -48,9 +48,9 @@ var watches = []Mutant{
 		Fault: "a write reports the member's last applied index as X-Raft-Index instead of the index of its own entry",
 		Known: "synthetic: incorrect headers",
 		Edits: []patch.Edit{{
-			File: "httpd/keys.go",
-			Old:  "	setIndices(&ctx.Response.Header, e.Index, a.LogIndex, a.Term)\n",
-			New:  "	setIndices(&ctx.Response.Header, e.Index, s.replica.Status().Applied, a.Term)\n",
+			File: "node/keys.go",
+			Old:  "result.LogIndex, result.Term}",
+			New:  "m.Status().Applied, result.Term}",
 		}},
 	},
 	{

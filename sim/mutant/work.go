@@ -19,13 +19,12 @@ var work = []Mutant{
 		Fault: "the headers of a listing report the index at the end of encoding instead of the index of the listed state",
 		Known: "synthetic: headers that do not match the body",
 		Edits: []patch.Edit{{
-			File: "httpd/keys.go",
-			Old:  "	if w.list(node, limit); w.tooLong {\n",
-			New: `	w.list(node, limit)
-	if later, err := s.replica.Local(); err == nil {
-		setIndices(&ctx.Response.Header, later.Index, later.AppliedIndex, later.Term)
+			File: "httpd/etcdv2/keys.go",
+			Old:  "	w.list(n, limit)\n",
+			New: `	w.list(n, limit)
+	if later, err := r.Member.Get(context.Background(), node.Embedder(), node.Query{Path: "/"}, false); err == nil {
+		setIndices(&ctx.Response.Header, later.View.Index, later.View.AppliedIndex, later.View.Term)
 	}
-	if w.tooLong {
 `,
 		}},
 	},

@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
+	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport"
@@ -20,13 +23,15 @@ func startMember(t *testing.T) *transport.Memory {
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
-	m, err := cluster.Start(context.Background(), cluster.Config{
+	m := node.New(node.Config{Config: cluster.Config{
 		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
 		ClientURLs: []string{"http://m1:2379"}, Token: "t",
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
-	})
+	}})
+	err = m.Start(context.Background())
 	require.NoError(t, err)
-	server := httpd.New(httpd.Config{Replica: m.Replica(), Log: logs.New(logs.Options{Output: t.Output()})})
+	server := httpd.New(m, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
+	daemon.Mount(server, m, ops.Config{})
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()
 	t.Cleanup(func() {
@@ -34,7 +39,7 @@ func startMember(t *testing.T) *transport.Memory {
 		assert.NoError(t, <-served)
 		assert.NoError(t, m.Close())
 	})
-	require.Eventually(t, func() bool { return m.Replica().Status().Ready }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.Member().Status().Ready }, 20*time.Second, time.Millisecond)
 	return network
 }
 

@@ -297,7 +297,7 @@ func TestLeavesTheSchedule(t *testing.T) {
 // A log keeps only the small limits and the special conditions that the failure needs.
 func TestLeavesLimits(t *testing.T) {
 	d := drawn(3, 3)
-	one, other := limits.Value{Limit: "httpd.maxPooled", Value: 64}, limits.Value{Limit: "wal.scratchBytes", Value: 64}
+	one, other := limits.Value{Limit: "httpd.MaxPooled", Value: 64}, limits.Value{Limit: "wal.scratchBytes", Value: 64}
 	d.Plan.Limits, d.Plan.WorkTakesTime = []limits.Value{one, {Limit: "kernel.sampledFirst", Value: 2}, other}, true
 	d.Plan.ClientWindow, d.Plan.RoundNanos = 900, 100e6
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {

@@ -43,7 +43,7 @@ func TestEveryLimitIsInTheTable(t *testing.T) {
 
 // packagesOfTheGuest returns the folders of the packages of the store that the guest consists of.
 func packagesOfTheGuest(t *testing.T) []string {
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "holdfast/httpd/agent")
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "holdfast/httpd/daemon")
 	cmd.Env = append(cmd.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	out, err := cmd.Output()
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/shirou/gopsutil/v4/mem"
 
 	"holdfast/cmd/holdfast/internal/limits"
-	"holdfast/httpd/redis"
+	"holdfast/node/bootstrap"
 )
 
 // Host is this machine.
@@ -23,9 +23,9 @@ type Host struct {
 	Listen []string
 }
 
-// Describe implements redis.Host. What cannot be found out is left out.
-func (h Host) Describe(persistent, ephemeral string) redis.HostInfo {
-	info := redis.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()} // which the limits of the control group lower
+// Describe implements bootstrap.Host. What cannot be found out is left out.
+func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
+	info := bootstrap.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()} // which the limits of the control group lower
 	if name, err := os.Hostname(); err == nil {
 		info.ShortHostname, _, _ = strings.Cut(name, ".")
 	}
@@ -61,7 +61,7 @@ func prettyName(text []byte) string {
 }
 
 // addresses returns the addresses that others may reach, and those at which the agent listens.
-func (h Host) addresses() (list []redis.Addr) {
+func (h Host) addresses() (list []bootstrap.Addr) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil
@@ -83,15 +83,15 @@ func (h Host) addresses() (list []redis.Addr) {
 	}
 	for _, text := range h.Listen {
 		ip := net.ParseIP(text)
-		if ip != nil && ip.IsLoopback() && !slices.ContainsFunc(list, func(a redis.Addr) bool { return a.Address == ip.String() }) {
+		if ip != nil && ip.IsLoopback() && !slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() }) {
 			list = append(list, addr(ip, loopback))
 		}
 	}
 	return list
 }
 
-func addr(ip net.IP, name string) redis.Addr {
-	a := redis.Addr{Address: ip.String(), Format: "ipv6", Interface: name, Private: ip.IsPrivate() || ip.IsLoopback()}
+func addr(ip net.IP, name string) bootstrap.Addr {
+	a := bootstrap.Addr{Address: ip.String(), Format: "ipv6", Interface: name, Private: ip.IsPrivate() || ip.IsLoopback()}
 	if ip.To4() != nil {
 		a.Format = "ipv4"
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"holdfast/httpd/redis"
+	"holdfast/node/bootstrap"
 )
 
 func TestDescribe(t *testing.T) {
@@ -18,7 +18,7 @@ func TestDescribe(t *testing.T) {
 	assert.Positive(t, info.PersistentFree)
 	assert.Positive(t, info.EphemeralSize)
 	assert.NotEmpty(t, info.OSVersion)
-	assert.Contains(t, info.AvailableAddresses, redis.Addr{Address: "127.0.0.9", Format: "ipv4", Interface: "lo", Private: true})
+	assert.Contains(t, info.AvailableAddresses, bootstrap.Addr{Address: "127.0.0.9", Format: "ipv4", Interface: "lo", Private: true})
 }
 
 func TestPrettyName(t *testing.T) {

@@ -1,0 +1,105 @@
+package httpd
+
+import (
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
+)
+
+// API is a set of routes with a common error format.
+type API struct {
+	// Routes are those of the client port. The first match wins, so a subtree must follow the routes below it.
+	Routes []Route
+	// OpsRoutes are those of the operations port, which serves only public reads.
+	OpsRoutes []Route
+	// Deny responds to a request whose credentials are missing or wrong (status 401), or that lacks a permission (403). It
+	// may choose another status. With DeniesUnknown it also responds if the node cannot check permissions (503).
+	Deny          func(ctx *fasthttp.RequestCtx, r *Request, status int)
+	DeniesUnknown bool
+	// Etcd selects etcd's conventions: a path may contain "#", and status 403 does not mean that access was denied.
+	Etcd bool
+	// Unimplemented, if not nil, is offered each path without a route, and reports whether it has responded. A client of the
+	// original API could mistake a 404 for an empty result.
+	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
+}
+
+// Handler serves a request. Neither argument is valid after it has returned.
+type Handler func(ctx *fasthttp.RequestCtx, r *Request)
+
+// AllStates is the value of Route.Local for a route that needs no member.
+const AllStates = node.Starting | node.Idle | node.ClientAgent
+
+// Route is an entry in the router's table. Path, the permissions and Serve are required.
+type Route struct {
+	Path    string
+	Subtree bool // the route also serves the paths below Path
+	// Read is the permission for GET and HEAD, and Write the permission for all other methods.
+	Read, Write node.Permission
+	Serve       Handler
+	// Local lists the states in which a node serves the route without a member. In other states a client agent forwards the
+	// request to a member, and a server responds with 503.
+	Local node.State
+	// Error sends an error in the route's format. The default is [SendText].
+	Error func(ctx *fasthttp.RequestCtx, status int, message string)
+
+	// Delegate selects the requests that a member proxies to another one while it is catching up, before it authorizes them.
+	Delegate func(*fasthttp.RequestCtx) bool
+	// Forward replaces [Request.Forward] on a client agent.
+	Forward Handler
+	// Slow selects the requests that may take any time. They have no timeout, and are canceled when the client disconnects.
+	Slow func(*fasthttp.RequestCtx) bool
+	// Upload keeps the server from reading the body of a PUT into memory. The handler calls [Request.Receive].
+	Upload bool
+	// NextWatch starts a watch that follows another one on the same connection, which avoids a round trip through fasthttp.
+	// If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
+	NextWatch func(*Request) (Watch, bool)
+	// Redact returns the path of a failed request for the audit log, without names that could be mistyped secrets.
+	Redact func(*Request) string
+
+	api *API
+}
+
+// need returns the permission that a request needs for this route.
+func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
+	if h.IsGet() || h.IsHead() {
+		return r.Read
+	}
+	return r.Write
+}
+
+// Mount adds the routes of some APIs. It must be called before the server serves any port.
+func (s *Server) Mount(apis ...*API) {
+	for _, api := range apis {
+		s.apis = append(s.apis, api)
+		for _, r := range api.Routes {
+			r.api = api
+			if s.clientRoutes = append(s.clientRoutes, r); r.Upload {
+				s.uploadPaths = append(s.uploadPaths, r.Path)
+			}
+		}
+		s.opsRoutes = append(s.opsRoutes, api.OpsRoutes...)
+	}
+}
+
+// Endpoint is a method and a path within a route. If Path ends with a slash, a non-empty argument must follow it.
+type Endpoint[F any] struct {
+	Method, Path string
+	Serve        F
+}
+
+// FindEndpoint returns the function and the argument for a request. If there is none, allowed lists the methods of the path.
+func FindEndpoint[F any](endpoints []Endpoint[F], method, path []byte) (serve F, argument string, allowed []string) {
+	for _, e := range endpoints {
+		argument, matches := strings.CutPrefix(string(path), e.Path)
+		if !matches || (argument != "") != strings.HasSuffix(e.Path, "/") {
+			continue
+		}
+		if string(method) == e.Method {
+			return e.Serve, argument, nil
+		}
+		allowed = append(allowed, e.Method)
+	}
+	return serve, "", allowed
+}

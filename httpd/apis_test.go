@@ -1,0 +1,16 @@
+package httpd_test
+
+import (
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/ops"
+	"holdfast/node"
+)
+
+func init() {
+	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
+		daemon.Mount(s, n, ops.Config{Metrics: metrics})
+	}
+}

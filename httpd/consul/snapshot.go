@@ -1,0 +1,118 @@
+package consul
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/archive"
+)
+
+// serveSnapshot serves /v1/snapshot. A GET downloads the whole state as an archive, and a PUT restores one.
+func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	switch stale := ctx.QueryArgs().Has("stale"); {
+	case !httpd.Allows(ctx, "GET", "PUT"):
+	case ctx.IsPut() && stale:
+		httpd.Error(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
+	case ctx.IsGet() && !ctx.Request.Header.IsHTTP11(): // without chunks, a truncated archive looks complete
+		httpd.Error(ctx, fasthttp.StatusHTTPVersionNotSupported, "505 snapshot downloads require chunked encoding; use HTTP/1.1")
+	case stale && ctx.QueryArgs().Has("consistent"):
+		httpd.Error(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
+	case h.otherDatacenter(ctx):
+		httpd.Error(ctx, fasthttp.StatusInternalServerError, noDatacenter)
+	case ctx.IsPut():
+		restore(ctx, r)
+	default:
+		save(ctx, r, stale)
+	}
+}
+
+// isConsistentRead reports whether any member can serve a request for /v1/snapshot.
+func isConsistentRead(ctx *fasthttp.RequestCtx) bool {
+	return ctx.IsGet() && !ctx.QueryArgs().Has("stale")
+}
+
+func save(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
+	unavailable := func(err error, advice string) {
+		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; %s", cmp.Or(node.Temporary(err), err), advice))
+	}
+	var since kernel.LogIndex
+	if !stale { // before Snapshot, so that requests that wait for a leader do not occupy the slots that stale ones could use
+		view, err := r.Member.Linearizable(context.Background())
+		if err != nil {
+			unavailable(err, "try again, or add ?stale to download a snapshot that may be out of date")
+			return
+		}
+		since = view.AppliedIndex
+	}
+	s, err := r.Member.Snapshot(r.Caller(), since)
+	switch {
+	case httpd.IsDenial(err):
+		r.Deny(ctx, err)
+	case errors.Is(err, node.ErrTooManySnapshots):
+		unavailable(err, "try again later, or use another member")
+	case err != nil:
+		unavailable(err, "try again, or use another member")
+	default:
+		contents, h := s.Contents(), &ctx.Response.Header
+		h.SetContentType("application/x-gzip")
+		httpd.SetUint(h, []byte("X-Consul-Index"), uint64(s.AppliedIndex()))
+		h.Set("X-Consul-Knownleader", strconv.FormatBool(s.KnownLeader))
+		httpd.SetUint(h, []byte("X-Consul-Lastcontact"), uint64(s.LastContact.Milliseconds()))
+		// These extensions let a client describe the snapshot before it has received all of it.
+		httpd.SetUint(h, []byte("X-Holdfast-Nodes"), contents.Nodes)
+		httpd.SetUint(h, []byte("X-Holdfast-Secrets"), contents.Secrets)
+		httpd.SetUint(h, []byte("X-Holdfast-Access"), contents.Access)
+		ctx.Response.ImmediateHeaderFlush = true // computing the size of the state takes a while
+		r.Stream(ctx, httpd.Body{Write: s.WriteArchive, Closer: s})
+	}
+}
+
+func restore(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	upload, err := r.Member.BeginRestore(r.Caller())
+	if err != nil {
+		ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, "10")
+		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; try again later", err))
+		return
+	}
+	r.Receive(ctx, upload, func(body io.Reader) (int, string) { return restoreStatus(upload.Run(context.Background(), body)) })
+}
+
+// restoreStatus maps the result of a restore to a status and a body.
+func restoreStatus(err error) (status int, text string) {
+	const unchanged = "nothing was changed"
+	rejected, isRejected := errors.AsType[*kernel.Error](err)
+	switch outcome := node.OutcomeOf(err); {
+	case outcome == node.Applied:
+		return fasthttp.StatusOK, ""
+	case outcome == node.Unknown:
+		return fasthttp.StatusInternalServerError, fmt.Sprintf("%v; check the contents of the store before retrying", err)
+	case errors.Is(err, node.ErrForbidden):
+		return fasthttp.StatusForbidden, permissionDenied
+	case errors.Is(err, httpd.ErrSlowUpload):
+		return fasthttp.StatusRequestTimeout, fmt.Sprintf("%v; %s", err, unchanged)
+	case errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrTimeout):
+		return fasthttp.StatusServiceUnavailable, "the cluster has no leader or has lost quorum; " + unchanged + "; try again when 'holdfast status' shows a leader"
+	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):
+		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
+	case errors.Is(err, node.ErrTooLarge) || errors.Is(err, node.ErrNoSpace):
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
+	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE", rejected.Cause, unchanged)
+	case isRejected && rejected.Code == kernel.CodeInvalidField:
+		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)
+	case isRejected:
+		return fasthttp.StatusServiceUnavailable, fmt.Sprintf("%s; %s; try again later", rejected.Code.Message(), unchanged)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return fasthttp.StatusBadRequest, "the archive is truncated; " + unchanged
+	}
+	return fasthttp.StatusServiceUnavailable, fmt.Sprintf("%v; %s", err, unchanged)
+}

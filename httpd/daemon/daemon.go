@@ -1,0 +1,149 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"holdfast/httpd"
+	"holdfast/httpd/antfly"
+	"holdfast/httpd/consul"
+	"holdfast/httpd/etcdv2"
+	"holdfast/httpd/ops"
+	"holdfast/httpd/redis"
+	"holdfast/node"
+	"holdfast/node/logs"
+)
+
+// Mount adds all of Holdfast's APIs to a node's server.
+func Mount(s *httpd.Server, n *node.Node, cfg ops.Config) {
+	s.Mount(etcdv2.API(n), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg))
+}
+
+// Config configures Run. Node, Server and ClientPorts are required.
+type Config struct {
+	// Node has not been started, and Server is its server, without routes.
+	Node   *node.Node
+	Server *httpd.Server
+	Ops    ops.Config
+	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use, and
+	// again when the node can serve requests.
+	ClientPorts, OpsPorts func() ([]net.Listener, error)
+	// Leave is closed to make the node leave its cluster and stop. It has no effect once Run's context is done.
+	Leave <-chan struct{}
+	// Waiting is called when an idle server or a client agent serves all its ports, and Started when a member does.
+	Waiting func()
+	Started func(*node.Member)
+	Log     *logs.Logger
+}
+
+// Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then lets
+// running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays in its cluster.
+//
+// The operations ports open immediately. The client ports open only after the node has read its disk, which may take seconds.
+// Until then connections are refused, so that clients and load balancers try another member without delay.
+func Run(ctx context.Context, cfg Config) error {
+	Mount(cfg.Server, cfg.Node, cfg.Ops)
+	p := &ports{failed: make(chan error, 1)}
+	err := start(ctx, &cfg, p)
+	switch {
+	case err == nil:
+		err = run(ctx, &cfg, p)
+	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+		err = nil // it was stopped while it was starting
+	}
+	if aborted := cfg.Server.Shutdown(context.Background()); aborted != nil { // not a failure of the node
+		cfg.Log.Warnf("%v", aborted)
+	}
+	err = errors.Join(err, cfg.Node.Close())
+	p.serving.Wait()
+	return err
+}
+
+// start starts the node and opens its ports.
+func start(ctx context.Context, cfg *Config, p *ports) error {
+	probes, err := cfg.ClientPorts()
+	if err == nil {
+		err = closeAll(probes)
+	}
+	if err == nil && cfg.OpsPorts != nil {
+		err = p.open(cfg.OpsPorts, cfg.Server.ServeOps)
+	}
+	if err == nil {
+		err = cfg.Node.Start(ctx)
+	}
+	if err == nil {
+		err = p.open(cfg.ClientPorts, cfg.Server.Serve)
+	}
+	return err
+}
+
+// run returns when the node should stop.
+func run(ctx context.Context, cfg *Config, p *ports) error {
+	var leaving sync.WaitGroup
+	defer leaving.Wait()
+	background, cancel := context.WithCancel(ctx)
+	defer cancel()
+	n := cfg.Node
+	if n.Member() == nil && cfg.Waiting != nil {
+		cfg.Waiting()
+	}
+	for leave, joined := cfg.Leave, n.Joined(); ; {
+		var err error
+		select {
+		case <-ctx.Done():
+		case <-n.Done():
+			err = n.Err()
+		case err = <-p.failed:
+		case <-joined:
+			if joined = nil; cfg.Started != nil {
+				cfg.Started(n.Member())
+			}
+			continue
+		case <-leave:
+			if ctx.Err() == nil { // the signal that stops a node also ends the wait for the one that makes it leave
+				leave = nil
+				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) }) // it logs its error, and always closes Done
+				continue
+			}
+		}
+		if err != nil {
+			cfg.Log.Warnf("stopping: %v", err)
+		}
+		return err
+	}
+}
+
+// ports are the listeners that are served.
+type ports struct {
+	failed  chan error // the first failure
+	serving sync.WaitGroup
+}
+
+func (p *ports) open(listen func() ([]net.Listener, error), serve func(net.Listener) error) error {
+	listeners, err := listen()
+	if err != nil {
+		return err
+	}
+	for _, l := range listeners {
+		p.serving.Go(func() {
+			if err := serve(l); err != nil {
+				select {
+				case p.failed <- fmt.Errorf("serve %s: %w", l.Addr(), err):
+				default:
+				}
+			}
+		})
+	}
+	return nil
+}
+
+func closeAll(list []net.Listener) error {
+	var err error
+	for _, l := range list {
+		err = errors.Join(err, l.Close())
+	}
+	return err
+}

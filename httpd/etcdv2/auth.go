@@ -1,0 +1,75 @@
+package etcdv2
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node/auth"
+)
+
+// beginAuth is begin for the auth API, whose responses are JSON even without a body.
+func (h *handler) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) bool {
+	ok := h.begin(ctx, methods...)
+	if ok {
+		ctx.Response.Header.SetContentType(httpd.TypeJSON)
+	}
+	return ok
+}
+
+// serveCollection serves a list of users, roles or tokens with list, and one of its elements with element.
+func serveCollection(ctx *fasthttp.RequestCtx, r *httpd.Request, list func(), element func(name string)) {
+	switch _, name, _ := strings.Cut(strings.Trim(string(r.Path[len(authPrefix):]), "/"), "/"); {
+	case name == "":
+		list()
+	case auth.IsName(name):
+		element(name)
+	default:
+		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
+	}
+}
+
+// changeAccess applies a change of users or roles. If it fails, changeAccess responds and returns nil.
+func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change) (before, after *kernel.Access) {
+	before, after, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change)
+	succeeded(ctx, r, err)
+	return before, after
+}
+
+// serveAuthSwitch serves /v2/auth/enable.
+func (h *handler) serveAuthSwitch(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	switch {
+	case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
+	case !ctx.IsGet():
+		changeAccess(ctx, r, auth.SetEnabled(ctx.IsPut()))
+	case r.MustProxy() && r.Proxy(ctx, ctx.RequestURI()):
+	default:
+		if a, err := r.Member.CurrentAccess(); succeeded(ctx, r, err) {
+			status := map[string]any{"enabled": a.Enabled}
+			if a.Enabled && ctx.QueryArgs().Has("guest") { // without it, the response is exactly etcd's
+				status["guest_access"] = auth.GuestAccessOf(a)
+			}
+			sendJSON(ctx, status)
+		}
+	}
+}
+
+// decodeBody reads the first JSON value of the body, as etcd does. The decoder would change what is not UTF-8, such as a
+// part of a password.
+func decodeBody(ctx *fasthttp.RequestCtx, into any) (ok bool) {
+	if !utf8.Valid(ctx.PostBody()) {
+		sendMessage(ctx, fasthttp.StatusBadRequest, "The request body is not valid UTF-8.")
+		return false
+	}
+	if json.NewDecoder(bytes.NewReader(ctx.PostBody())).Decode(into) != nil {
+		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid JSON in request body.") // the cause could show a password
+		return false
+	}
+	return true
+}

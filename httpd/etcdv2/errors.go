@@ -1,0 +1,181 @@
+package etcdv2
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
+)
+
+// Error codes that do not come from the state machine, with etcd's numbers and messages.
+const (
+	codePrevValueRequired kernel.Code = 201
+	codeTTLNotNumber      kernel.Code = 202
+	codeIndexNotNumber    kernel.Code = 203
+	codeInvalidForm       kernel.Code = 210
+	codeRefreshValue      kernel.Code = 211
+	codeRefreshTTL        kernel.Code = 212
+	codeRaftInternal      kernel.Code = 300
+)
+
+func message(c kernel.Code) string {
+	switch c {
+	case codePrevValueRequired:
+		return "PrevValue is Required in POST form"
+	case codeTTLNotNumber:
+		return "The given TTL in POST form is not a number"
+	case codeIndexNotNumber:
+		return "The given index in POST form is not a number"
+	case codeInvalidForm:
+		return "Invalid POST form"
+	case codeRefreshValue:
+		return "Value provided on refresh"
+	case codeRefreshTTL:
+		return "A TTL must be provided on refresh"
+	case codeRaftInternal:
+		return "Raft Internal Error"
+	}
+	return c.Message()
+}
+
+// statusOf returns the HTTP status of an error code.
+func statusOf(c kernel.Code) int {
+	switch c {
+	case kernel.CodeUnauthorized:
+		return fasthttp.StatusUnauthorized
+	case kernel.CodeKeyNotFound:
+		return fasthttp.StatusNotFound
+	case kernel.CodeNotFile, kernel.CodeDirNotEmpty, kernel.CodeQuotaExceeded: // etcd's clients would hide the message of a 507, and retry
+		return fasthttp.StatusForbidden
+	case kernel.CodeTestFailed, kernel.CodeNodeExist:
+		return fasthttp.StatusPreconditionFailed
+	case codeRaftInternal:
+		return fasthttp.StatusInternalServerError
+	}
+	return fasthttp.StatusBadRequest
+}
+
+// newError returns an error whose index is 0, for a request that was not executed.
+func newError(c kernel.Code, cause string) *kernel.Error {
+	return &kernel.Error{Code: c, Cause: cause}
+}
+
+// errDenied is etcd's error for any lack of permission.
+var errDenied = newError(kernel.CodeUnauthorized, "Insufficient credentials")
+
+// errorOf maps the error of an operation to an error of the keys API.
+func errorOf(err error) *kernel.Error {
+	if rejected, ok := errors.AsType[*kernel.Error](err); ok {
+		return rejected
+	}
+	switch {
+	case errors.Is(err, node.ErrForbidden):
+		return errDenied
+	case node.OutcomeOf(err) == node.Unknown:
+		err = node.ErrUnknown
+	}
+	return newError(codeRaftInternal, cmp.Or(node.Temporary(err), err).Error())
+}
+
+// authStatus is the HTTP status of each reason for which a change of users or roles is rejected.
+var authStatus = map[auth.Reason]int{
+	auth.Invalid: fasthttp.StatusBadRequest, auth.NotFound: fasthttp.StatusNotFound, auth.Conflict: fasthttp.StatusConflict, auth.Protected: fasthttp.StatusForbidden,
+}
+
+// succeeded reports whether a management operation has succeeded. Otherwise it maps the error to a response. Status 500
+// means that the outcome is unknown, and any other status that nothing was done.
+func succeeded(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) bool {
+	rejected, isRejected := errors.AsType[*kernel.Error](err)
+	invalid, isInvalid := errors.AsType[*auth.Error](err)
+	switch outcome := node.OutcomeOf(err); {
+	case outcome == node.Applied:
+		return true
+	case outcome == node.Unknown:
+		sendMessage(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
+	case httpd.IsDenial(err):
+		r.Deny(ctx, err)
+	case isInvalid:
+		sendMessage(ctx, authStatus[invalid.Reason], invalid.Error())
+	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
+		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+	case !isRejected:
+		sendMessage(ctx, fasthttp.StatusServiceUnavailable, errorOf(err).Cause)
+	case rejected.Code == kernel.CodeMemberExists:
+		sendMessage(ctx, fasthttp.StatusConflict, "membership: peerURL exists")
+	case rejected.Code == kernel.CodeUnsafeChange: // etcd responds with 500, but its clients show the reason only for a 409
+		sendMessage(ctx, fasthttp.StatusConflict, "unsafe membership change: "+rejected.Cause)
+	case r.Route.Path == membersPrefix:
+		sendMessage(ctx, fasthttp.StatusConflict, rejected.Code.Message()+": "+rejected.Cause)
+	case rejected.Code == kernel.CodeQuotaExceeded || !strings.HasPrefix(r.Route.Path, authPrefix):
+		sendError(ctx, rejected)
+	default:
+		sendMessage(ctx, fasthttp.StatusBadRequest, rejected.Error())
+	}
+	return false
+}
+
+// sendError responds with an error of the keys API.
+func sendError(ctx *fasthttp.RequestCtx, e *kernel.Error) {
+	ctx.SetStatusCode(statusOf(e.Code))
+	ctx.Response.Header.SetContentType(httpd.TypeJSON)
+	httpd.SetUint(&ctx.Response.Header, headerEtcdIndex, uint64(e.Index))
+	var buffer [256]byte
+	send(ctx, appendError(buffer[:0], e))
+}
+
+// sendKeysFailure responds to a key request that this node could neither serve nor forward.
+func sendKeysFailure(ctx *fasthttp.RequestCtx, status int, cause string) {
+	sendError(ctx, newError(codeRaftInternal, cause))
+	ctx.SetStatusCode(status)
+}
+
+// sendMessage responds with an error of the members and auth APIs.
+func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {
+	ctx.Response.Header.SetContentType(httpd.TypeJSON)
+	ctx.SetStatusCode(status)
+	ctx.Response.SetBody(append(appendString([]byte(`{"message":`), text), '}'))
+}
+
+// tooLarge returns the error for a command that exceeds one of the kernel's limits.
+func tooLarge(c *kernel.KeyCommand) *kernel.Error {
+	switch {
+	case len(c.Value) > kernel.MaxValueBytes:
+		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"value" is longer than %d bytes`, kernel.MaxValueBytes))
+	case len(c.PrevValue) > kernel.MaxValueBytes:
+		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, kernel.MaxValueBytes))
+	case c.HasTTL && c.TTLSeconds > kernel.MaxTTLSeconds:
+		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(kernel.MaxTTLSeconds)))
+	}
+	return newError(kernel.CodeInvalidField, fmt.Sprintf(
+		"the key is longer than %d bytes or more than %d levels deep", kernel.MaxPathBytes, kernel.MaxDepth))
+}
+
+func appendError(dst []byte, e *kernel.Error) []byte {
+	dst = append(dst, `{"errorCode":`...)
+	dst = strconv.AppendInt(dst, int64(e.Code), 10)
+	dst = append(dst, `,"message":`...)
+	dst = appendString(dst, message(e.Code))
+	// etcd omits the cause for an operation on the root.
+	if e.Cause != "" && (e.Code != kernel.CodeNotFile || e.Cause != "/") {
+		dst = append(dst, `,"cause":`...)
+		dst = appendString(dst, e.Cause)
+	}
+	dst = append(dst, `,"index":`...)
+	dst = strconv.AppendUint(dst, uint64(e.Index), 10)
+	return append(dst, '}', '\n')
+}
+
+var (
+	headerClusterID = []byte("X-Etcd-Cluster-Id")
+	headerEtcdIndex = []byte("X-Etcd-Index")
+	headerRaftIndex = []byte("X-Raft-Index")
+	headerRaftTerm  = []byte("X-Raft-Term")
+)

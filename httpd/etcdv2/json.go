@@ -1,0 +1,180 @@
+package etcdv2
+
+import (
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"holdfast/kernel"
+)
+
+const hexDigits = "0123456789abcdef"
+
+// escapedJSON is 0 for the bytes that need no escape in a JSON string, as encoding/json writes it
+// with HTML escaping, and 1 for all others.
+var escapedJSON = func() (other [256]byte) {
+	for c := range other {
+		switch {
+		case c < ' ', c >= utf8.RuneSelf, c == '"', c == '\\', c == '<', c == '>', c == '&':
+			other[c] = 1
+		}
+	}
+	return other
+}()
+
+// plainEnd returns the end of the bytes from i on that need no escape. Checking eight at a time
+// takes half as long as checking each.
+func plainEnd(s string, i int) int {
+	for ; i+8 <= len(s); i += 8 {
+		b := s[i : i+8]
+		if escapedJSON[b[0]]|escapedJSON[b[1]]|escapedJSON[b[2]]|escapedJSON[b[3]]|
+			escapedJSON[b[4]]|escapedJSON[b[5]]|escapedJSON[b[6]]|escapedJSON[b[7]] != 0 {
+			break
+		}
+	}
+	for i < len(s) && escapedJSON[s[i]] == 0 {
+		i++
+	}
+	return i
+}
+
+// appendString appends s as a JSON string, with exactly the bytes that etcd 3.4 writes. These are
+// the ones of encoding/json in Go 1.19, which writes \b and \f as \u0008 and \u000c.
+func appendString(dst []byte, s string) []byte {
+	dst = append(dst, '"')
+	from := 0
+	for i := 0; ; {
+		if i = plainEnd(s, i); i == len(s) {
+			return append(append(dst, s[from:]...), '"')
+		}
+		size, escape := 1, ""
+		if s[i] >= utf8.RuneSelf {
+			size, escape = nonASCII(s[i:])
+			if escape == "" {
+				i += size
+				continue
+			}
+		}
+		dst = append(dst, s[from:i]...)
+		if escape == "" {
+			dst = appendEscape(dst, s[i])
+		}
+		dst = append(dst, escape...)
+		i += size
+		from = i
+	}
+}
+
+// nonASCII returns the size of the first character of s, which is not ASCII, and its escape if it
+// needs one. JavaScript treats U+2028 and U+2029 as line ends.
+func nonASCII(s string) (size int, escape string) {
+	r, size := utf8.DecodeRuneInString(s)
+	switch {
+	case r == utf8.RuneError && size == 1:
+		return 1, `\ufffd`
+	case r == '\u2028':
+		return size, `\u2028`
+	case r == '\u2029':
+		return size, `\u2029`
+	}
+	return size, ""
+}
+
+func appendEscape(dst []byte, c byte) []byte {
+	switch c {
+	case '"', '\\':
+		return append(dst, '\\', c)
+	case '\n':
+		return append(dst, '\\', 'n')
+	case '\r':
+		return append(dst, '\\', 'r')
+	case '\t':
+		return append(dst, '\\', 't')
+	}
+	return append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&0xf])
+}
+
+// appendNodeOpen appends a node up to the place of its "nodes", with the fields in etcd's order.
+// appendNodeClose appends the rest. The root has neither a key nor indices.
+func appendNodeOpen(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []byte {
+	dst = append(dst, '{')
+	from := len(dst)
+	if n.Path != "/" {
+		dst = append(dst, `"key":`...)
+		dst = appendString(dst, n.Path)
+	}
+	switch {
+	case n.Dir:
+		dst = append(appendComma(dst, from), `"dir":true`...)
+	case !removed:
+		dst = append(appendComma(dst, from), `"value":`...)
+		dst = appendString(dst, n.Value)
+	}
+	if n.Deadline == 0 {
+		return dst
+	}
+	dst = append(appendComma(dst, from), `"expiration":"`...)
+	dst = time.Unix(0, clock.UnixNano(n.Deadline)).UTC().AppendFormat(dst, time.RFC3339Nano)
+	dst = append(dst, '"')
+	if ttl := clock.TTLSeconds(n.Deadline); ttl > 0 {
+		dst = append(dst, `,"ttl":`...)
+		dst = strconv.AppendInt(dst, ttl, 10)
+	}
+	return dst
+}
+
+// appendComma separates a field from those that began at from, if any.
+func appendComma(dst []byte, from int) []byte {
+	if len(dst) == from {
+		return dst
+	}
+	return append(dst, ',')
+}
+
+func appendNodeClose(dst []byte, n *kernel.Node) []byte {
+	if n.Modified != 0 {
+		dst = append(dst, `,"modifiedIndex":`...)
+		dst = strconv.AppendUint(dst, uint64(n.Modified), 10)
+	}
+	if n.Created != 0 {
+		dst = append(dst, `,"createdIndex":`...)
+		dst = strconv.AppendUint(dst, uint64(n.Created), 10)
+	}
+	return append(dst, '}')
+}
+
+func appendNode(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []byte {
+	return appendNodeClose(appendNodeOpen(dst, n, clock, removed), n)
+}
+
+// appendEvent appends an event as responses and watches show it, with the newline that json.Encoder
+// adds. With actionOnly it omits the nodes.
+func appendEvent(dst []byte, e *kernel.Event, actionOnly bool) []byte {
+	dst = append(dst, `{"action":"`...)
+	dst = append(dst, e.Action.String()...)
+	dst = append(dst, '"')
+	if !actionOnly && e.Node != nil {
+		dst = append(dst, `,"node":`...)
+		dst = appendNode(dst, e.Node, e.Clock, e.Action.Removes())
+	}
+	if !actionOnly && e.Prev != nil {
+		dst = append(dst, `,"prevNode":`...)
+		dst = appendNode(dst, e.Prev, e.Clock, false)
+	}
+	return append(dst, '}', '\n')
+}
+
+// nodeBytes is the space that a node needs in a response besides its path and value.
+const nodeBytes = 160
+
+// eventBytes returns the length of an event in JSON if nothing in it needs an escape. A buffer that
+// grows to the size of a large value by itself is copied, and cleared by the system, several times.
+func eventBytes(e *kernel.Event) int {
+	size := 0
+	for _, n := range []*kernel.Node{e.Node, e.Prev} {
+		if n != nil {
+			size += nodeBytes + len(n.Path) + len(n.Value)
+		}
+	}
+	return size
+}

@@ -1,0 +1,191 @@
+package etcdv2
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
+)
+
+const (
+	// maxBuffered is the longest listing that is sent in one piece. A longer one is streamed, so that listing the whole store
+	// needs no more memory than listing a small directory.
+	maxBuffered = 256 << 10
+	// lengthBytes is the longest body that is sent with a Content-Length. net/http, and so etcd, sends longer ones chunked.
+	lengthBytes = 2048
+)
+
+// exchange is the reusable memory for one key request and its response.
+type exchange struct {
+	params  params
+	request keysRequest
+	out     []byte
+}
+
+var exchanges = sync.Pool{New: func() any { return new(exchange) }}
+
+// parseKeys parses a key request. The caller must release the result, even after an error.
+func parseKeys(r *httpd.Request, body []byte) (*exchange, *kernel.Error) {
+	x := exchanges.Get().(*exchange)
+	if invalid := readParams(&x.params, r.Header, body, r.Query); invalid != nil {
+		return x, invalid
+	}
+	invalid := x.request.parse(&x.params, keyOf(r.Path), r.Header.IsGet())
+	x.request.trailingSlash = r.Path[len(r.Path)-1] == '/'
+	return x, invalid
+}
+
+func (x *exchange) release() {
+	x.request = keysRequest{}
+	x.params.reset(0)
+	if cap(x.out) > httpd.MaxPooled {
+		x.out = nil
+	}
+	if cap(x.params.decoded) > httpd.MaxPooled {
+		x.params.decoded = nil
+	}
+	exchanges.Put(x)
+}
+
+// serveKeys serves /v2/keys.
+func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	isGet := ctx.IsGet()
+	reads := isGet || ctx.IsHead()
+	if !reads && !ctx.IsPut() && !ctx.IsPost() && !ctx.IsDelete() {
+		httpd.MethodNotAllowed(ctx, "HEAD,GET,PUT,POST,DELETE")
+		return
+	}
+	ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
+	x, invalid := parseKeys(r, ctx.Request.Body())
+	defer x.release()
+	switch {
+	case invalid != nil:
+		sendError(ctx, invalid)
+	case isGet && x.request.watches():
+		h.serveWatch(ctx, r, x.request.watchQuery())
+	case !reads:
+		if !r.MustProxy() || !r.Proxy(ctx, ctx.RequestURI()) {
+			x.write(ctx, r)
+		}
+	case !r.MustProxy() || !r.Proxy(ctx, withQuorum(ctx.RequestURI())):
+		x.read(ctx, r)
+	}
+}
+
+// withQuorum returns the URI of a read with quorum=true, so that the leader confirms the result.
+func withQuorum(uri []byte) []byte {
+	path, query, _ := bytes.Cut(uri, []byte("?"))
+	out := append(bytes.Clone(path), "?quorum=true"...)
+	if len(query) > 0 {
+		out = append(append(out, '&'), query...)
+	}
+	return out
+}
+
+// sendKeysError responds with the error of a key operation.
+func sendKeysError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
+	if errors.Is(err, auth.ErrBusy) {
+		r.MarkDenied()
+	}
+	sendError(ctx, errorOf(err))
+}
+
+func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	q := &x.request
+	switch {
+	case ctx.IsPut():
+		q.choosePut()
+	case ctx.IsPost():
+		q.choosePost()
+	default:
+		q.chooseDelete()
+	}
+	result, err := r.Member.Write(context.Background(), r.KeyCaller(), &q.command, q.trailingSlash)
+	switch {
+	case err == nil:
+		x.sendEvent(ctx, &result)
+	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
+		e := tooLarge(&q.command)
+		if sendError(ctx, e); e.Code == kernel.CodeInvalidField {
+			ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
+		}
+	default:
+		sendKeysError(ctx, r, err)
+	}
+}
+
+func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
+	e := result.Event
+	if e.Action == kernel.ActionCreate || e.Action == kernel.ActionSet && !result.Replaced {
+		ctx.SetStatusCode(fasthttp.StatusCreated)
+	}
+	actionOnly := x.request.noValueOnSuccess && !e.Action.Removes()
+	setIndices(&ctx.Response.Header, e.Index, result.LogIndex, result.Term)
+	if x.out = x.out[:0]; !actionOnly {
+		x.out = slices.Grow(x.out, eventBytes(e))
+	}
+	x.out = appendEvent(x.out, e, actionOnly)
+	x.send(ctx)
+}
+
+func setIndices(h *fasthttp.ResponseHeader, index kernel.StoreIndex, log kernel.LogIndex, term uint64) {
+	h.SetContentType(httpd.TypeJSON)
+	httpd.SetUint(h, headerEtcdIndex, uint64(index))
+	httpd.SetUint(h, headerRaftIndex, uint64(log))
+	httpd.SetUint(h, headerRaftTerm, term)
+}
+
+// read serves GET and HEAD.
+func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	found, err := r.Member.Get(context.Background(), r.KeyCaller(), x.request.query(), x.request.quorum)
+	if err != nil {
+		sendKeysError(ctx, r, err)
+		return
+	}
+	n, view := found.Node, &found.View
+	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)
+	w := lister{view: view.View, recursive: x.request.recursive, visible: found.Visible, out: x.out[:0]}
+	limit := maxBuffered
+	if !n.Dir { // a key is always sent in one piece, so a limit would only encode a large value twice
+		limit = math.MaxInt
+		w.out = slices.Grow(w.out, nodeBytes+len(n.Path)+len(n.Value))
+	}
+	w.list(n, limit)
+	if x.out = w.out; w.tooLong {
+		streamListing(ctx, r, n, lister{view: w.view, recursive: w.recursive, visible: w.visible})
+		return
+	}
+	x.send(ctx)
+}
+
+// send responds with x.out. It avoids a copy of a long body, which is written after the handler has returned.
+func (x *exchange) send(ctx *fasthttp.RequestCtx) {
+	if !isChunked(ctx, x.out) {
+		ctx.Response.SetBody(x.out)
+		return
+	}
+	ctx.Response.SetBodyStream(&chunkedBody{x.out}, -1)
+	x.out = nil
+}
+
+// send responds with a copy of body.
+func send(ctx *fasthttp.RequestCtx, body []byte) {
+	if isChunked(ctx, body) {
+		ctx.Response.SetBodyStream(&chunkedBody{bytes.Clone(body)}, -1)
+	} else {
+		ctx.Response.SetBody(body)
+	}
+}
+
+func isChunked(ctx *fasthttp.RequestCtx, body []byte) bool {
+	return len(body) > lengthBytes && ctx.Request.Header.IsHTTP11()
+}

@@ -1,0 +1,199 @@
+package etcdv2
+
+import (
+	"mime"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+)
+
+// keysRequest is a parsed request of the keys API. Its strings point into the memory of the
+// connection and of params, so it must not be used after the handler has returned.
+type keysRequest struct {
+	command          kernel.KeyCommand
+	wait, stream     bool
+	quorum           bool
+	recursive        bool
+	sorted           bool // only validated: listings are always sorted
+	noValueOnSuccess bool
+	waitIndex        uint64
+	prevExist        bool
+	hasPrevExist     bool
+	trailingSlash    bool
+}
+
+func (q *keysRequest) query() node.Query {
+	return node.Query{Path: q.command.Path, AsDir: q.trailingSlash, Recursive: q.recursive}
+}
+
+func (q *keysRequest) watchQuery() node.WatchQuery {
+	return node.WatchQuery{Query: q.query(), Since: kernel.StoreIndex(q.waitIndex), Stream: q.stream}
+}
+
+// watches reports whether a GET is a watch. As in etcd, a GET with wait and quorum is a read.
+func (q *keysRequest) watches() bool { return q.wait && !q.quorum }
+
+// keyOf returns the key in a clean path of the keys API.
+func keyOf(path []byte) []byte {
+	key := path[len(keysPrefix):]
+	if n := len(key); n > 1 && key[n-1] == '/' {
+		key = key[:n-1]
+	}
+	if len(key) == 0 {
+		return []byte("/")
+	}
+	return key
+}
+
+// readParams parses the body and the query into p by the rules of http.Request.ParseForm: only PUT
+// and POST have a form in their body, only one content type is parsed, and the body comes before
+// the query.
+func readParams(p *params, h *fasthttp.RequestHeader, body, query []byte) *kernel.Error {
+	fault := ""
+	p.reset(len(query) + len(body))
+	if h.IsPut() || h.IsPost() {
+		fault = readBody(p, h.ContentType(), body)
+	}
+	if len(query) > 0 {
+		if bad := p.scan(query); fault == "" {
+			fault = bad
+		}
+	}
+	if fault != "" {
+		return newError(codeInvalidForm, fault)
+	}
+	return nil
+}
+
+func readBody(p *params, contentType, body []byte) (fault string) {
+	if isForm(contentType) {
+		return p.scan(body)
+	}
+	if len(contentType) == 0 {
+		return ""
+	}
+	media, _, err := mime.ParseMediaType(string(contentType))
+	if media == formType {
+		fault = p.scan(body)
+	}
+	if err != nil {
+		fault = err.Error()
+	}
+	return fault
+}
+
+// parse validates the parameters in etcd's order. The order decides which error is returned for a
+// request with several faults.
+func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
+	*q = keysRequest{}
+	c := &q.command
+	c.Path = httpd.UnsafeString(key)
+	prevIndex, ok := p.uint(paramPrevIndex)
+	if !ok {
+		return newError(codeIndexNotNumber, `invalid value for "prevIndex"`)
+	}
+	if q.waitIndex, ok = p.uint(paramWaitIndex); !ok {
+		return newError(codeIndexNotNumber, `invalid value for "waitIndex"`)
+	}
+	c.PrevIndex = kernel.StoreIndex(prevIndex)
+	if refused := q.parseSwitches(p); refused != nil {
+		return refused
+	}
+	if q.wait && !isGet {
+		return newError(kernel.CodeInvalidField, `"wait" can only be used with GET requests`)
+	}
+	c.PrevValue = httpd.UnsafeString(p.text(paramPrevValue))
+	if p.given[paramPrevValue] && c.PrevValue == "" {
+		return newError(codePrevValueRequired, `"prevValue" cannot be empty`)
+	}
+	if q.noValueOnSuccess, ok = p.bool(paramNoValueOnSuccess); !ok {
+		return newError(kernel.CodeInvalidField, `invalid value for "noValueOnSuccess"`)
+	}
+	if len(p.text(paramTTL)) > 0 {
+		if c.TTLSeconds, c.HasTTL = p.uint(paramTTL); !c.HasTTL {
+			return newError(codeTTLNotNumber, `invalid value for "ttl"`)
+		}
+	}
+	q.hasPrevExist = p.given[paramPrevExist]
+	if q.prevExist, ok = p.bool(paramPrevExist); !ok {
+		return newError(kernel.CodeInvalidField, "invalid value for prevExist")
+	}
+	if refused := q.parseRefresh(p); refused != nil {
+		return refused
+	}
+	c.Value = httpd.UnsafeString(p.text(paramValue))
+	return nil
+}
+
+func (q *keysRequest) parseSwitches(p *params) *kernel.Error {
+	for _, s := range [...]struct {
+		which param
+		into  *bool
+		cause string
+	}{
+		{paramRecursive, &q.recursive, `invalid value for "recursive"`},
+		{paramSorted, &q.sorted, `invalid value for "sorted"`},
+		{paramWait, &q.wait, `invalid value for "wait"`},
+		{paramDir, &q.command.Dir, `invalid value for "dir"`},
+		{paramQuorum, &q.quorum, `invalid value for "quorum"`},
+		{paramStream, &q.stream, `invalid value for "stream"`},
+	} {
+		var ok bool
+		if *s.into, ok = p.bool(s.which); !ok {
+			return newError(kernel.CodeInvalidField, s.cause)
+		}
+	}
+	q.command.Recursive = q.recursive
+	return nil
+}
+
+func (q *keysRequest) parseRefresh(p *params) (refused *kernel.Error) {
+	var ok bool
+	c := &q.command
+	if c.Refresh, ok = p.bool(paramRefresh); !ok {
+		return newError(kernel.CodeInvalidField, "invalid value for refresh")
+	}
+	switch {
+	case !c.Refresh:
+	case len(p.text(paramValue)) > 0:
+		return newError(codeRefreshValue, "A value was provided on a refresh")
+	case !c.HasTTL:
+		return newError(codeRefreshTTL, "No TTL value set")
+	}
+	return nil
+}
+
+// choosePut sets the operation of a PUT. As in etcd, prevExist=false takes precedence, and only a
+// request with something to compare is a compare-and-swap.
+func (q *keysRequest) choosePut() {
+	c := &q.command
+	compares := c.PrevIndex > 0 || c.PrevValue != ""
+	switch {
+	case q.hasPrevExist && !q.prevExist:
+		c.Op, c.PrevIndex, c.PrevValue, c.Refresh = kernel.OpCreate, 0, "", false
+	case compares:
+		c.Op = kernel.OpCompareAndSwap
+	case q.hasPrevExist:
+		c.Op = kernel.OpUpdate
+	default:
+		c.Op = kernel.OpSet
+	}
+}
+
+func (q *keysRequest) choosePost() {
+	c := &q.command
+	c.Op, c.PrevIndex, c.PrevValue, c.Refresh = kernel.OpCreateInOrder, 0, "", false
+}
+
+func (q *keysRequest) chooseDelete() {
+	c := &q.command
+	c.Op = kernel.OpDelete
+	if c.PrevIndex > 0 || c.PrevValue != "" {
+		c.Op = kernel.OpCompareAndDelete
+	}
+	// A delete stores nothing, even if the request has a value or a time to live.
+	c.Value, c.TTLSeconds, c.HasTTL, c.Refresh = "", 0, false, false
+}

@@ -1,0 +1,102 @@
+package etcdv2
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+// The operation of each write is the one that etcd's apply chooses.
+func TestOperations(t *testing.T) {
+	for _, c := range []struct {
+		method, query string
+		want          *kernel.KeyCommand
+	}{
+		{"PUT", "value=v", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v"}},
+		{"PUT", "dir=true&ttl=", &kernel.KeyCommand{Op: kernel.OpSet, Dir: true}},
+		{"PUT", "value=v&prevIndex=0", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v"}},
+		{"PUT", "value=v&ttl=0", &kernel.KeyCommand{Op: kernel.OpSet, Value: "v", HasTTL: true}},
+		{"PUT", "prevExist=true&value=v&ttl=5", &kernel.KeyCommand{Op: kernel.OpUpdate, Value: "v", HasTTL: true, TTLSeconds: 5}},
+		{"PUT", "prevExist=true&refresh=true&ttl=5", &kernel.KeyCommand{Op: kernel.OpUpdate, Refresh: true, HasTTL: true, TTLSeconds: 5}},
+		{"PUT", "prevExist=false&value=v&prevIndex=3&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCreate, Value: "v"}},
+		{"PUT", "prevExist=true&prevIndex=3", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevIndex: 3}},
+		{"PUT", "prevValue=x&value=y", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevValue: "x", Value: "y"}},
+		{"POST", "value=v&prevExist=true&prevIndex=3&ttl=5", &kernel.KeyCommand{Op: kernel.OpCreateInOrder, Value: "v", HasTTL: true, TTLSeconds: 5}},
+		{"DELETE", "value=v&ttl=5", &kernel.KeyCommand{Op: kernel.OpDelete}},
+		{"DELETE", "recursive=true&prevIndex=0", &kernel.KeyCommand{Op: kernel.OpDelete, Recursive: true}},
+		{"DELETE", "dir=true&prevIndex=9&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCompareAndDelete, Dir: true, PrevIndex: 9, PrevValue: "x"}},
+	} {
+		var p params
+		p.reset(len(c.query))
+		require.Empty(t, p.scan([]byte(c.query)))
+		var q keysRequest
+		require.Nil(t, q.parse(&p, []byte("/k"), false))
+		switch c.method {
+		case "PUT":
+			q.choosePut()
+		case "POST":
+			q.choosePost()
+		default:
+			q.chooseDelete()
+		}
+		c.want.Path = "/k"
+		require.Equal(t, c.want, &q.command, "%s %s", c.method, c.query)
+		wire, err := kernel.AppendCommand(nil, &q.command)
+		require.NoError(t, err)
+		back, err := kernel.DecodeCommand(wire)
+		require.NoError(t, err)
+		require.Equal(t, c.want, back)
+	}
+}
+
+// An event without escapes fits into the space that eventBytes returns.
+func TestEventBytes(t *testing.T) {
+	node := &kernel.Node{Path: "/some/key", Value: strings.Repeat("v", 5000), Created: math.MaxUint64, Modified: math.MaxUint64}
+	for _, e := range []*kernel.Event{
+		{Action: kernel.ActionCompareAndSwap, Node: node, Prev: node},
+		{Action: kernel.ActionSet, Node: node},
+		{Action: kernel.ActionDelete, Node: &kernel.Node{Path: "/some/key"}, Prev: node},
+	} {
+		require.LessOrEqual(t, len(appendEvent(nil, e, false)), eventBytes(e))
+	}
+	require.Zero(t, eventBytes(&kernel.Event{}))
+}
+
+// Encoding the response to a PUT that replaced a key.
+func BenchmarkEventEncode(b *testing.B) {
+	node := &kernel.Node{Path: "/some/key", Value: strings.Repeat("v", 256), Created: 1 << 20, Modified: 1 << 20}
+	event := &kernel.Event{Action: kernel.ActionSet, Index: 1 << 20, Node: node, Prev: node}
+	var out []byte
+	b.ReportAllocs()
+	for b.Loop() {
+		out = appendEvent(out[:0], event, false)
+	}
+	b.SetBytes(int64(len(out)))
+}
+
+// viewOf returns a store with some keys, whose values value computes.
+func viewOf(t *testing.T, keys []string, value func(key string) string) node.View {
+	n := node.New(node.Config{Config: cluster.Config{
+		Name: "m", DataDir: t.TempDir(), Network: transport.NewMemory().Host("m"), ListenPeer: []string{"m:2380"}, PeerURL: "http://m:2380", ClientURLs: []string{"http://m:2379"},
+		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
+	}})
+	require.NoError(t, n.Start(t.Context()))
+	defer func() { require.NoError(t, n.Close()) }()
+	require.True(t, n.Member().WaitReady(time.Minute))
+	for _, key := range keys {
+		_, err := n.Member().Write(t.Context(), node.Caller{}, &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value(key)}, false)
+		require.NoError(t, err)
+	}
+	view, err := n.Member().Linearizable(t.Context())
+	require.NoError(t, err)
+	return view
+}

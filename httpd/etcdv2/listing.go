@@ -1,0 +1,108 @@
+package etcdv2
+
+import (
+	"io"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+)
+
+// lister encodes a node and, for a directory, its children. It either collects the whole listing in
+// out, up to a limit, or passes it on in pieces. So its memory does not grow with the size of the
+// store.
+type lister struct {
+	view      *kernel.View
+	recursive bool
+	visible   func(*kernel.Node) bool // see node.Listing
+	out       []byte
+	limit     int
+	tooLong   bool               // the limit was passed; out is incomplete
+	emit      func([]byte) error // writes a piece of the listing; nil: collect everything in out
+	err       error
+}
+
+// list encodes the whole response to a GET. The limit is in bytes.
+func (w *lister) list(n *kernel.Node, limit int) {
+	w.limit = limit
+	w.out = append(w.out, `{"action":"get","node":`...)
+	w.node(n, true)
+	w.out = append(w.out, '}', '\n')
+}
+
+// node encodes n. It returns false if the listing cannot be continued.
+func (w *lister) node(n *kernel.Node, withNodes bool) bool {
+	w.out = appendNodeOpen(w.out, n, w.view.Clock, false)
+	if n.Dir && withNodes && !w.nodes(n.Path) {
+		return false
+	}
+	w.out = appendNodeClose(w.out, n)
+	return w.flushIfLarge()
+}
+
+func (w *lister) nodes(dir string) bool {
+	some, ok := false, true
+	w.view.Children(dir, func(child *kernel.Node) bool {
+		if child.Hidden() || w.visible != nil && !w.visible(child) {
+			return true
+		}
+		if some {
+			w.out = append(w.out, ',')
+		} else {
+			w.out = append(w.out, `,"nodes":[`...)
+		}
+		some = true
+		ok = w.node(child, w.recursive)
+		return ok
+	})
+	if some {
+		w.out = append(w.out, ']')
+	}
+	return ok
+}
+
+// flushIfLarge writes w.out with emit if it is longer than the limit. Without emit it gives up. It
+// returns false if the listing cannot be continued.
+func (w *lister) flushIfLarge() bool {
+	switch {
+	case len(w.out) <= w.limit:
+		return true
+	case w.emit == nil:
+		w.tooLong = true
+		return false
+	}
+	w.err = w.emit(w.out)
+	w.out = w.out[:0]
+	return w.err == nil
+}
+
+// streamListing responds with a listing that is encoded while it is written.
+func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, n *kernel.Node, w lister) {
+	r.Stream(ctx, httpd.Body{Timeout: httpd.LargeResponseTimeout, Write: func(to io.Writer) error {
+		w.out = make([]byte, 0, httpd.ChunkBytes+httpd.ChunkBytes/4)
+		w.emit = func(piece []byte) error {
+			_, err := to.Write(piece)
+			return err
+		}
+		if w.list(n, httpd.ChunkBytes); w.err != nil {
+			return w.err
+		}
+		return w.emit(w.out)
+	}})
+}
+
+// chunkedBody is a response body that is sent as a single chunk.
+type chunkedBody struct{ content []byte }
+
+// WriteTo implements io.WriterTo.
+func (b *chunkedBody) WriteTo(to io.Writer) (int64, error) {
+	n, err := to.Write(b.content)
+	return int64(n), err
+}
+
+// SupportsBodyWriteTo implements fasthttp.BodyWriterTo.
+func (b *chunkedBody) SupportsBodyWriteTo() bool { return true }
+
+// Read is there for io.Reader's sake only.
+func (b *chunkedBody) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }

@@ -1,0 +1,120 @@
+package etcdv2
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"holdfast/httpd"
+	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
+)
+
+// changeMembers serves a POST, PUT or DELETE of the members API. rest is the path below /v2/members.
+func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
+	name, promote := rest, false
+	if ctx.IsPost() {
+		if name, promote = strings.CutSuffix(rest, "/promote"); !promote {
+			addMember(ctx, r)
+			return
+		}
+	}
+	id, err := strconv.ParseUint(name, 16, 64)
+	switch {
+	case name == "":
+		httpd.MethodNotAllowed(ctx, "")
+		return
+	case err != nil:
+		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
+		return
+	case promote:
+		err = r.Member.CheckPromoted(context.Background(), id)
+	case ctx.IsDelete():
+		err = r.Member.RemoveMember(context.Background(), r.Caller(), id)
+	default:
+		urls, ok := readPeerURLs(ctx)
+		if !ok {
+			return
+		}
+		err = r.Member.UpdateMember(context.Background(), r.Caller(), id, urls)
+	}
+	switch name = strconv.FormatUint(id, 16); {
+	case errors.Is(err, node.ErrNoMember):
+		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
+	case errors.Is(err, node.ErrRemoved) && ctx.IsPut(): // etcd responds with 500, but its clients show the message only for a 404
+		sendMessage(ctx, fasthttp.StatusNotFound, "Member permanently removed: "+name)
+	case errors.Is(err, node.ErrRemoved):
+		sendMessage(ctx, fasthttp.StatusGone, "Member permanently removed: "+name)
+	case errors.Is(err, node.ErrNotStarted) || errors.Is(err, node.ErrLagging):
+		sendMessage(ctx, fasthttp.StatusPreconditionFailed, err.Error())
+	case succeeded(ctx, r, err):
+		ctx.SetStatusCode(fasthttp.StatusNoContent)
+	}
+}
+
+func addMember(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	urls, ok := readPeerURLs(ctx)
+	if !ok {
+		return
+	}
+	if added, err := r.Member.AddMember(context.Background(), r.Caller(), urls); succeeded(ctx, r, err) {
+		httpd.SendJSON(ctx, fasthttp.StatusCreated, newMember(&added))
+	}
+}
+
+// readPeerURLs parses the body of a request to the members API. If it is invalid, readPeerURLs
+// sends the error response and returns false.
+func readPeerURLs(ctx *fasthttp.RequestCtx) (urls []string, ok bool) {
+	if media := trimFold(string(ctx.Request.Header.ContentType())); media != httpd.TypeJSON {
+		sendMessage(ctx, fasthttp.StatusUnsupportedMediaType, "Bad Content-Type "+media+", accept application/json")
+		return nil, false
+	}
+	request := struct {
+		PeerURLs []string `json:"peerURLs"`
+	}{}
+	err := json.Unmarshal(ctx.Request.Body(), &request)
+	if err == nil {
+		urls, err = checkURLs(request.PeerURLs)
+	}
+	if err != nil {
+		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+		return nil, false
+	}
+	return urls, true
+}
+
+// checkURLs validates peer URLs as etcd does, with its error messages, and sorts them.
+func checkURLs(list []string) ([]string, error) {
+	if len(list) == 0 {
+		return nil, errors.New("no valid URLs given")
+	}
+	urls := make([]string, len(list))
+	for i, text := range list {
+		text = strings.TrimSpace(text)
+		u, err := url.Parse(text)
+		if err != nil {
+			return nil, err
+		}
+		switch u.Scheme {
+		case "http", "https", "unix", "unixs":
+		default:
+			return nil, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", text)
+		}
+		if _, _, err := net.SplitHostPort(u.Host); err != nil {
+			return nil, fmt.Errorf(`URL address does not have the form "host:port": %s`, text)
+		}
+		if u.Path != "" {
+			return nil, fmt.Errorf("URL must not contain a path: %s", text)
+		}
+		urls[i] = u.String()
+	}
+	slices.Sort(urls)
+	return urls, nil
+}

@@ -1,0 +1,192 @@
+package etcdv2
+
+import (
+	"bytes"
+	"strings"
+
+	"holdfast/httpd"
+)
+
+// param is a parameter of the keys API.
+type param uint8
+
+const (
+	paramRecursive param = iota
+	paramSorted
+	paramWait
+	paramDir
+	paramQuorum
+	paramStream
+	paramNoValueOnSuccess
+	paramPrevIndex
+	paramWaitIndex
+	paramPrevValue
+	paramPrevExist
+	paramValue
+	paramTTL
+	paramRefresh
+	paramCount
+)
+
+// params are the parameters of one request. As in net/http, the first of several with the same name
+// counts, and those in the body come before those in the query.
+type params struct {
+	given  [paramCount]bool
+	values [paramCount][]byte
+	// decoded is the memory of the values that had escapes.
+	decoded []byte
+}
+
+// reset removes all parameters and allocates space to decode n bytes, so that decoded is never
+// reallocated while values point into it.
+func (p *params) reset(n int) {
+	p.given = [paramCount]bool{}
+	p.values = [paramCount][]byte{}
+	if cap(p.decoded) < n {
+		p.decoded = make([]byte, 0, n)
+	}
+	p.decoded = p.decoded[:0]
+}
+
+func paramOf(name []byte) (param, bool) {
+	switch string(name) {
+	case "recursive":
+		return paramRecursive, true
+	case "sorted":
+		return paramSorted, true
+	case "wait":
+		return paramWait, true
+	case "dir":
+		return paramDir, true
+	case "quorum":
+		return paramQuorum, true
+	case "stream":
+		return paramStream, true
+	case "noValueOnSuccess":
+		return paramNoValueOnSuccess, true
+	case "prevIndex":
+		return paramPrevIndex, true
+	case "waitIndex":
+		return paramWaitIndex, true
+	case "prevValue":
+		return paramPrevValue, true
+	case "prevExist":
+		return paramPrevExist, true
+	case "value":
+		return paramValue, true
+	case "ttl":
+		return paramTTL, true
+	case "refresh":
+		return paramRefresh, true
+	}
+	return 0, false
+}
+
+const badSemicolon = "invalid semicolon separator in query"
+
+// scan parses a query or a form body by the rules of url.ParseQuery: a faulty pair is skipped, and
+// the rest is still parsed. It returns the text of url.ParseQuery's error, or "".
+func (p *params) scan(query []byte) (fault string) {
+	for len(query) > 0 {
+		pair := query
+		if i := bytes.IndexByte(query, '&'); i >= 0 {
+			pair, query = query[:i], query[i+1:]
+		} else {
+			query = nil
+		}
+		if bytes.IndexByte(pair, ';') >= 0 {
+			fault = badSemicolon
+			continue
+		}
+		if len(pair) == 0 {
+			continue
+		}
+		if bad := p.pair(pair); bad != "" && fault == "" {
+			fault = bad
+		}
+	}
+	return fault
+}
+
+func (p *params) pair(pair []byte) (fault string) {
+	name, value := pair, []byte(nil)
+	if i := bytes.IndexByte(pair, '='); i >= 0 {
+		name, value = pair[:i], pair[i+1:]
+	}
+	if fault = httpd.BadEscape(name); fault == "" {
+		fault = httpd.BadEscape(value)
+	}
+	if fault != "" {
+		return fault
+	}
+	if which, ok := paramOf(p.unescape(name)); ok && !p.given[which] {
+		p.given[which], p.values[which] = true, p.unescape(value)
+	}
+	return ""
+}
+
+// unescape decodes a part of a query. If there is nothing to decode, it returns s itself.
+func (p *params) unescape(s []byte) []byte {
+	if bytes.IndexByte(s, '%') < 0 && bytes.IndexByte(s, '+') < 0 {
+		return s
+	}
+	from := len(p.decoded)
+	p.decoded = httpd.AppendUnescaped(p.decoded, s, true)
+	return p.decoded[from:]
+}
+
+// bool parses a boolean by the rules of strconv.ParseBool. A missing parameter is false.
+func (p *params) bool(which param) (value, ok bool) {
+	if !p.given[which] {
+		return false, true
+	}
+	switch string(p.values[which]) {
+	case "1", "t", "T", "true", "TRUE", "True":
+		return true, true
+	case "0", "f", "F", "false", "FALSE", "False":
+		return false, true
+	}
+	return false, false
+}
+
+// uint parses a decimal number by the rules of strconv.ParseUint. A missing parameter is 0.
+func (p *params) uint(which param) (value uint64, ok bool) {
+	if !p.given[which] {
+		return 0, true
+	}
+	s := p.values[which]
+	if len(s) == 0 {
+		return 0, false
+	}
+	for _, c := range s {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		next := value*10 + uint64(c-'0')
+		if value > (1<<64-1)/10 || next < value*10 {
+			return 0, false
+		}
+		value = next
+	}
+	return value, true
+}
+
+// text returns the value of a parameter. A missing parameter is empty.
+func (p *params) text(which param) []byte { return p.values[which] }
+
+// isForm reports whether a Content-Type is exactly the one that nearly every client sends with a
+// form.
+func isForm(contentType []byte) bool {
+	return string(contentType) == formType
+}
+
+const formType = "application/x-www-form-urlencoded"
+
+// trimFold returns a media type as etcd's members API compares it: unchanged if it has no
+// parameters, otherwise without them, trimmed and in lower case.
+func trimFold(contentType string) string {
+	if i := strings.IndexByte(contentType, ';'); i >= 0 {
+		return strings.TrimSpace(strings.ToLower(contentType[:i]))
+	}
+	return contentType
+}

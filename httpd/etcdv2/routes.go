@@ -1,0 +1,88 @@
+package etcdv2
+
+import (
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+)
+
+const (
+	keysPrefix    = "/v2/keys"
+	membersPrefix = "/v2/members"
+	authPrefix    = "/v2/auth"
+	usagePrefix   = "/v2/usage"
+)
+
+type handler struct {
+	node *node.Node
+	// clusterID returns the value of X-Etcd-Cluster-Id. It must not be called before the node is a member.
+	clusterID func() []byte
+}
+
+// API returns the routes of the API for a node.
+func API(n *node.Node) *httpd.API {
+	h := &handler{n, sync.OnceValue(func() []byte { return strconv.AppendUint(nil, n.Member().Status().ClusterID, 16) })}
+	always := func(*fasthttp.RequestCtx) bool { return true }
+	public := func(path string, serve httpd.Handler) httpd.Route {
+		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve}
+	}
+	access := func(path string, serve httpd.Handler, exists func(*kernel.Access, string) bool) httpd.Route {
+		return httpd.Route{
+			Path: authPrefix + path, Subtree: true, Read: node.Root, Write: node.Root, Serve: serve, Error: sendMessage, Delegate: always, Redact: redact(exists),
+		}
+	}
+	return &httpd.API{
+		Routes: []httpd.Route{
+			{Path: keysPrefix, Subtree: true, Read: node.PerKey, Write: node.PerKey, Serve: h.serveKeys, Error: sendKeysFailure, Forward: forwardKeys, NextWatch: h.nextWatch},
+			{Path: membersPrefix, Subtree: true, Read: node.Public, Write: node.Root, Serve: h.serveMembers, Error: sendMessage, Delegate: always},
+			public("/v2/machines", h.serveMachines),
+			public("/v2/stats/store", serveStats(h.storeStats)),
+			public("/v2/stats/self", serveStats(selfStats)),
+			public("/v2/stats/leader", serveStats(leaderStats)),
+			{Path: authPrefix + "/enable", Read: node.Public, Write: node.Root, Serve: h.serveAuthSwitch, Error: sendMessage, Delegate: always},
+			access("/users", h.serveUsers, func(a *kernel.Access, name string) bool { return a.User(name) != nil }),
+			access("/roles", h.serveRoles, func(a *kernel.Access, name string) bool { return name == kernel.RootName || a.Role(name) != nil }),
+			access("/tokens", h.serveTokens, func(a *kernel.Access, id string) bool { return a.Token(id) != nil }),
+			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, Delegate: always},
+			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), Delegate: always},
+			public("/version", h.serveVersion),
+			public("/health", serveHealth),
+		},
+		Etcd: true,
+		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
+			sendMessage(ctx, fasthttp.StatusUnauthorized, errDenied.Cause)
+		},
+		Unimplemented: func(ctx *fasthttp.RequestCtx, path string) bool {
+			isV3 := strings.HasPrefix(path, "/v3/") || strings.HasPrefix(path, "/v3beta/") || strings.HasPrefix(path, "/v3alpha/")
+			if isV3 {
+				httpd.Error(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement etcd's v3 API; configure the client for the v2 API (/v2/keys)")
+			}
+			return isV3
+		},
+	}
+}
+
+// redact hides the name of a user, role or token that does not exist, because it could be a mistyped password or token.
+func redact(exists func(*kernel.Access, string) bool) func(*httpd.Request) string {
+	return func(r *httpd.Request) string {
+		if name, ok := strings.CutPrefix(string(r.Path), r.Route.Path+"/"); ok && !exists(r.Access(), name) {
+			return r.Route.Path + "/?"
+		}
+		return string(r.Path)
+	}
+}
+
+// begin sets the cluster ID header. If the method is not one of methods, it responds with 405 and returns false.
+func (h *handler) begin(ctx *fasthttp.RequestCtx, methods ...string) bool {
+	ok := httpd.Allows(ctx, methods...)
+	if ok {
+		ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
+	}
+	return ok
+}

@@ -1,0 +1,146 @@
+package etcdv2
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/node"
+	"holdfast/transport/raftrpc"
+)
+
+// serveStats makes the handler of a path below /v2/stats. If this member does not have the statistics,
+// collect returns false, and the response is 403. That is /v2/stats/leader on a follower.
+func serveStats(collect func(*node.Member) (stats any, ok bool)) httpd.Handler {
+	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+		if !httpd.Allows(ctx, "GET") {
+			return
+		}
+		stats, ok := collect(r.Member)
+		if !ok {
+			sendMessage(ctx, fasthttp.StatusForbidden, "not current leader")
+			return
+		}
+		body, err := json.Marshal(stats)
+		if err != nil {
+			sendMessage(ctx, fasthttp.StatusInternalServerError, err.Error())
+			return
+		}
+		ctx.Response.Header.SetContentType(httpd.TypeJSON)
+		ctx.Response.SetBody(body)
+	}
+}
+
+// storeStats returns the counters of this member's store since its start.
+func (h *handler) storeStats(m *node.Member) (any, bool) {
+	k, watchers := m.StoreStats()
+	reads := h.node.Stats()
+	return struct {
+		GetsSuccess             uint64 `json:"getsSuccess"`
+		GetsFail                uint64 `json:"getsFail"`
+		SetsSuccess             uint64 `json:"setsSuccess"`
+		SetsFail                uint64 `json:"setsFail"`
+		DeleteSuccess           uint64 `json:"deleteSuccess"`
+		DeleteFail              uint64 `json:"deleteFail"`
+		UpdateSuccess           uint64 `json:"updateSuccess"`
+		UpdateFail              uint64 `json:"updateFail"`
+		CreateSuccess           uint64 `json:"createSuccess"`
+		CreateFail              uint64 `json:"createFail"`
+		CompareAndSwapSuccess   uint64 `json:"compareAndSwapSuccess"`
+		CompareAndSwapFail      uint64 `json:"compareAndSwapFail"`
+		CompareAndDeleteSuccess uint64 `json:"compareAndDeleteSuccess"`
+		CompareAndDeleteFail    uint64 `json:"compareAndDeleteFail"`
+		ExpireCount             uint64 `json:"expireCount"`
+		Watchers                int    `json:"watchers"`
+	}{
+		reads.ReadsSuccess, reads.ReadsFail,
+		k.Sets.Success, k.Sets.Fail, k.Deletes.Success, k.Deletes.Fail,
+		k.Updates.Success, k.Updates.Fail, k.Creates.Success, k.Creates.Fail,
+		k.Swaps.Success, k.Swaps.Fail, k.CompareDeletes.Success, k.CompareDeletes.Fail,
+		k.Expired, watchers,
+	}, true
+}
+
+type leaderInfo struct {
+	Leader    string    `json:"leader"`
+	Uptime    string    `json:"uptime"`
+	StartTime time.Time `json:"startTime"`
+}
+
+// selfStats returns the counters of this member. As in etcd, rates are omitted while they are zero.
+func selfStats(m *node.Member) (any, bool) {
+	status := m.Status()
+	net, _ := m.TransportStats()
+	leader := leaderInfo{Leader: strconv.FormatUint(status.LeaderID, 16), StartTime: status.LeaderSince.UTC()}
+	if status.LeaderID != 0 {
+		leader.Uptime = time.Since(status.LeaderSince).String()
+	}
+	appends := net.Traffic[raftrpc.ClassAppend]
+	return struct {
+		Name              string     `json:"name"`
+		ID                string     `json:"id"`
+		State             string     `json:"state"`
+		StartTime         time.Time  `json:"startTime"`
+		LeaderInfo        leaderInfo `json:"leaderInfo"`
+		RecvAppendCount   uint64     `json:"recvAppendRequestCnt"`
+		RecvPkgRate       float64    `json:"recvPkgRate,omitempty"`
+		RecvBandwidthRate float64    `json:"recvBandwidthRate,omitempty"`
+		SendAppendCount   uint64     `json:"sendAppendRequestCnt"`
+		SendPkgRate       float64    `json:"sendPkgRate,omitempty"`
+		SendBandwidthRate float64    `json:"sendBandwidthRate,omitempty"`
+	}{
+		status.Name, strconv.FormatUint(status.ID, 16), stateName(status.State), status.Started.UTC(), leader,
+		appends.ReceivedRequests, net.RecvAppend.RequestsPerSecond, net.RecvAppend.BytesPerSecond,
+		appends.SentRequests, net.SendAppend.RequestsPerSecond, net.SendAppend.BytesPerSecond,
+	}, true
+}
+
+// stateName returns etcd's name of a raft state: StateLeader, StateFollower, ...
+func stateName(state string) string {
+	if state == "" {
+		return "State"
+	}
+	return "State" + strings.ToUpper(state[:1]) + state[1:]
+}
+
+// followerStats are a leader's counters for one follower. Latencies are in milliseconds.
+type followerStats struct {
+	Latency struct {
+		Current           float64 `json:"current"`
+		Average           float64 `json:"average"`
+		StandardDeviation float64 `json:"standardDeviation"`
+		Minimum           float64 `json:"minimum"`
+		Maximum           float64 `json:"maximum"`
+	} `json:"latency"`
+	Counts struct {
+		Fail    uint64 `json:"fail"`
+		Success uint64 `json:"success"`
+	} `json:"counts"`
+}
+
+// leaderStats returns the counters for the followers. Only a leader has them.
+func leaderStats(m *node.Member) (any, bool) {
+	status := m.Status()
+	if status.State != "leader" {
+		return nil, false
+	}
+	followers := map[string]followerStats{} // json.Marshal sorts them
+	_, peers := m.TransportStats()
+	for _, p := range peers {
+		var f followerStats
+		const ms = 1000
+		f.Latency.Current, f.Latency.Average = p.Latency.Current*ms, p.Latency.Average*ms
+		f.Latency.StandardDeviation = p.Latency.StandardDeviation * ms
+		f.Latency.Minimum, f.Latency.Maximum = p.Latency.Minimum*ms, p.Latency.Maximum*ms
+		f.Counts.Fail, f.Counts.Success = p.Fail, p.Success
+		followers[string(p.ID)] = f
+	}
+	return struct {
+		Leader    string                   `json:"leader"`
+		Followers map[string]followerStats `json:"followers"`
+	}{strconv.FormatUint(status.ID, 16), followers}, true
+}

@@ -1,0 +1,183 @@
+package httpd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/proxy"
+	"holdfast/node"
+	"holdfast/transport/fair"
+)
+
+const (
+	// forwardTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer than a
+	// member without a leader takes to respond.
+	forwardTimeout = 7 * time.Second
+	// authorizeTimeout limits how long a client agent waits for a member to authorize a request.
+	authorizeTimeout = 4 * time.Second
+	// proxyRetryPause is the pause before a request that no member has accepted is retried.
+	proxyRetryPause = 20 * time.Millisecond
+	// MaxProxied limits the requests that a member proxies concurrently. Further requests wait.
+	MaxProxied = 256
+)
+
+// The reads with which a client agent tests a member, or the permission of a client.
+const (
+	versionProbe = "/version"
+	healthProbe  = "/health"
+	anyUserProbe = "/api/v1/status"
+	rootProbe    = "/v1/agent/self"
+)
+
+// forwarder sends the requests of clients to other members. A client agent forwards nearly all requests, and a member
+// proxies them until it has caught up after its start.
+type forwarder struct {
+	node     *node.Node
+	conns    *connections
+	networks proxy.Networks
+	vouchers *fair.Queue
+	// client must not be called before the node has started, because its limits depend on the kind of node.
+	client func() *proxy.Client
+}
+
+func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *forwarder {
+	f := &forwarder{node: n, conns: conns, networks: networks, vouchers: &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied}}
+	f.client = sync.OnceValue(func() *proxy.Client {
+		cfg := proxy.Config{Networks: networks, MaxRequests: f.limit(), PieceTimeout: conns.limits.WriteTimeout}
+		// The other member may need its whole timeout, and then has to deliver its response.
+		cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = (f.limit()+1)/2, n.RequestTimeout()+time.Second
+		if n.State() == node.ClientAgent {
+			cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = f.limit(), forwardTimeout+time.Second
+		}
+		return proxy.New(cfg)
+	})
+	return f
+}
+
+// limit is MaxProxied, or less if the process may open only few files. A client agent has a file descriptor for one
+// request per connection, because a lower limit would let the slow requests of one client block all others.
+func (f *forwarder) limit() int {
+	if f.node.State() == node.ClientAgent {
+		return f.conns.limits.MaxConns
+	}
+	return min(f.conns.limits.MaxConns/8+1, MaxProxied)
+}
+
+func (f *forwarder) load() node.Gauge {
+	g := node.Gauge{Limit: uint64(f.limit())}
+	if f.node.State() != node.Starting {
+		g.Now = uint64(f.client().Inflight())
+	}
+	return g
+}
+
+func (f *forwarder) close() {
+	if f.node.State() != node.Starting {
+		f.client().Close()
+	}
+}
+
+// agentRequest returns a request on behalf of r's client that only the members of the agent's cluster accept.
+func (r *Request) agentRequest(h *fasthttp.RequestHeader, uri []byte) *proxy.Request {
+	return &proxy.Request{
+		Header: h, URI: uri, Sender: proxy.AgentSender, Cluster: formatIdentity(r.server.node.Upstream().FoundCluster()),
+		OverTLS: r.overTLS(), Origin: r.client.Host,
+	}
+}
+
+// Forward responds to a request on a client agent with the response of a member. It retries while no member accepts the
+// request, so that clients do not notice when a member stops.
+func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
+	r.forwarded = true
+	if r.server.isUpload(r.Header) {
+		r.forwardUpload(ctx)
+		return
+	}
+	f, upstream, out := r.server.forwarder, r.server.node.Upstream(), r.agentRequest(r.Header, r.Header.RequestURI())
+	out.Body = ctx.Request.Body()
+	work, stop := r.Context(ctx)
+	defer stop()
+	if r.isSlow(ctx) { // a frozen member's connections stay open, so only the list of members shows that it has failed
+		out.KeepWaiting = func(server string) bool { return work.Err() == nil && upstream.ServerRuns(server) }
+	}
+	limited, cancel := context.WithTimeout(work, forwardTimeout)
+	defer cancel()
+	for began := time.Now(); ; {
+		urls := upstream.ServerURLs()
+		resp, err := f.client().Do(limited, urls, out)
+		if err == nil {
+			err = r.CopyResponse(ctx, resp)
+		}
+		switch {
+		case err == nil:
+		case !errors.Is(err, proxy.ErrNoMember):
+			r.fail(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
+		case errors.Is(err, proxy.ErrClearText):
+			r.unavailable(ctx, err.Error())
+		case len(urls) == 0:
+			r.unavailable(ctx, f.node.UnavailableReason())
+		case limited.Err() != nil || f.conns.stopping():
+			r.unavailable(ctx, node.ErrNoLeader.Error())
+		default:
+			time.Sleep(max(proxyRetryPause, time.Since(began)/16)) // many waiting requests must not flood members that are starting
+			continue
+		}
+		return
+	}
+}
+
+// probe sends a read from a client agent to any member, and returns the status of the response.
+func (f *forwarder) probe(out *proxy.Request, timeout time.Duration) (int, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	resp, err := f.client().Do(ctx, f.node.Upstream().ServerURLs(), out)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode, nil
+}
+
+// CheckUpstream returns nil if a client agent reaches a member that can serve a linearizable read.
+func (r *Request) CheckUpstream() error {
+	out := r.agentRequest(new(fasthttp.RequestHeader), []byte(healthProbe))
+	out.OverTLS, out.Origin = false, "" // it contains nothing from the client
+	status, err := r.server.forwarder.probe(out, node.ProbeTimeout)
+	if err == nil && status != fasthttp.StatusOK {
+		return fmt.Errorf("member health check failed with status %d", status)
+	}
+	return err
+}
+
+// authorize authorizes a request that is about a client agent itself, which stores no users. It sends the credentials to a
+// member, in a read that needs the same permission. An agent that reaches no member, and has not seen authentication
+// enabled, can be managed from its own host, so that it can be joined to a cluster.
+func (f *forwarder) authorize(r *Request, need node.Permission, upstream node.Upstream) error {
+	path := map[node.Permission]string{node.AnyUser: anyUserProbe, node.Root: rootProbe, node.Joining: rootProbe}[need]
+	if path == "" {
+		return node.ErrForbidden
+	}
+	var h fasthttp.RequestHeader
+	if authorization := r.authorization(); len(authorization) > 0 {
+		h.SetCanonical(headerAuthorization, authorization)
+	}
+	switch status, err := f.probe(r.agentRequest(&h, []byte(path)), authorizeTimeout); {
+	case status == fasthttp.StatusOK:
+		return nil
+	case status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden:
+		return node.ErrUnauthenticated
+	case err == nil:
+		return node.ErrNotCaughtUp
+	case !upstream.ClusterRequiresAuth() && (need == node.AnyUser || isSameHost(r.conn)):
+		return nil
+	case len(upstream.ServerURLs()) == 0:
+		return fmt.Errorf("%w: %s", node.ErrAccessUnknown, f.node.UnavailableReason())
+	default:
+		return fmt.Errorf("%w: %s", node.ErrAccessUnknown, err.Error())
+	}
+}

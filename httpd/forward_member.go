@@ -1,0 +1,187 @@
+package httpd
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/proxy"
+	"holdfast/node"
+	"holdfast/transport"
+)
+
+// A member that has just started must first apply the entries that it may have served before. Until
+// then it proxies the requests of its clients to other members. The leader confirms what those return,
+// so it is never older than what a client has read here before. Before a client gets such a response,
+// this member tells its replica (AllowProxiedAnswer), whose own later responses are then not older
+// either.
+
+// MustProxy reports whether the request's member has not caught up, so that another member should serve the request.
+func (r *Request) MustProxy() bool {
+	return r.server.forwarder.networks.HTTP != nil && r.Member.CatchUp().NeedsProxy()
+}
+
+// otherClientURLs returns the client URLs of the other members, the leader's first.
+func otherClientURLs(m *node.Member) (urls []string) {
+	members, _ := m.Members()
+	status := m.Status()
+	for i := range members {
+		switch members[i].ID {
+		case status.ID:
+		case status.LeaderID:
+			urls = slices.Concat(members[i].ClientURLs, urls)
+		default:
+			urls = append(urls, members[i].ClientURLs...)
+		}
+	}
+	return urls
+}
+
+// Proxy responds with another member's response to the request, which is sent to uri. If it returns false, the handler must
+// respond itself: this member has caught up in the meantime, or no other member is available.
+func (r *Request) Proxy(ctx *fasthttp.RequestCtx, uri []byte) (responded bool) {
+	if proxy.IsProxied(r.Header) {
+		proxy.Refuse(ctx, node.ErrNotReady.Error())
+		r.forwarded = true
+		return true
+	}
+	resp, err := r.SendToOthers(ctx, uri)
+	if err == nil {
+		err = r.CopyResponse(ctx, resp)
+	}
+	switch {
+	case errors.Is(err, proxy.ErrNoMember):
+		return false
+	case err != nil:
+		r.fail(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
+	}
+	r.forwarded = true
+	return true
+}
+
+// SendToOthers sends the request to other members until one responds, the request times out, or this member has caught up.
+// After proxy.ErrNoMember the request has had no effect.
+func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Response, error) {
+	f, m := r.server.forwarder, r.Member
+	if f.networks.HTTP == nil {
+		return nil, proxy.ErrNoMember
+	}
+	limited, cancel := context.WithTimeout(context.Background(), f.node.RequestTimeout())
+	defer cancel()
+	out := &proxy.Request{Header: r.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(m.Identity()), OverTLS: r.overTLS(), Origin: r.client.Host}
+	if r.certified != "" && len(r.authorization()) == 0 {
+		var done func()
+		out.Voucher, done = m.CatchUp().Vouch(r.certified)
+		defer done()
+	}
+	for {
+		resp, err := f.client().Do(limited, otherClientURLs(m), out)
+		if err == nil {
+			if err = m.CatchUp().AllowProxiedAnswer(limited); err == nil {
+				return resp, nil
+			}
+			_ = resp.Body.Close()
+			return nil, noResponse(ctx, err)
+		}
+		if !errors.Is(err, proxy.ErrNoMember) || m.WaitReady(proxyRetryPause) || limited.Err() != nil || f.conns.stopping() {
+			return nil, err
+		}
+	}
+}
+
+// checkSender returns an error for a forwarded request that this node must not serve: it is not a member, or the sender
+// belongs to another cluster. The certificate of a forwarded request is that of a node and never stands for a user;
+// a voucher does.
+func (f *forwarder) checkSender(r *Request) (err error) {
+	h := r.Header
+	if !proxy.IsProxied(h) {
+		return nil
+	}
+	r.certified = ""
+	if r.Member == nil {
+		return errors.New(f.node.UnavailableReason())
+	}
+	if meant := proxy.ClusterOf(h); len(meant) > 0 && string(meant) != formatIdentity(r.Member.Identity()) {
+		return errors.New("this server belongs to a different cluster than the client agent")
+	}
+	if peer, ok := parseIdentity(string(proxy.SenderOf(h))); ok {
+		own := r.Member.Identity()
+		if err := own.Check(peer, transport.ProtoMember); err != nil {
+			return err
+		}
+		// While the request waits for a leader, this member could become part of another cluster, with other users.
+		if own.Lineage == ([16]byte{}) && own.Lineage != peer.Lineage {
+			return fmt.Errorf("cannot verify that both members belong to the same cluster: %w", transport.ErrNoLineage)
+		}
+	}
+	if voucher := proxy.VoucherOf(h); len(voucher) > 0 {
+		if !f.vouchers.Acquire(r.client) {
+			return node.ErrBusy
+		}
+		defer f.vouchers.Release()
+		r.certified, err = r.Member.CatchUp().VouchedUser(string(voucher))
+	}
+	return err
+}
+
+// formatIdentity formats the ids of cluster and lineage for the header of a proxied request.
+func formatIdentity(id transport.ClusterIdentity) string {
+	return fmt.Sprintf("%x/%x", id.Cluster, id.Lineage)
+}
+
+func parseIdentity(text string) (id transport.ClusterIdentity, ok bool) {
+	cluster, lineage, _ := strings.Cut(text, "/")
+	var err error
+	if id.Cluster, err = strconv.ParseUint(cluster, 16, 64); err != nil || len(lineage) != hex.EncodedLen(len(id.Lineage)) {
+		return id, false
+	}
+	_, err = hex.Decode(id.Lineage[:], []byte(lineage))
+	return id, err == nil
+}
+
+// noResponse wraps the error of a request that another member has served, but whose response cannot
+// be given to the client. A read has changed nothing; the outcome of a write is unknown.
+func noResponse(ctx *fasthttp.RequestCtx, err error) error {
+	if ctx.IsGet() || ctx.IsHead() {
+		return errors.Join(proxy.ErrNoMember, err)
+	}
+	return errors.Join(proxy.ErrNoResponse, err)
+}
+
+// CopyResponse copies the response of another member to the client. If it returns an error, the client
+// has received nothing yet.
+func (r *Request) CopyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) error {
+	var content []byte
+	// A large body is streamed, so that it needs no memory that clientMemory would have to count.
+	small := resp.ContentLength >= 0 && resp.ContentLength < minTrackedBytes
+	if small && !ctx.IsHead() {
+		var err error
+		content, err = io.ReadAll(resp.Body)
+		if _ = resp.Body.Close(); err != nil {
+			return noResponse(ctx, err)
+		}
+	}
+	proxy.CopyHeader(&ctx.Response.Header, resp.StatusCode, resp.Header)
+	switch {
+	case ctx.IsHead():
+		_ = resp.Body.Close()
+		ctx.Response.SkipBody = true
+		ctx.Response.Header.SetContentLength(int(resp.ContentLength))
+	case small:
+		ctx.Response.SetBody(content)
+	default:
+		r.Stream(ctx, Body{Closer: resp.Body, Write: func(to io.Writer) error {
+			_, err := io.CopyBuffer(to, struct{ io.Reader }{resp.Body}, make([]byte, ChunkBytes))
+			return err
+		}})
+	}
+	return nil
+}

@@ -1,0 +1,347 @@
+package httpd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/proxy"
+	"holdfast/node"
+	"holdfast/node/cluster"
+	"holdfast/transport"
+)
+
+// directory is the gossip and the peer network of a client agent whose servers are members of a trio. The agent hears
+// of only the listed servers, and reaches only their peer ports.
+type directory struct {
+	cluster.Gossip // has no other calls
+	transport.Network
+	t       *testing.T
+	agent   node.Upstream
+	changed func()
+	mu      sync.Mutex
+	servers []int
+}
+
+func (d *directory) Nodes() (nodes []cluster.Node) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, i := range d.servers {
+		nodes = append(nodes, cluster.Node{Role: cluster.RoleServer, Status: cluster.Alive, Cluster: 1, PeerAddr: fmt.Sprintf("n%d:2380", i)})
+	}
+	return nodes
+}
+
+func (d *directory) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if !slices.ContainsFunc(d.Nodes(), func(n cluster.Node) bool { return n.PeerAddr == addr }) {
+		return nil, transport.ErrRefused
+	}
+	return d.Network.Dial(ctx, addr)
+}
+
+// set changes the list, and waits until the agent uses exactly these servers.
+func (d *directory) set(servers ...int) {
+	d.mu.Lock()
+	d.servers = servers
+	d.mu.Unlock()
+	d.changed()
+	var want []string
+	for _, i := range servers {
+		want = append(want, fmt.Sprintf("http://h%d:2379", i))
+	}
+	require.Eventually(d.t, func() bool {
+		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool { return strings.HasPrefix(u, "https:") }))
+	}, answerTimeout, time.Millisecond)
+}
+
+func (d *directory) Update(cluster.Node) {}
+func (d *directory) Forget(string)       {}
+func (d *directory) Close() error        { return nil }
+
+// clientAgent starts a client agent at h4, which dial(4) connects to.
+func (c *trio) clientAgent(servers ...int) *directory {
+	host := c.network.Host("h4")
+	d := &directory{Network: host, t: c.t}
+	a := node.New(node.Config{Config: cluster.Config{
+		Name: "agent", Mode: cluster.Client, Network: d, ListenPeer: []string{"h4:2380"}, PeerURL: "http://h4:2380",
+		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
+			d.changed = cfg.Changed
+			return d, nil
+		},
+	}})
+	err := a.Start(context.Background())
+	require.NoError(c.t, err)
+	d.agent = a.Upstream()
+	d.set(servers...)
+	ln, err := host.Listen("h4:2379")
+	require.NoError(c.t, err)
+	s, served := newServer(a, Config{Network: host}), make(chan error, 1)
+	c.agent = s
+	go func() { served <- s.Serve(ln) }()
+	c.t.Cleanup(func() {
+		assert.NoError(c.t, s.Shutdown(context.Background()))
+		assert.NoError(c.t, <-served)
+		assert.NoError(c.t, a.Close())
+	})
+	return d
+}
+
+// A client agent answers with the response of a server, whatever the request is. Without one it says so.
+func TestClientAgentPassesOn(t *testing.T) {
+	c := newTrio(t)
+	d := c.clientAgent()
+	for target, status := range map[string]int{
+		"/v2/keys/a": 503, "/v2/keys/a?wait=true": 503, "/v2/members": 503, "/version": 503, "/v1/agent/self": 503, "/api/v1/backups": 503, "/db/v1/secrets": 503,
+	} {
+		resp, body := c.ask(4, "GET", target, "")
+		assert.Equal(t, status, resp.StatusCode, target)
+		if status != 200 {
+			assert.Contains(t, body, "no known servers", target)
+			assert.Equal(t, strings.Contains(target, "b/v1/") || strings.HasPrefix(target, "/api/"), strings.HasPrefix(body, `{"error":`), target)
+		}
+	}
+	d.set(1, 2, 3)
+	for _, row := range []struct {
+		method, target, body string
+		status               int
+	}{
+		{"PUT", "/v2/keys/a", "value=1", 201}, {"PUT", "/v2/keys/a", "value=2&prevValue=3", 412}, {"GET", "/v2/keys/a", "", 200},
+		{"GET", "/v2/keys/a?wait=true&waitIndex=x", "", 400}, {"GET", "/v1/snapshot", "", 200}, {"DELETE", "/v2/keys/a", "", 200},
+		{"GET", "/v2/members", "", 200}, {"GET", "/v1/agent/none", "", 501}, {"GET", "/v1/kv/?recurse", "", 501}, {"PUT", "/v1/session/create", "", 501},
+		{"GET", "/v1/catalog/nodes", "", 501}, {"GET", "/v1/status/peers?filter=x", "", 501}, {"POST", "/v3/kv/range", "", 501}, {"GET", "/v1/keys", "", 404},
+	} {
+		resp, _ := c.ask(4, row.method, row.target, row.body)
+		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
+	}
+	// A server may have the address of this client agent. It must not ask itself for ever.
+	resp, _ := c.ask(4, "GET", "/v1/agent/members", "", proxy.MarkHeader+": "+proxy.AgentSender)
+	assert.Equal(t, 503, resp.StatusCode)
+	c.stop(1)
+	resp, _ = c.ask(4, "PUT", "/v2/keys/b", "value=1")
+	assert.Equal(t, 201, resp.StatusCode, "another server is asked")
+}
+
+// While a client agent knows a server, it tells about itself only who may ask that server for the same, and a server removes
+// the node of force-leave.
+func TestClientAgentAsksForRights(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1, 2)
+	for _, change := range [][]string{{"users/root", `{"user":"root","password":"root"}`}, {"users/ann", `{"user":"ann","password":"ann"}`}, {"enable", ""}} {
+		resp, body := c.ask(4, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		require.Less(t, resp.StatusCode, 300, body)
+	}
+	c.stop(3)
+	for _, r := range []struct {
+		method, target string
+		status         int // for root
+	}{
+		{"GET", "members", 200}, {"GET", "self?pretty", 200}, {"GET", "metrics", 200}, {"GET", "none", 501},
+		{"PUT", "force-leave/nobody", 500}, {"PUT", "force-leave/n3?prune", 200},
+	} {
+		for user, want := range map[string]int{"": 403, "ann": 403, "root": r.status} {
+			resp, body := c.ask(4, r.method, "/v1/agent/"+r.target, "", as(user))
+			assert.Equal(t, want, resp.StatusCode, "%s as %q: %s", r.target, user, body)
+			if want == 403 {
+				assert.Equal(t, "Permission denied: this operation requires a user or token with the root role", body)
+			}
+		}
+	}
+	_, body := c.ask(4, "GET", "/v1/agent/self", "", as("root"))
+	assert.Contains(t, body, `"NodeName":"agent"`, "its own answer, not that of the server")
+	members, _ := c.members[1].Members()
+	assert.Len(t, members, 2)
+}
+
+// pair is a connection between two addresses.
+type pair struct {
+	net.Conn
+	local, remote string
+}
+
+func (p pair) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP(p.local)} }
+func (p pair) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.remote)} }
+
+// Without a server a client agent tells about itself only who asks from its own host.
+func TestSameHost(t *testing.T) {
+	for p, same := range map[pair]bool{
+		{local: "127.0.0.1", remote: "127.0.0.1"}: true, {local: "10.0.0.1", remote: "10.0.0.1"}: true, {local: "::1", remote: "::1"}: true,
+		{local: "10.0.0.1", remote: "10.0.0.2"}: false, {local: "0.0.0.0", remote: "0.0.0.0"}: false,
+	} {
+		assert.Equal(t, same, isSameHost(p), "%+v", p)
+	}
+}
+
+// A client agent shows the health that the servers tell it. It is ready if one of them reads for it.
+func TestClientAgentHealth(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	d := c.clientAgent()
+	shows := func(status, ready string) {
+		t.Helper()
+		require.Eventually(t, func() bool { // the servers notice some changes late
+			_, body := c.ask(4, "GET", "/api/v1/status", "")
+			var probe fasthttp.RequestCtx
+			probe.Init2(pair{}, nil, false)
+			probe.Request.SetRequestURI("/readyz")
+			c.agent.handleOps(&probe)
+			reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(probe.Response.Body())), "ready"), "not ready: ")
+			return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
+		}, answerTimeout, time.Millisecond)
+	}
+	const none = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
+	shows("unknown", none)
+	d.set(1, 2, 3)
+	shows("healthy", "")
+	c.stop(1)
+	shows("degraded", "")
+	d.set()
+	shows("unknown", none)
+}
+
+// A watch through a client agent goes on at another server when its own is gone, and ends with the client.
+func TestClientAgentWatches(t *testing.T) {
+	c := newTrio(t)
+	d := c.clientAgent(1)
+	stream, poll, left := c.dial(4), c.dial(4), c.dial(4)
+	body := stream.watch("/v2/keys/s?wait=true&stream=true&recursive=true")
+	once := poll.watch("/v2/keys/p?wait=true")
+	left.watch("/v2/keys/p?wait=true")
+	c.ask(2, "PUT", "/v2/keys/s/1", "value=1")
+	line, err := body.ReadString('\n')
+	require.NoError(t, err)
+	require.Contains(t, line, `"/s/1"`)
+
+	streams := func() int64 { return c.members[1].server.longPolls.Load() }
+	require.Eventually(t, func() bool { return streams() == 2 }, answerTimeout, time.Millisecond)
+	require.NoError(t, left.Close())
+	require.Eventually(t, func() bool { return streams() == 1 }, answerTimeout, time.Millisecond, "the client's hang-up ends its watch on the server")
+
+	d.set(2, 3)
+	c.stop(1)
+	c.ready(2)
+	for _, key := range []string{"s/2", "p"} {
+		resp, _ := c.ask(4, "PUT", "/v2/keys/"+key, "value=1")
+		require.Equal(t, 201, resp.StatusCode)
+	}
+	line, err = body.ReadString('\n')
+	require.NoError(t, err)
+	require.Contains(t, line, `"/s/2"`, "each event comes once")
+	rest, err := io.ReadAll(once)
+	require.NoError(t, err)
+	require.Contains(t, string(rest), `"key":"/p"`)
+}
+
+// A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives to
+// other requests, and ends it when its client leaves.
+func TestClientAgentWaitsForBackups(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1)
+	impatient := proxy.New(proxy.Config{Networks: c.agent.forwarder.networks, MaxRequests: 1, MaxPerOrigin: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
+	c.agent.forwarder.client = func() *proxy.Client { return impatient }
+	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
+		began, end := c.members[1].server.longRequest(target[1])
+		client := c.dial(4)
+		client.send(request(target[0], target[1], ""))
+		<-began
+		close(end)
+		resp, body := client.answer(target[0])
+		require.Equal(t, 200, resp.StatusCode, body)
+
+		began, _ = c.members[1].server.longRequest(target[1])
+		client.send(request(target[0], target[1], ""))
+		work := <-began
+		require.NoError(t, work.Err())
+		require.NoError(t, client.Close())
+		<-work.Done()
+	}
+}
+
+// A client agent does not wait for the backup of a server that has failed without closing its connections.
+func TestClientAgentLeavesFailedServer(t *testing.T) {
+	c := newTrio(t)
+	d := c.clientAgent(1)
+	began, _ := c.members[1].server.longRequest("/api/v1/backup")
+	client := c.dial(4)
+	client.send(request("POST", "/api/v1/backup", ""))
+	<-began
+	d.set(2, 3)
+	resp, body := client.answer("POST")
+	assert.Equal(t, 500, resp.StatusCode)
+	assert.Contains(t, body, "outcome unknown")
+}
+
+// watch sends a watch and returns the body of its response.
+func (c *conn) watch(target string) *bufio.Reader {
+	c.send("GET " + target + " HTTP/1.1\r\nHost: h\r\n\r\n")
+	resp := c.head(http.MethodGet)
+	require.Equal(c.t, 200, resp.StatusCode)
+	return bufio.NewReader(resp.Body)
+}
+
+// A server of another cluster at a known address rejects whatever a client agent forwards, before the agent has noticed it.
+func TestClientAgentSkipsForeignServer(t *testing.T) {
+	for name, alone := range map[string]bool{"another ID": true, "another lineage": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newTrio(t)
+			d := c.clientAgent(1, 2, 3)
+			c.stop(1)
+			if alone {
+				require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
+				c.initial = c.initial[:1]
+			} else {
+				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"), transport.NewMemory().Host("shell"), io.Discard)
+				require.NoError(t, err)
+				require.NoError(t, errors.Join(r.Run(), r.Close()))
+			}
+			c.start(1)
+			c.ready(1)
+			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender, "X-Holdfast-Cluster: "+formatIdentity(d.agent.FoundCluster()))
+			require.Equal(t, "refused", resp.Header.Get(proxy.MarkHeader))
+
+			require.Eventually(t, func() bool {
+				resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")
+				return resp.StatusCode < 300
+			}, 30*time.Second, time.Millisecond)
+			resp, _ = c.ask(1, "GET", "/v2/keys/a", "")
+			assert.Equal(t, 404, resp.StatusCode)
+			_, body := c.ask(4, "GET", "/v2/keys/a?wait=true&waitIndex=1", "")
+			assert.Contains(t, body, `"value":"1"`)
+			assert.Len(t, c.agent.node.Health().Members, 3)
+			d.set(2, 3)
+		})
+	}
+}
+
+// A fresh status confirms the members, on any node, only while all of them respond.
+func TestFreshStatus(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.clientAgent(1, 2, 3)
+	confirms := func(node int) bool {
+		_, body := c.ask(node, "GET", "/api/v1/status?fresh=true", "")
+		return strings.Contains(body, `"confirmed":true`)
+	}
+	for node := 1; node <= 4; node++ {
+		require.Eventually(t, func() bool { return confirms(node) }, 30*time.Second, time.Millisecond)
+	}
+	c.cut() // no request has failed yet
+	for node := 1; node <= 4; node++ {
+		require.False(t, confirms(node), node)
+	}
+}

@@ -1,0 +1,153 @@
+package httpd
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/proxy"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/transport"
+	"holdfast/transport/fair"
+)
+
+// Request is what the router has determined about a request.
+type Request struct {
+	Header *fasthttp.RequestHeader
+	Route  *Route
+	// Path is clean and unescaped. Query is still escaped, and has no question mark.
+	Path, Query []byte
+	// Member is nil if the node had none when the request arrived, which can happen only in the states in Route.Local.
+	Member *node.Member
+
+	server    *Server
+	conn      net.Conn
+	client    fair.Client
+	certified string         // the user in the client's certificate, or ""
+	rejection error          // why a proxied request is not served
+	access    *kernel.Access // the permissions that a management request was checked against; nil if unknown
+	denied    bool
+	forwarded bool // another member authorizes and serves the request
+}
+
+var requests = sync.Pool{New: func() any { return new(Request) }}
+
+func (s *Server) newRequest(h *fasthttp.RequestHeader, c net.Conn, client fair.Client) *Request {
+	r := requests.Get().(*Request)
+	r.Header, r.Member, r.server, r.conn, r.client = h, s.node.Member(), s, c, client
+	return r
+}
+
+func (r *Request) release() {
+	*r = Request{Path: r.Path[:0]}
+	requests.Put(r)
+}
+
+var (
+	headerAuthorization = []byte(fasthttp.HeaderAuthorization)
+	headerConsulToken   = []byte("X-Consul-Token")
+	tokenParameter      = []byte("token=")
+)
+
+// authorization returns the credentials of the request. Every API also accepts a token in the places where Consul does.
+func (r *Request) authorization() []byte {
+	if authorization := r.Header.PeekCanonical(headerAuthorization); len(authorization) > 0 {
+		return authorization
+	}
+	token := r.Header.PeekCanonical(headerConsulToken)
+	if len(token) == 0 && bytes.Contains(r.Query, tokenParameter) {
+		var query fasthttp.Args
+		query.ParseBytes(r.Query)
+		token = query.Peek("token")
+	}
+	if len(token) == 0 {
+		return nil
+	}
+	return append([]byte("Bearer "), token...)
+}
+
+// KeyCaller returns the caller for an operation on keys. It is cheaper than Caller.
+func (r *Request) KeyCaller() node.Caller {
+	return node.Caller{Authorization: r.authorization(), Certified: r.certified, Client: r.client}
+}
+
+// Caller returns the caller for a management operation.
+func (r *Request) Caller() node.Caller {
+	c := r.KeyCaller()
+	c.OverTLS, c.SameHost, c.Proxied = r.overTLS(), isSameHost(r.conn), proxy.FromMember(r.Header)
+	return c
+}
+
+func (r *Request) overTLS() bool { return transport.IsTLS(acceptedConn(r.conn)) }
+
+// acceptedConn returns the listener's connection without this package's wrappers.
+func acceptedConn(c net.Conn) net.Conn {
+	if f, ok := c.(*fasthttpConn); ok {
+		c = f.serverConn
+	}
+	if conn, ok := c.(*serverConn); ok {
+		return conn.Conn
+	}
+	return c
+}
+
+func isSameHost(c net.Conn) bool {
+	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
+	to, _ := c.LocalAddr().(*net.TCPAddr)
+	return isTCP && (from.IP.IsLoopback() || to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP))
+}
+
+// Access returns the users and roles that the request was authorized against, or otherwise the applied ones.
+func (r *Request) Access() *kernel.Access {
+	switch {
+	case r.access != nil:
+		return r.access
+	case r.Member != nil:
+		return r.Member.Access()
+	}
+	return new(kernel.Access)
+}
+
+// Context returns a context for the work on the request, which ends early only as Route.Slow describes. The handler must call
+// stop before it returns.
+func (r *Request) Context(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
+	if !r.isSlow(ctx) {
+		return context.Background(), func() {}
+	}
+	return whileConnected(ctx)
+}
+
+func (r *Request) isSlow(ctx *fasthttp.RequestCtx) bool {
+	return r.Route != nil && r.Route.Slow != nil && r.Route.Slow(ctx)
+}
+
+// fail sends an error in the route's format.
+func (r *Request) fail(ctx *fasthttp.RequestCtx, status int, message string) {
+	if r.Route != nil && r.Route.Error != nil {
+		r.Route.Error(ctx, status, message)
+	} else {
+		SendText(ctx, status, message)
+	}
+}
+
+func (r *Request) unavailable(ctx *fasthttp.RequestCtx, message string) {
+	r.fail(ctx, fasthttp.StatusServiceUnavailable, message)
+}
+
+// NewQueue returns a queue that runs the expensive requests for one path one at a time, taking turns among clients.
+func NewQueue() *fair.Queue {
+	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
+}
+
+// AwaitTurn acquires a turn in q, which the caller must release. If the queue is full, it responds with 503 and returns false.
+func (r *Request) AwaitTurn(ctx *fasthttp.RequestCtx, q *fair.Queue) bool {
+	ok := q.Acquire(r.client)
+	if !ok {
+		Error(ctx, fasthttp.StatusServiceUnavailable, "too many concurrent requests for this path; try again later")
+	}
+	return ok
+}

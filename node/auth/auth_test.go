@@ -1,0 +1,182 @@
+package auth
+
+import (
+	"encoding/base64"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/transport/fair"
+)
+
+func basic(name, password string) []byte {
+	return []byte("Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
+}
+
+var client = fair.Client{Host: "127.0.0.1"}
+
+// A user is known by name and password, and no longer once he has another password or is gone. The second time
+// nothing is computed.
+func TestUser(t *testing.T) {
+	c := NewChecker()
+	hash, err := c.Hash("a:b", client)
+	require.NoError(t, err)
+	again, err := c.Hash("a:b", client)
+	require.NoError(t, err)
+	assert.NotEqual(t, hash, again, "each has its own salt")
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hash})
+	for range 2 {
+		u, err := c.Identify(a, basic("ann", "a:b"), client)
+		require.NoError(t, err)
+		assert.Equal(t, "ann", u.Name())
+	}
+	c.turns.Running = 0 // nothing can be computed now
+	_, err = c.Identify(a, basic("ann", "a:b"), client)
+	require.NoError(t, err)
+	c.turns.Running = 1
+	for name, header := range map[string][]byte{
+		"another password": basic("ann", "a"), "another user": basic("bob", "a:b"), "another scheme": []byte("Bearer abc"),
+		"no base64": []byte("Basic !!!"), "no colon": []byte("Basic YQ=="),
+	} {
+		_, err := c.Identify(a, header, client)
+		assert.ErrorIs(t, err, ErrWrong, name)
+	}
+	for _, changed := range []*kernel.Access{a.WithoutUser("ann"), a.WithUser(kernel.User{Name: "ann", Password: hashOf("new")}), a.WithUser(kernel.User{Name: "ann", Password: "damaged"})} {
+		_, err := c.Identify(changed, basic("ann", "a:b"), client)
+		assert.ErrorIs(t, err, ErrWrong)
+	}
+}
+
+// Clients that begin together with the same password need one check, however many they are.
+func TestOnePasswordIsCheckedOnce(t *testing.T) {
+	c := NewChecker()
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashOf("secret")})
+	c.turns.Running = 0 // nothing can be computed yet
+	failed := make(chan error, 2*MaxWaitingPerClient)
+	for range cap(failed) {
+		go func() {
+			_, err := c.Identify(a, basic("ann", "secret"), client)
+			failed <- err
+		}()
+	}
+	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, limit, tick)
+	c.turns.Release()
+	for range cap(failed) {
+		require.NoError(t, <-failed)
+	}
+	require.Zero(t, c.Waiting().Refused)
+}
+
+// A user occupies one entry of the cache, however the header is spelled and however often the password changes.
+func TestVerifiedLimit(t *testing.T) {
+	c := NewChecker()
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "bob", Password: hashOf("p")})
+	_, err := c.Identify(a, basic("bob", "p"), client)
+	require.NoError(t, err)
+	for _, password := range []string{"old", "new"} {
+		a = a.WithUser(kernel.User{Name: "ann", Password: hashOf(password)})
+		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
+			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
+			require.NoError(t, err)
+			assert.Len(t, c.verified, 2)
+		}
+	}
+}
+
+func FuzzParseBasic(f *testing.F) {
+	f.Add([]byte("Basic YTpi"))
+	f.Add([]byte("basic  YTpi"))
+	f.Fuzz(func(t *testing.T, header []byte) {
+		name, password, ok := parseBasic(header)
+		if ok && strings.Contains(name, ":") {
+			t.Fatalf("%q %q", name, password)
+		}
+	})
+}
+
+// A token gives the rights of its role until it expires or is revoked. Its text needs no escape in a query.
+func TestToken(t *testing.T) {
+	c := NewChecker()
+	valid, text := NewToken("dev", time.Now().Add(time.Hour))
+	expired, old := NewToken("dev", time.Now())
+	a := (&kernel.Access{}).WithToken(expired, 0).WithToken(valid, 0)
+	for _, scheme := range []string{"Bearer ", "ApiKey ", "bearer "} {
+		who, err := c.Identify(a, []byte(scheme+text), client)
+		require.NoError(t, err)
+		assert.Equal(t, []string{"dev"}, who.Roles(a))
+		assert.Empty(t, who.Roles(a.WithoutToken(valid.ID)))
+		assert.Equal(t, who.Name(), NameIn(a, []byte(scheme+text)))
+	}
+	for _, wrong := range []string{old, text[:len(text)-4] + "AAAA", text[:10], "", "!"} {
+		_, err := c.Identify(a, []byte("Bearer "+wrong), client)
+		assert.ErrorIs(t, err, ErrWrong, wrong)
+	}
+	for range 100 {
+		_, text := NewToken("", time.Time{})
+		assert.Equal(t, url.QueryEscape(text), text)
+	}
+}
+
+// Only who has written the file of this member is its owner, and only until the file is removed. Who can read the file
+// learns nothing, and a link that somebody else has put there is not followed.
+func TestOwner(t *testing.T) {
+	file, victim := filepath.Join(t.TempDir(), "owner"), filepath.Join(t.TempDir(), "victim")
+	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
+	require.NoError(t, os.Symlink(victim, file))
+	header, done, err := ProveOwner(file)
+	require.NoError(t, err)
+	content, err := os.ReadFile(victim)
+	require.NoError(t, err)
+	assert.Equal(t, "untouched", string(content))
+	assert.True(t, IsOwner(file, []byte(header)))
+	content, err = os.ReadFile(file)
+	require.NoError(t, err)
+	for _, wrong := range []string{"", ownerScheme, ownerScheme + string(content), string(content), header + "x", "Basic abc"} {
+		assert.False(t, IsOwner(file, []byte(wrong)), wrong)
+	}
+	assert.False(t, IsOwner(filepath.Join(t.TempDir(), "owner"), []byte(header)), "another member")
+	assert.False(t, IsOwner("", []byte(header)))
+	require.NoError(t, done())
+	assert.False(t, IsOwner(file, []byte(header)))
+	require.NoError(t, done())
+	_, _, err = ProveOwner(filepath.Join(victim, "owner"))
+	assert.Error(t, err)
+}
+
+// A token is named by its id or as a whole.
+func TestTokenID(t *testing.T) {
+	created, text := NewToken("ann", time.Time{})
+	assert.Equal(t, created.ID, TokenID(text))
+	assert.Equal(t, created.ID, TokenID(created.ID))
+	const id = "YWI6Y2Rl" // which is also base64, of a text with a colon
+	assert.Equal(t, id, TokenID(id))
+}
+
+// A client whose queue is full cannot test passwords against the cache.
+func TestCacheIsNoOracle(t *testing.T) {
+	c, guesser := NewChecker(), fair.Client{Host: "guesser"}
+	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashOf("right")})
+	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
+	require.NoError(t, err)
+
+	c.turns.Running, c.turns.WaitingPerClient = 1, 1
+	require.True(t, c.turns.Acquire(guesser))
+	waited := make(chan bool)
+	go func() { waited <- c.turns.Acquire(guesser) }()
+	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, time.Minute, time.Millisecond)
+	for _, password := range []string{"wrong", "right"} {
+		_, err = c.Identify(a, basic("root", password), guesser)
+		assert.ErrorIs(t, err, ErrBusy, password)
+	}
+	_, err = c.Identify(a, basic("root", "right"), fair.Client{Host: "other"})
+	assert.NoError(t, err)
+	c.turns.Release()
+	require.True(t, <-waited)
+}

@@ -1,0 +1,249 @@
+package auth
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"holdfast/kernel"
+)
+
+// Change computes new users, roles and tokens from the current ones, which it does not modify. It may be called several
+// times, if another change is committed first. The rules and the error messages are those of etcd's v2 auth API.
+type Change func(*kernel.Access) (*kernel.Access, error)
+
+// Reason classifies an [Error].
+type Reason uint8
+
+const (
+	Invalid   Reason = iota // the change is incomplete, or changes nothing
+	NotFound                // a user, role or token does not exist
+	Conflict                // what the change adds exists already, or what it revokes was not granted
+	Protected               // the root user or role cannot be changed in this way
+)
+
+// Error is the error of a Change that does not fit the current users and roles.
+type Error struct {
+	Reason  Reason
+	Message string
+}
+
+// Error implements error.
+func (e *Error) Error() string { return "auth: " + e.Message }
+
+func errorf(reason Reason, format string, args ...any) error {
+	return &Error{reason, fmt.Sprintf(format, args...)}
+}
+
+// RootRole describes the built-in role, which is not stored.
+var RootRole = kernel.Role{Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"}}
+
+var errRootRole = errorf(Protected, "Cannot modify role root: is root role.")
+
+// FindRole returns a stored role or RootRole. The error is an *Error.
+func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
+	if name == kernel.RootName {
+		return &RootRole, nil
+	}
+	if r := a.Role(name); r != nil {
+		return r, nil
+	}
+	return nil, errorf(NotFound, "Role %s does not exist.", name)
+}
+
+// FindUser returns a user. The error is an *Error.
+func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
+	if u := a.User(name); u != nil {
+		return u, nil
+	}
+	return nil, errorf(NotFound, "User %s does not exist.", name)
+}
+
+// SetEnabled enables or disables authentication. When it is first enabled, guests keep full access unless their role exists.
+func SetEnabled(enabled bool) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		next := *a
+		next.Enabled = enabled
+		switch {
+		case enabled && a.Enabled:
+			return nil, errorf(Conflict, "already enabled")
+		case !enabled && !a.Enabled:
+			return nil, errorf(Conflict, "already disabled")
+		case enabled && a.User(kernel.RootName) == nil:
+			return nil, errorf(Conflict, "No root user available, please create one")
+		case !enabled:
+			next.WasEnabled = true
+		case !a.WasEnabled && a.Role(kernel.GuestRole) == nil:
+			return next.WithoutRole(kernel.GuestRole).WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}), nil
+		}
+		return &next, nil
+	}
+}
+
+// UserUpdate creates a user, or changes its password or roles.
+type UserUpdate struct {
+	Name string
+	// PasswordHash is a result of [Checker.Hash]. If it is empty, the password does not change.
+	PasswordHash string
+	// Roles are those of a new user. Grant and Revoke change those of an existing one, and exclude Roles.
+	Roles, Grant, Revoke []string
+}
+
+// Apply is a [Change].
+func (in *UserUpdate) Apply(a *kernel.Access) (_ *kernel.Access, err error) {
+	var u kernel.User
+	if len(in.Grant)+len(in.Revoke) == 0 && (a.User(in.Name) == nil || len(in.Roles) > 0) {
+		u, err = in.create(a)
+	} else {
+		u, err = in.update(a)
+	}
+	for _, role := range slices.Concat(in.Roles, in.Grant) {
+		if err == nil { // otherwise the grant would silently take effect when the role is created
+			_, err = FindRole(a, role)
+		}
+	}
+	return a.WithUser(u), err
+}
+
+func (in *UserUpdate) create(a *kernel.Access) (kernel.User, error) {
+	u := kernel.User{Name: in.Name, Password: in.PasswordHash, Roles: in.Roles}
+	switch {
+	case u.Password == "":
+		return u, errorf(Invalid, "Cannot create user %s with an empty password", u.Name)
+	case a.User(u.Name) != nil:
+		return u, errorf(Conflict, "User %s already exists.", u.Name)
+	}
+	u.Roles = u.AllRoles()
+	return u, nil
+}
+
+func (in *UserUpdate) update(a *kernel.Access) (kernel.User, error) {
+	old, err := FindUser(a, in.Name)
+	if err != nil {
+		return kernel.User{}, err
+	}
+	u := kernel.User{Name: in.Name, Password: cmp.Or(in.PasswordHash, old.Password), Roles: append([]string{}, old.AllRoles()...)}
+	for _, name := range in.Grant {
+		if slices.Contains(u.Roles, name) {
+			return u, errorf(Conflict, "Granting duplicate role %s for user %s", name, u.Name)
+		}
+		u.Roles = append(u.Roles, name)
+	}
+	for _, name := range in.Revoke {
+		i := slices.Index(u.Roles, name)
+		if i < 0 {
+			return u, errorf(Conflict, "Revoking ungranted role %s for user %s", name, u.Name)
+		}
+		u.Roles = slices.Delete(u.Roles, i, i+1)
+	}
+	slices.Sort(u.Roles)
+	if u.Password == old.Password && sameList(u.Roles, old.AllRoles()) {
+		return u, errorf(Invalid, "User not updated. Use grant/revoke/password to update the user.")
+	}
+	return u, nil
+}
+
+// sameList compares lists as etcd does: a nil list differs from an empty one.
+func sameList(a, b []string) bool { return slices.Equal(a, b) && (a == nil) == (b == nil) }
+
+// DeleteUser deletes a user. The root user can be deleted only while authentication is off.
+func DeleteUser(name string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		switch {
+		case a.Enabled && name == kernel.RootName:
+			return nil, errorf(Protected, "Cannot delete root user while auth is enabled.")
+		case a.User(name) == nil:
+			return nil, errorf(NotFound, "User %s does not exist", name)
+		}
+		return a.WithoutUser(name), nil
+	}
+}
+
+// CreateRole creates a role.
+func CreateRole(r kernel.Role) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		switch {
+		case r.Name == kernel.RootName:
+			return nil, errRootRole
+		case a.Role(r.Name) != nil:
+			return nil, errorf(Conflict, "Role %s already exists.", r.Name)
+		}
+		return a.WithRole(r), nil
+	}
+}
+
+// Patterns are key patterns for reading and for writing, such as "/app/*".
+type Patterns struct {
+	Read  []string `json:"read"`
+	Write []string `json:"write"`
+}
+
+// UpdateRole adds patterns to a role, and then removes others. Either may be nil.
+func UpdateRole(name string, grant, revoke *Patterns) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		if name == kernel.RootName {
+			return nil, errRootRole
+		}
+		old, err := FindRole(a, name)
+		if err != nil {
+			return nil, err
+		}
+		r := *old
+		if grant != nil {
+			if r.Read, err = withPatterns("read", r.Read, grant.Read); err != nil {
+				return nil, err
+			}
+			if r.Write, err = withPatterns("write", r.Write, grant.Write); err != nil {
+				return nil, err
+			}
+		}
+		if revoke != nil {
+			r.Read, r.Write = withoutPatterns(r.Read, revoke.Read), withoutPatterns(r.Write, revoke.Write)
+		}
+		if sameList(r.Read, old.Read) && sameList(r.Write, old.Write) {
+			return nil, errorf(Invalid, "Role not updated. Use grant/revoke to update the role.")
+		}
+		return a.WithRole(r), nil
+	}
+}
+
+func withPatterns(kind string, list, added []string) ([]string, error) {
+	list = append([]string{}, list...)
+	for _, pattern := range added {
+		if slices.Contains(list, pattern) {
+			return nil, errorf(Conflict, "Granting duplicate %s permission %s", kind, pattern)
+		}
+		list = append(list, pattern)
+	}
+	slices.Sort(list)
+	return list, nil
+}
+
+func withoutPatterns(list, removed []string) []string {
+	list = slices.DeleteFunc(append([]string{}, list...), func(pattern string) bool { return slices.Contains(removed, pattern) })
+	slices.Sort(list)
+	return list
+}
+
+// DeleteRole deletes a role, and revokes it from all users and tokens.
+func DeleteRole(name string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		switch {
+		case name == kernel.RootName:
+			return nil, errRootRole
+		case a.Role(name) == nil:
+			return nil, errorf(NotFound, "Role %s doesn't exist.", name)
+		}
+		return a.WithoutRole(name), nil
+	}
+}
+
+// RevokeToken revokes the token with an ID.
+func RevokeToken(id string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		if a.Token(id) == nil {
+			return nil, errorf(NotFound, "Token %s does not exist.", id)
+		}
+		return a.WithoutToken(id), nil
+	}
+}

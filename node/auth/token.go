@@ -1,0 +1,86 @@
+package auth
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"encoding/hex"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+)
+
+// The lengths of the id and the secret of a token. With the colon between them they are a multiple of three, and
+// both have letters and digits only. So the base64 of them has no "+", "/" or "=", and needs no escape in a query.
+const (
+	tokenIDChars = 8
+	secretChars  = 36
+)
+
+const alphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+
+func randomText(length int) string {
+	text := make([]byte, 0, length)
+	var b [1]byte
+	for len(text) < length {
+		_, _ = rand.Read(b[:]) // never fails
+		if n := int(b[0] & 63); n < len(alphabet) {
+			text = append(text, alphabet[n])
+		}
+	}
+	return string(text)
+}
+
+// NewToken returns a token for a role, and the text that proves it. expires is the zero time for never.
+func NewToken(role string, expires time.Time) (t kernel.Token, text string) {
+	secret := randomText(secretChars)
+	t = kernel.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
+	if !expires.IsZero() {
+		t.Expires = uint64(max(expires.Unix(), 1))
+	}
+	return t, base64.StdEncoding.EncodeToString([]byte(t.ID + ":" + secret))
+}
+
+// hashSecret needs no salt and no slow function: nobody can guess a secret.
+func hashSecret(secret string) string {
+	sum := sha256.Sum256([]byte(secret))
+	return hex.EncodeToString(sum[:])
+}
+
+// Expired reports whether a token is no longer valid.
+func Expired(t *kernel.Token) bool { return t.Expires != 0 && t.Expires <= uint64(time.Now().Unix()) }
+
+// tokenIn returns the token in an Authorization header. ok is false if it has another scheme.
+func tokenIn(authorization []byte) (text string, ok bool) {
+	scheme, rest, _ := bytes.Cut(authorization, []byte(" "))
+	return string(rest), strings.EqualFold(string(scheme), "Bearer") || strings.EqualFold(string(scheme), "ApiKey")
+}
+
+// TokenID returns the id of a token that is given by its id or as a whole.
+func TokenID(text string) string {
+	if id, _, ok := parseToken(text); ok && len(text) > tokenIDChars { // an id could be valid base64, too
+		return id
+	}
+	return text
+}
+
+// parseToken returns the id and the secret in the text of NewToken.
+func parseToken(text string) (id, secret string, ok bool) {
+	raw, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		return "", "", false
+	}
+	return strings.Cut(string(raw), ":")
+}
+
+func checkToken(a *kernel.Access, text string) (Identity, error) {
+	id, secret, ok := parseToken(text)
+	t := a.Token(id)
+	if !ok || t == nil || Expired(t) || subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(t.Hash)) != 1 {
+		return Identity{}, ErrWrong
+	}
+	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil
+}

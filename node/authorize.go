@@ -1,0 +1,141 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/auth"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+	"holdfast/transport/fair"
+)
+
+// Caller is the origin of an operation. The zero value is a guest.
+type Caller struct {
+	// Authorization holds the credentials in the form of an HTTP Authorization header, or nil. It must not change until the
+	// operation has returned.
+	Authorization []byte
+	// Certified is the common name in the caller's verified certificate. As in etcd, it counts only without Authorization.
+	Certified string
+	// Client is the caller's address, by which shared limits are divided.
+	Client fair.Client
+	// OverTLS is set if the credentials arrived encrypted. They are then never forwarded in plaintext.
+	OverTLS bool
+	// SameHost is set if the caller runs on this node's host, and Proxied if another member has forwarded its request.
+	SameHost, Proxied bool
+
+	embedder bool
+}
+
+// Embedder returns the caller for the program that runs the node. It has the root role.
+func Embedder() Caller { return Caller{embedder: true} }
+
+// Permission is what an operation requires while authentication is on. The zero value denies all callers.
+type Permission uint8
+
+const (
+	Public  Permission = iota + 1 // no credentials
+	PerKey                        // a permission for the key, which the operation checks itself
+	AnyUser                       // any valid credentials
+	Root                          // the root role
+	Joining                       // like Root, but an idle server may leave the check to the cluster that it joins
+)
+
+var (
+	// ErrNotCaughtUp is the usual reason for ErrAccessUnknown.
+	ErrNotCaughtUp   = fmt.Errorf("%w: this node has not caught up with its cluster; try again later, or use another member", ErrAccessUnknown)
+	errSeeksCluster  = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host", ErrAccessUnknown)
+	errAwaitsConsent = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'", ErrAccessUnknown)
+)
+
+// Authorize checks that a caller has the permission AnyUser, Root or Joining. It returns the users and roles that it has
+// checked against, or nil if those are unknown. It may be called in any state, and may wait for the leader. A client agent
+// stores no users, so it must let a member decide instead.
+//
+// The error wraps ErrForbidden, ErrAccessUnknown or [auth.ErrBusy].
+func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {
+	a, unknown := n.currentAccess(c, need)
+	err := n.Check(a, c, need)
+	if errors.Is(err, ErrAccessUnknown) && unknown != nil {
+		err = unknown
+	}
+	return a, err
+}
+
+// currentAccess returns the users and roles in effect, or nil and possibly a more specific error than ErrNotCaughtUp.
+func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) {
+	switch m, b := n.Member(), n.Bootstrap(); {
+	case b == nil || b.InProgress(): // a new cluster does not have its users yet
+		return nil, nil
+	case m != nil && c.Proxied: // the proxy may have newer permissions than this member, so only the leader's are safe
+		view, err := m.replica.Linearizable(context.Background())
+		if err != nil {
+			return nil, nil
+		}
+		return view.Access, nil
+	case m != nil:
+		return m.replica.CurrentAccess(), nil
+	case n.agent.AwaitsConsent() && need != Joining:
+		return nil, errAwaitsConsent
+	case n.agent.SeeksCluster() && need != AnyUser && !c.SameHost:
+		return nil, errSeeksCluster
+	}
+	return n.agent.IdleAccess(), nil
+}
+
+// Check is like Authorize, but uses the given users and roles. If a is nil, only the owner of the data directory is allowed.
+func (n *Node) Check(a *kernel.Access, c Caller, need Permission) error {
+	switch {
+	case need < AnyUser:
+		return ErrForbidden
+	case c.embedder || n.IsOwner(c):
+		return nil
+	case a == nil:
+		return ErrNotCaughtUp
+	case !a.Enabled:
+		return nil
+	}
+	who, err := n.identify(a, c)
+	switch {
+	case err != nil:
+		return err
+	case who.IsGuest():
+		return ErrUnauthenticated
+	case need != AnyUser && !slices.Contains(who.Roles(a), kernel.RootName):
+		return ErrForbidden
+	}
+	return nil
+}
+
+// IsOwner reports whether a caller has proved that it can write to the data directory, see [auth.ProveOwner].
+func (n *Node) IsOwner(c Caller) bool {
+	return len(c.Authorization) > 0 && auth.IsOwner(cluster.OwnerFile(n.cfg.DataDir), c.Authorization)
+}
+
+// identify authenticates a caller. The error is ErrUnauthenticated or [auth.ErrBusy].
+func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
+	switch {
+	case c.embedder:
+		return auth.Certified(a, kernel.RootName), nil
+	case len(c.Authorization) == 0:
+		return auth.Certified(a, c.Certified), nil
+	}
+	who, err := n.passwords.Identify(a, c.Authorization, c.Client)
+	if err != nil && !errors.Is(err, auth.ErrBusy) {
+		err = ErrUnauthenticated
+	}
+	return who, err
+}
+
+// as returns a context whose commands take effect only if the caller still has the root role when they are applied.
+func (n *Node) as(ctx context.Context, c Caller) context.Context {
+	if c.embedder {
+		return replica.Internal(ctx)
+	}
+	c.Authorization = bytes.Clone(c.Authorization)
+	return replica.WithPermission(ctx, func(a *kernel.Access) bool { return n.Check(a, c, Root) == nil })
+}

@@ -1,0 +1,178 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+)
+
+// DefaultMaxClockOffset is the default of Config.MaxClockOffset.
+const DefaultMaxClockOffset = 10 * time.Second
+
+const (
+	peerPort = "2380"
+	// A node needs memory for twice the state and for itself, and room for three snapshots, the log and an archive.
+	ownMemory       = 64 << 20
+	logBytes        = 150 << 20
+	diskFactor      = 4
+	validateTimeout = 9 * time.Second // for a validation
+)
+
+// checkLocal finds what is wrong on this node. Nothing changes.
+func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
+	if err := b.checkAddr(r.Node.Identity.Addr); err != nil {
+		return err
+	}
+	if b.agent.Member() == nil {
+		if err := b.agent.CheckPaths(r.Node.Paths.Persistent, r.Node.Paths.Ephemeral); err != nil {
+			return err
+		}
+	}
+	persistent, ephemeral := b.agent.Paths()
+	if r.Node.Paths.Persistent != "" {
+		persistent = r.Node.Paths.Persistent
+	}
+	node := b.describe(persistent, ephemeral)
+	if need := 2*stateBytes + ownMemory; node.TotalMemory > 0 && node.TotalMemory < need {
+		return NewProblem(NoMemory, map[string]any{"required_memory": need, "available_memory": node.TotalMemory},
+			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit", node.TotalMemory>>20, need>>20)
+	}
+	if need := diskFactor*stateBytes + logBytes; node.PersistentFree > 0 && node.PersistentFree < need {
+		return NewProblem(NoFlash, map[string]any{"required_flash": need, "available_flash": node.PersistentFree, "path": persistent},
+			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path", persistent, node.PersistentFree>>20, need>>20)
+	}
+	return nil
+}
+
+// checkAddr compares the address in a request with that of the peer port, which a running node cannot change.
+func (b *Bootstrap) checkAddr(addr string) error {
+	host, port, _ := net.SplitHostPort(b.agent.Self().PeerAddr)
+	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
+		return nil
+	}
+	return FieldProblem("node.identity.addr", "%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
+		addr, host, net.JoinHostPort(strings.Trim(addr, "[]"), port))
+}
+
+// checkJoin asks the cluster, and returns the address of the node that has answered.
+func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, err error) {
+	if _, err := b.checkLicense(r); err != nil {
+		return "", err
+	}
+	if err := b.checkLocal(r, 0); err != nil {
+		return "", err
+	}
+	info, through, offset, err := b.queryCluster(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	if allowed := cmp.Or(b.MaxClockOffset, DefaultMaxClockOffset); offset.Abs() > allowed {
+		return "", NewProblem(TimeNotSync, map[string]any{"offset_seconds": offset.Seconds(), "allowed_seconds": allowed.Seconds()},
+			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes", offset.Round(time.Millisecond), allowed)
+	}
+	if err := info.checkPlace(r); err != nil {
+		return "", err
+	}
+	if here, there := b.SocketDir, info.SocketDir; here != "" && there != "" && here != there {
+		return "", NewProblem(SocketMismatch, map[string]any{"here": here, "cluster": there},
+			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s", here, there, there)
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
+		here, there := b.Settings[name], info.Settings[name]
+		if there != "" && here != there {
+			return "", NewProblem(ConfigMismatch, map[string]any{"setting": name, "here": here, "cluster": there},
+				"--%s is %s on this node but %s in the cluster; start this node with --%s %s", name, here, there, name, there)
+		}
+	}
+	if err := info.checkNodes(r); err != nil {
+		return "", err
+	}
+	return through, b.checkLocal(r, info.StateBytes)
+}
+
+// checkPlace compares the place that a node wants to take with those in the cluster.
+func (info *clusterInfo) checkPlace(r *Request) error {
+	id := &r.Node.Identity
+	if info.RackAware && id.RackID == "" {
+		racks := info.racks()
+		return NewProblem(RackIDRequired, map[string]any{"current_rack_ids": racks},
+			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)", strings.Join(racks, ", "))
+	}
+	lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
+	i := info.find(id.UID)
+	switch {
+	case i >= 0 && !info.Members[i].Failed:
+		return FieldProblem("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced", id.UID, info.Members[i].Name)
+	case i >= 0 && info.RackAware && !id.OverrideRackID && !strings.EqualFold(info.Members[i].RackID, id.RackID):
+		return NewProblem(ConfigMismatch, map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": info.Members[i].RackID},
+			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id", id.UID, info.Members[i].RackID, id.RackID)
+	case i < 0 && len(lost) > 0:
+		return info.repair(lost, id.RackID)
+	}
+	return nil
+}
+
+// find returns the place of a member in the list, or -1. After a recovery nodes send uids that nobody has.
+func (info *clusterInfo) find(uid uint64) int {
+	return slices.IndexFunc(info.Members, func(m memberInfo) bool { return m.UID == uid })
+}
+
+// racks returns the racks in use, each once.
+func (info *clusterInfo) racks() []string {
+	racks := []string{}
+	for _, m := range info.Members {
+		if m.RackID != "" && !slices.ContainsFunc(racks, func(r string) bool { return strings.EqualFold(r, m.RackID) }) {
+			racks = append(racks, m.RackID)
+		}
+	}
+	slices.Sort(racks)
+	return racks
+}
+
+// repair says that a lost node has to be replaced first. One in the rack of the new node comes first.
+func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
+	candidate := lost[0]
+	if i := slices.IndexFunc(lost, func(m memberInfo) bool { return rack != "" && strings.EqualFold(m.RackID, rack) }); i >= 0 {
+		candidate = lost[i]
+	}
+	var nodes []map[string]any
+	var names []string
+	for _, m := range lost {
+		node := map[string]any{"uid": m.UID, "name": m.Name}
+		if m.RackID != "" {
+			node["rack_id"] = m.RackID
+		}
+		nodes, names = append(nodes, node), append(names, fmt.Sprintf("%d (%s)", m.UID, m.Name))
+	}
+	return NewProblem(RepairRequired, map[string]any{"failed_nodes": nodes, "replace_candidate": candidate.UID},
+		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node", strings.Join(names, ", "), candidate.UID)
+}
+
+// addresses returns the peer addresses of the nodes to ask.
+func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, err error) {
+	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
+	if len(names) == 0 {
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		if names, err = net.DefaultResolver.LookupHost(ctx, r.Cluster.Name); err != nil {
+			return nil, err
+		}
+	}
+	for _, addr := range names {
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			addr = net.JoinHostPort(strings.Trim(addr, "[]"), peerPort)
+		}
+		if addr != b.agent.Self().PeerAddr {
+			list = append(list, addr)
+		}
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("%s is this node's own address", strings.Join(names, ", "))
+	}
+	return list, nil
+}

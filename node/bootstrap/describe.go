@@ -1,0 +1,150 @@
+package bootstrap
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+)
+
+// clusterInfo is what a node has to know for the checks before it joins.
+type clusterInfo struct {
+	UnixNano   int64             `json:"unix_nano"`
+	RackAware  bool              `json:"rack_aware"`
+	StateBytes uint64            `json:"state_bytes"` // of the last snapshot
+	Settings   map[string]string `json:"settings"`    // which must be equal on all nodes
+	SocketDir  string            `json:"socket_dir,omitempty"`
+	MaxNodes   int               `json:"max_nodes,omitempty"` // of the licence
+	Members    []memberInfo      `json:"members"`
+}
+
+type memberInfo struct {
+	UID    uint64 `json:"uid"`
+	Name   string `json:"name"`
+	RackID string `json:"rack_id,omitempty"`
+	Failed bool   `json:"failed,omitempty"`
+	Voter  bool   `json:"voter,omitempty"`
+}
+
+// Names of the labels in which a bootstrap stores its settings.
+const (
+	LabelName      = "cluster-name"
+	LabelCreated   = "created"
+	LabelRackAware = "rack-aware"
+	labelMaxNodes  = "max-nodes"
+	LabelExternal  = "external-addresses"
+)
+
+// describeCluster returns what a node checks before it joins the cluster of r. See [cluster.JoinHandler].
+func (b *Bootstrap) describeCluster(r *replica.Replica) ([]byte, error) {
+	health := b.node.Health()
+	if !health.Serves() {
+		return nil, fmt.Errorf("the cluster is not ready: %s", health.Message())
+	}
+	return json.Marshal(b.clusterInfo(r, &health))
+}
+
+func (b *Bootstrap) clusterInfo(r *replica.Replica, health *replica.Health) *clusterInfo {
+	state := r.Applied()
+	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a licence
+	info := &clusterInfo{
+		UnixNano: b.now().UnixNano(), RackAware: state.Label(0, LabelRackAware) != "", StateBytes: r.NewestSnapshotBytes(), Settings: b.Settings,
+		SocketDir: b.SocketDir, MaxNodes: maxNodes,
+	}
+	for _, m := range health.Members {
+		info.Members = append(info.Members, memberInfo{m.UID, m.Name, state.Label(m.ID, kernel.LabelRack), m.State == replica.MemberFailed, m.Voter})
+	}
+	return info
+}
+
+// attempt is an address that was asked in vain.
+type attempt struct {
+	Address string `json:"address"`
+	Reason  string `json:"reason"`
+}
+
+// queryCluster asks the nodes that a request names until one answers, and returns its address. offset is how much the
+// clock of this node is ahead of that one's.
+func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *clusterInfo, addr string, offset time.Duration, err error) {
+	times, pause := r.retries()
+	var tried []attempt
+	for i := 0; ; i++ {
+		tried = nil
+		addrs, err := b.addresses(ctx, r)
+		if err != nil {
+			tried = []attempt{{r.Cluster.Name, err.Error()}}
+		}
+		for _, addr := range addrs {
+			info, offset, err := b.query(ctx, addr, r.credential())
+			var refused *Problem
+			if err == nil || errors.As(err, &refused) {
+				return info, addr, offset, err
+			}
+			tried = append(tried, attempt{addr, cause(err)})
+		}
+		if i >= times || !wait(ctx, pause) {
+			break
+		}
+	}
+	var reasons []string
+	for _, a := range tried {
+		reasons = append(reasons, a.Address+": "+a.Reason)
+	}
+	return nil, "", 0, NewProblem(ConnectError, map[string]any{"tried": tried},
+		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
+}
+
+// cause returns the innermost error, without what was done: the address stands beside it.
+func cause(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "no response"
+	}
+	for inner := errors.Unwrap(err); inner != nil; inner = errors.Unwrap(err) {
+		var refused syscall.Errno
+		if errors.As(err, &refused) {
+			return refused.Error()
+		}
+		err = inner
+	}
+	return err.Error()
+}
+
+// queryTimeout limits how long a node is waited for.
+const queryTimeout = 3 * time.Second
+
+func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.Credential) (info *clusterInfo, offset time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	asked := b.now()
+	description, err := b.agent.DescribeCluster(ctx, addr, credential)
+	switch {
+	case errors.Is(err, cluster.ErrNoConsent):
+		return nil, 0, NewProblem(AccessDenied, nil, "%s: the cluster rejected the credentials; provide the name and password of a user with the root role", addr)
+	case errors.Is(err, cluster.ErrClearText):
+		return nil, 0, FieldProblem("credentials", "%v", err)
+	case err != nil:
+		return nil, 0, err
+	}
+	info = new(clusterInfo)
+	if err := json.Unmarshal(description, info); err != nil {
+		return nil, 0, fmt.Errorf("unrecognized response: %w", err)
+	}
+	// The member read its clock between the two readings here, after it had checked the password.
+	there, responded := time.Unix(0, info.UnixNano), b.now()
+	return info, min(max(0, asked.Sub(there)), responded.Sub(there)), nil
+}
+
+// credential returns the join credential of a request.
+func (r *Request) credential() cluster.Credential {
+	basic := base64.StdEncoding.EncodeToString([]byte(r.Credentials.Username + ":" + r.Credentials.Password))
+	return cluster.Credential{Authorization: "Basic " + basic, NeedsTLS: r.OverTLS}
+}

@@ -1,0 +1,73 @@
+package bootstrap
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+)
+
+// license is what a licence allows. Only operators who set a key ask for one: see docs/redis-enterprise.md.
+type license struct {
+	Cluster  string    `json:"cluster"` // "": any
+	MaxNodes int       `json:"max_nodes"`
+	Expires  time.Time `json:"expires"`
+}
+
+// Violations of a licence.
+const (
+	badSignature = "signature"
+	expired      = "expired"
+	otherCluster = "cluster"
+	tooManyNodes = "max_nodes"
+)
+
+func violated(violation, format string, args ...any) error {
+	return NewProblem(InvalidLicense, map[string]any{"violation": violation}, "license: "+format, args...)
+}
+
+// readLicense reads a licence: a signature and what it signs, in base64, perhaps between lines that begin with "-".
+func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
+	var encoded strings.Builder
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(line, "-") {
+			encoded.WriteString(strings.TrimSpace(line))
+		}
+	}
+	signed, err := base64.StdEncoding.DecodeString(encoded.String())
+	if err != nil || len(signed) < ed25519.SignatureSize || !ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
+		return l, violated(badSignature, "the signature does not match --license-public-key; request a new license")
+	}
+	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
+	if err := decoder.Decode(&l); err != nil {
+		return l, violated(badSignature, "invalid license format: %v; request a new license", err)
+	}
+	return l, nil
+}
+
+// checkLicense checks the licence of a request. Without one, or without a key, all is allowed.
+func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
+	if r.License == "" || b.LicenseKey == nil {
+		return l, nil
+	}
+	if l, err = readLicense(r.License, b.LicenseKey); err != nil {
+		return l, err
+	}
+	switch {
+	case !l.Expires.IsZero() && b.now().After(l.Expires):
+		return l, violated(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
+	case l.Cluster != "" && r.Cluster.Name != "" && !strings.EqualFold(l.Cluster, r.Cluster.Name):
+		return l, violated(otherCluster, "issued for cluster %s, not %s; request a new license", l.Cluster, r.Cluster.Name)
+	}
+	return l, nil
+}
+
+// checkNodes compares the number of nodes with that of the licence with which the cluster was created.
+func (info *clusterInfo) checkNodes(r *Request) error {
+	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
+		return violated(tooManyNodes, "node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license", len(info.Members), info.MaxNodes)
+	}
+	return nil
+}

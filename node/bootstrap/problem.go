@@ -1,0 +1,67 @@
+package bootstrap
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"holdfast/node/cluster"
+)
+
+// Code is one of the documented error codes.
+type Code string
+
+// The error codes. Those that name a resource or a setting have it in the details.
+const (
+	ConfigError    Code = "config_error"
+	ConnectError   Code = "connect_error"
+	AccessDenied   Code = "access_denied"
+	InvalidLicense Code = "invalid_license"
+	RepairRequired Code = "repair_required"
+	NoMemory       Code = "insufficient_node_memory"
+	NoFlash        Code = "insufficient_node_flash"
+	TimeNotSync    Code = "time_not_sync"
+	RackIDRequired Code = "rack_id_required"
+	SocketMismatch Code = "socket_directory_mismatch"
+	ConfigMismatch Code = "node_config_mismatch"
+	PathFailed     Code = "path_error"
+	InternalError  Code = "internal_error"
+)
+
+// Problem is why a bootstrap failed.
+type Problem struct {
+	Code Code
+	// Details has what belongs to the code, and always "message": what is wrong, and what to do.
+	Details map[string]any
+}
+
+// Error implements error.
+func (p *Problem) Error() string { return fmt.Sprintf("%s: %v", p.Code, p.Details["message"]) }
+
+// NewProblem returns a problem with a formatted message and further details, which may be nil.
+func NewProblem(code Code, details map[string]any, format string, args ...any) *Problem {
+	all := map[string]any{"message": strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")}
+	maps.Copy(all, details)
+	return &Problem{code, all}
+}
+
+// FieldProblem returns the problem of a field of the request.
+func FieldProblem(field, format string, args ...any) *Problem {
+	return NewProblem(ConfigError, map[string]any{"field": field}, "%s: %s", field, fmt.Sprintf(format, args...))
+}
+
+// problemOf returns the problem that an error stands for.
+func problemOf(err error) *Problem {
+	var known *Problem
+	var path *cluster.PathError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &known):
+		return known
+	case errors.As(err, &path):
+		return NewProblem(PathFailed, map[string]any{"path": path.Path, "reason": path.Reason}, "%v", path)
+	}
+	return NewProblem(InternalError, nil, "%v; see this node's log for details", err)
+}

@@ -1,0 +1,199 @@
+package bootstrap
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/archive"
+	"holdfast/node/cluster"
+	"holdfast/transport/fair"
+)
+
+// saved is what a cluster is recovered from: an archive, or the data of a member.
+type saved struct {
+	path   string
+	access *kernel.Access
+	labels []kernel.Label    // of the cluster; only of an archive
+	data   *cluster.Recovery // nil for an archive
+}
+
+func (s *saved) close() error {
+	if s.data == nil {
+		return nil
+	}
+	return s.data.Close()
+}
+
+// recoverCluster makes a new cluster of this node, with all that is saved. The other nodes of the old cluster join it with
+// their UIDs. An earlier attempt may have made the cluster; with the data of a member it has that, too.
+func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
+	path, isData, err := b.savedPath(r)
+	if m := b.agent.Member(); m != nil {
+		if _, begun := b.unfinished(m.Replica()); begun != path {
+			return FieldProblem("recovery_filename", "this node has already started recovering from %s; specify the same path again", begun)
+		}
+		if isData {
+			return b.endRecovery(ctx, r)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	from, err := b.openSaved(ctx, r)
+	if err != nil {
+		return err
+	}
+	b.proceed(Recovering)
+	if from.data != nil || b.agent.Member() == nil {
+		labels := append(r.labels(), from.labels...)
+		if r.Cluster.Name != "" {
+			labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
+			labels = append(labels, kernel.Label{Name: LabelName, Value: r.Cluster.Name})
+		}
+		if err := b.enter(ctx, r, cluster.Entry{Data: from.data, Labels: labels, Unfinished: RecoverCluster + " " + path}); err != nil {
+			return err
+		}
+	}
+	if from.data == nil {
+		if err := b.restore(ctx, from.path); err != nil {
+			return err
+		}
+	}
+	return b.endRecovery(ctx, r)
+}
+
+// restore returns when the store is that of an archive, or ctx ends.
+func (b *Bootstrap) restore(ctx context.Context, path string) error {
+	if err := b.waitReady(ctx); err != nil {
+		return err
+	}
+	restored := make(chan error, 1)
+	go func() { restored <- b.node.RestoreFile(path) }() // which ends with the replica
+	select {
+	case err := <-restored:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// endRecovery gives the cluster an administrator if it never had users, and the request has credentials.
+func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
+	if err := b.waitReady(ctx); err != nil {
+		return err
+	}
+	if r.Credentials.Username != "" {
+		if err := b.setAdministrator(ctx, r); err != nil {
+			return err
+		}
+	}
+	return b.complete(ctx)
+}
+
+// savedPath returns where a request finds what is saved, and whether that is a directory.
+func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
+	if path = r.RecoveryFilename; !filepath.IsAbs(path) {
+		persistent, _ := b.agent.Paths()
+		if r.Node.Paths.Persistent != "" {
+			persistent = r.Node.Paths.Persistent
+		}
+		path = filepath.Join(persistent, path)
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return path, false, wrongFile(path, err)
+	}
+	return path, info.IsDir(), nil
+}
+
+// openSaved checks this node, and what is to be recovered to its end.
+func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
+	path, isData, err := b.savedPath(r)
+	if err != nil {
+		return nil, err
+	}
+	s := &saved{path: path}
+	if isData {
+		r.Node.Paths.Persistent = "" // the data stays where it is
+		err = b.openData(ctx, s, r)
+	} else {
+		err = b.openArchive(s, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if user := &r.Credentials; user.Username != "" && s.access.Enabled && !b.isAdministrator(s.access, user.Username, user.Password) {
+		return nil, errors.Join(NewProblem(AccessDenied, nil, "%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them", s.path), s.close())
+	}
+	return s, nil
+}
+
+// openData opens the data directory of a stopped member, or raft/ in it.
+func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
+	dir := s.path
+	if parent := filepath.Dir(dir); !cluster.HasMember(dir) && cluster.HasMember(parent) {
+		dir = parent
+	}
+	if err := b.checkLocal(r, 0); err != nil {
+		return err
+	}
+	data, err := b.agent.OpenRecovery(ctx, dir)
+	if err != nil {
+		return wrongFile(s.path, err)
+	}
+	s.data, s.access = data, data.Access()
+	return nil
+}
+
+func (b *Bootstrap) openArchive(s *saved, r *Request) error {
+	file, err := os.Open(s.path)
+	if err != nil {
+		return wrongFile(s.path, err)
+	}
+	defer file.Close()
+	meta, _, err := archive.Verify(file)
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return wrongFile(s.path, err)
+	}
+	// A restore needs memory for both states, and as much again for what is not collected yet.
+	if err := b.checkLocal(r, 2*uint64(meta.Size)); err != nil {
+		return err
+	}
+	_, err = archive.Read(file, func(_ archive.Meta, from io.Reader) error {
+		state, err := kernel.Restore(from)
+		if err != nil {
+			return err
+		}
+		s.access = state.Access()
+		s.labels = slices.DeleteFunc(slices.Clone(state.View().Labels), func(l kernel.Label) bool { return l.Member != 0 })
+		return nil
+	})
+	if err != nil {
+		return wrongFile(s.path, err)
+	}
+	return nil
+}
+
+func wrongFile(path string, err error) error {
+	if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
+		err = cause.Err
+	}
+	return NewProblem(PathFailed, map[string]any{"path": path, "reason": err.Error()},
+		"%s: %v; specify a readable archive created by \"holdfast snapshot save\", or the data directory of a stopped member", path, err)
+}
+
+func (b *Bootstrap) isAdministrator(access *kernel.Access, user, password string) bool {
+	header := "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+	who, err := b.passwords.Identify(access, []byte(header), fair.Client{})
+	return err == nil && slices.Contains(who.Roles(access), kernel.RootName)
+}

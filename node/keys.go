@@ -1,0 +1,251 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/watch"
+)
+
+const (
+	// maxAccessTries bounds how often an operation is authorized again because users or roles changed concurrently.
+	maxAccessTries = 16
+	// accessTimeout limits how long a denial waits for the leader to confirm the permissions.
+	accessTimeout = time.Second
+)
+
+// Query selects a key or directory of the v2 key space.
+type Query struct {
+	// Path is a clean absolute path, such as "/app/config". It has no trailing slash unless it is the root.
+	Path string
+	// AsDir addresses the contents of a directory rather than the directory itself, like a trailing slash in a URL. As in
+	// etcd, a permission for "/app/*" covers "/app" only with AsDir.
+	AsDir bool
+	// Recursive includes all descendants.
+	Recursive bool
+}
+
+// allowedBy reports whether the caller's permissions for the path allow a read or a watch.
+func (q Query) allowedBy(may kernel.Scope) bool {
+	return may.Self && (may.Below || !q.Recursive) || may.Below && q.AsDir
+}
+
+// Listing is the result of [Member.Get]. The children of a directory are in View.
+type Listing struct {
+	View View
+	Node *kernel.Node
+	// Visible selects the children that the caller may see. It is nil if the caller may see all of them.
+	Visible func(*kernel.Node) bool
+}
+
+// Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older than an
+// earlier read from this member. A missing key is a *kernel.Error with kernel.CodeKeyNotFound.
+func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Listing, err error) {
+	if quorum {
+		l.View, err = m.replica.Linearizable(ctx)
+	} else {
+		l.View, err = m.replica.Local()
+	}
+	if err != nil {
+		m.readsFail.Add(1)
+		return Listing{}, err
+	}
+	if l.View.Access.Enabled {
+		if err = m.authorizeRead(&l, c, q); err != nil && m.accessChanged(l.View.Access) {
+			if newer, stale := m.replica.Local(); stale == nil {
+				l.View = newer
+				err = m.authorizeRead(&l, c, q)
+			}
+		}
+		if err != nil {
+			return Listing{}, err
+		}
+	}
+	var missing *kernel.Error
+	if l.Node, missing = l.View.Get(q.Path); missing != nil {
+		m.readsFail.Add(1)
+		return Listing{}, missing
+	}
+	m.readsSuccess.Add(1)
+	return l, nil
+}
+
+// authorizeRead checks a read against the permissions in l.View, and sets l.Visible if they cover only some children.
+func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
+	a := l.View.Access
+	if !a.Enabled {
+		return nil
+	}
+	who, err := m.node.identify(a, c) // as in etcd, wrong credentials are denied even where guests are allowed
+	if err != nil {
+		return err
+	}
+	roles := who.Roles(a)
+	switch may := a.MayRead(roles, q.Path); {
+	case !q.allowedBy(may):
+		return ErrForbidden
+	case !may.Below:
+		l.Visible = func(child *kernel.Node) bool {
+			may := a.MayRead(roles, child.Path)
+			return may.Self || may.Below && child.Dir
+		}
+	case !may.Self:
+		// etcd also returns a key /app for "/app/*". That is safe only if the key needs no credentials.
+		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{kernel.GuestRole}, q.Path).Self {
+			return ErrForbidden
+		}
+	}
+	return nil
+}
+
+// accessChanged reports whether the leader has newer users and roles than a, and waits for them. A member that lags
+// slightly must not deny a permission that was just granted.
+func (m *Member) accessChanged(a *kernel.Access) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), accessTimeout)
+	defer cancel()
+	_, err := m.replica.Linearizable(ctx)
+	return err == nil && m.replica.Access().Revision != a.Revision
+}
+
+// Result describes an applied write.
+type Result struct {
+	Event *kernel.Event
+	// Replaced reports whether there was a node at the path, even if the caller may not see it in Event.Prev.
+	Replaced bool
+	// LogIndex and Term identify the Raft entry that contains the write.
+	LogIndex kernel.LogIndex
+	Term     uint64
+}
+
+// Write applies a key operation, and returns when this member has applied it. It sets the command's AccessRevision, and does
+// not retain the command. asDir is as in [Query].
+//
+// A command that exceeds a limit of package kernel fails with kernel.ErrLimit. A caller that may write a key but not read it
+// cannot use conditions on its value, and does not receive the previous node.
+func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand, asDir bool) (Result, error) {
+	recursive := command.Recursive
+	for range maxAccessTries {
+		a := m.replica.Access()
+		command.AccessRevision, command.Recursive = 0, recursive
+		mayRead, err := m.authorizeWrite(a, c, command, asDir)
+		switch {
+		case err == nil:
+		case m.accessChanged(a):
+			continue
+		case !m.replica.Ready(): // the applied state may lack the caller's permission
+			return Result{}, ErrNotReady
+		default:
+			return Result{}, err
+		}
+		result, err := m.replica.Propose(ctx, command)
+		switch {
+		case err != nil:
+			return Result{}, err
+		case result.Err != nil && result.Err.Code == kernel.CodeAccessChanged:
+			continue // the command had no effect, and this member now has the new permissions
+		case result.Err != nil:
+			return Result{}, result.Err
+		}
+		applied := Result{result.Event, result.Event.Prev != nil, result.LogIndex, result.Term}
+		if applied.Replaced && !mayRead {
+			shown := *result.Event
+			shown.Prev, applied.Event = nil, &shown
+		}
+		return applied, nil
+	}
+	return Result{}, ErrBusy
+}
+
+// authorizeWrite checks a write against a, and ties the command to that revision of the permissions.
+func (m *Member) authorizeWrite(a *kernel.Access, c Caller, command *kernel.KeyCommand, asDir bool) (mayRead bool, err error) {
+	if !a.Enabled {
+		return true, nil
+	}
+	who, err := m.node.identify(a, c)
+	if err != nil {
+		return false, err
+	}
+	roles := who.Roles(a)
+	may := a.MayWrite(roles, command.Path)
+	allowed := may.Self && (may.Below || !command.Recursive)
+	switch command.Op {
+	case kernel.OpCreateInOrder:
+		allowed = may.Below && (may.Self || asDir)
+	case kernel.OpSet, kernel.OpCreate: // when a directory expires, it deletes the keys that were added later
+		allowed = allowed && (may.Below || !command.Dir || !command.HasTTL)
+	case kernel.OpUpdate: // the kernel decides, because the key may become a directory in the meantime
+		command.Recursive = may.Below
+	}
+	mayRead = a.MayRead(roles, command.Path).Self
+	if !allowed || !mayRead && (command.PrevValue != "" || command.Refresh) {
+		return false, ErrForbidden
+	}
+	command.AccessRevision = a.Revision
+	return mayRead, nil
+}
+
+// WatchQuery selects the events of a watch.
+type WatchQuery struct {
+	Query
+	// Since is the store index of the first event. Zero means the next event.
+	Since kernel.StoreIndex
+	// Stream keeps the watch open after its first event.
+	Stream bool
+}
+
+// watchedPath returns the path in the form that the replica expects. It is a copy, because the watch outlives the call.
+func (q *WatchQuery) watchedPath(dirOnly bool) string {
+	if dirOnly && q.Path != "/" {
+		return q.Path + "/"
+	}
+	return strings.Clone(q.Path)
+}
+
+// Watch starts a watch, which the caller must close. It ends when the caller loses its permission, or when authentication is
+// enabled. dirOnly reports that the caller may see only the contents of a directory at the path, and not a key there.
+//
+// If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
+func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, err error) {
+	for range maxAccessTries {
+		a := m.replica.Access()
+		var allowed func(*kernel.Access) bool
+		if allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query); err == nil {
+			w, err = m.replica.Watch(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, allowed)
+		}
+		if !errors.Is(err, ErrForbidden) || !m.accessChanged(a) {
+			return w, dirOnly, err
+		}
+	}
+	return nil, false, ErrBusy
+}
+
+// authorizeWatch returns the check that a watch must pass now and after each change of users and roles. It is nil while
+// authentication is off, because the caller is then unknown.
+func (m *Member) authorizeWatch(a *kernel.Access, c Caller, query Query) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
+	if !a.Enabled {
+		return nil, false, nil
+	}
+	who, err := m.node.identify(a, c)
+	if err != nil {
+		return nil, false, err
+	}
+	q := Query{strings.Clone(query.Path), query.AsDir, query.Recursive}
+	hidesKey := !a.MayRead(who.Roles(a), q.Path).Self
+	return func(a *kernel.Access) bool {
+		may := a.MayRead(who.Roles(a), q.Path)
+		return q.allowedBy(may) && (may.Self || hidesKey)
+	}, hidesKey, nil
+}
+
+// ResumeWatch continues a watch that another member has authorized and served up to q.Since, while this member is still
+// catching up. before is the result of Access from before that member was called.
+func (m *Member) ResumeWatch(q WatchQuery, dirOnly bool, before *kernel.Access) (*watch.Watcher, error) {
+	w, err := m.replica.WatchUnchecked(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, nil)
+	if now := m.replica.Access(); err == nil && now != before && now.Enabled {
+		w.Close() // it missed a change of permissions, which may be newer than the other member's check
+	}
+	return w, err
+}

@@ -1,0 +1,156 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+	"holdfast/node/schedule"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+)
+
+// Member is a node's replica of the store. Its methods are safe for concurrent use.
+//
+// Operations that need the leader wait for at most [Node.RequestTimeout], and may then return a [Temporary] error. If the
+// state machine rejects an operation, the error is a *kernel.Error.
+type Member struct {
+	node      *Node
+	member    *cluster.Member
+	replica   *replica.Replica
+	backups   *backup.Backups
+	restores  *backup.Restores
+	schedule  *schedule.Schedule // nil without scheduled snapshots
+	downloads snapshotSlots
+	upload    uploadFile
+
+	readsSuccess, readsFail atomic.Uint64
+}
+
+func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
+	cfg := &n.cfg
+	m := &Member{
+		node: n, member: joined, replica: joined.Replica(),
+		backups:  &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: cfg.Log.Module("backup").Warnf},
+		restores: &backup.Restores{Locations: cfg.Backups, MaxBytes: cfg.MaxRestoreBytes, Logf: cfg.Log.Module("backup").Warnf},
+	}
+	m.upload.open(tempDir)
+	if cfg.Schedule.Location != "" {
+		m.schedule = schedule.New(cfg.Schedule, m.replica)
+	}
+	return m
+}
+
+// propose proposes a management command on behalf of a caller.
+func (m *Member) propose(ctx context.Context, c Caller, command kernel.Command) error {
+	result, err := m.replica.Propose(m.node.as(ctx, c), command)
+	if err == nil && result.Err != nil {
+		return result.Err
+	}
+	return err
+}
+
+// Linearizable returns a state that includes every write that completed before the call. It checks no permissions.
+func (m *Member) Linearizable(ctx context.Context) (View, error) { return m.replica.Linearizable(ctx) }
+
+// Applied returns the state that this member has applied. It checks no permissions. Until the member is ready, the state
+// may be older than one that it served before a restart.
+func (m *Member) Applied() *kernel.View { return m.replica.Applied() }
+
+// Access returns the users and roles in the applied state. The result must not be modified.
+func (m *Member) Access() *kernel.Access { return m.replica.Access() }
+
+// Usage returns the size and the quota of the applied state.
+func (m *Member) Usage() kernel.Usage { return m.replica.Usage() }
+
+// SetQuota sets the cluster's storage quota, from kernel.MinQuotaBytes to kernel.MaxQuotaBytes.
+func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
+	return m.propose(ctx, c, &kernel.SetQuota{Bytes: bytes})
+}
+
+// ID returns the member ID.
+func (m *Member) ID() uint64 { return m.member.ID() }
+
+// Identity returns the IDs of the member's cluster and of its lineage.
+func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identity() }
+
+// Status returns the member's role, leader and log position.
+func (m *Member) Status() Status { return m.replica.Status() }
+
+// WaitReady waits until the member has caught up after its start, and reports whether it did so within the timeout.
+func (m *Member) WaitReady(timeout time.Duration) bool { return m.replica.WaitReady(timeout) }
+
+// Stopped is closed when the member begins to stop.
+func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
+
+// AwaitProgress returns once each of the member's main loops has responded. It blocks while one of them hangs.
+func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
+
+// FreshHealth is like [Node.Health], but has the leader contact every member first.
+func (m *Member) FreshHealth() replica.Health { return m.replica.FreshHealth() }
+
+// CheckHealth returns nil if the member can serve a linearizable read within ProbeTimeout, and its state has not diverged.
+func (m *Member) CheckHealth() error {
+	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
+	defer cancel()
+	_, err := m.replica.Linearizable(ctx)
+	if errors.Is(err, ErrNotReady) && m.replica.WaitReady(ProbeTimeout) {
+		_, err = m.replica.Linearizable(ctx)
+	}
+	if err == nil && m.Status().Diverged {
+		return errors.New("member states have diverged")
+	}
+	return err
+}
+
+// Metrics returns the counters of the member's log, queues and peers.
+func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
+
+// StoreStats returns the numbers of key operations that the member has applied since it started, and of open watches.
+func (m *Member) StoreStats() (_ kernel.Stats, watchers int) {
+	return m.replica.StoreStats(), m.replica.Watchers()
+}
+
+// TransportStats returns the traffic of the Raft protocol, in total and for each follower of this member.
+func (m *Member) TransportStats() (raftrpc.Stats, []raftrpc.PeerStats) {
+	return m.replica.TransportStats(), m.replica.PeerStats()
+}
+
+// RaftStats returns the statistics of hashicorp/raft, by the names that Consul uses.
+func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
+
+// StateHash hashes the stored data, and returns the log index of that state. Its cost grows with the size of the store.
+func (m *Member) StateHash() (string, kernel.LogIndex) { return m.replica.StateHash() }
+
+// HistoryHash returns the history hash at the last command entry up to a log index. Only recent hashes are retained.
+func (m *Member) HistoryHash(index kernel.LogIndex) (replica.HistoryHash, bool) {
+	return m.replica.HistoryHashAt(index)
+}
+
+// SetSnapshotEntries changes the number of log entries between two Raft snapshots.
+func (m *Member) SetSnapshotEntries(entries uint64) { m.replica.SetSnapshotEntries(entries) }
+
+// SetDeadServerAfter changes how long a member may be unreachable before this member, as the leader, removes it.
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServerAfter(limit) }
+
+// CatchUp supports a member that proxies requests to other members until it has caught up after its start.
+type CatchUp interface {
+	// NeedsProxy reports whether the member has not caught up yet.
+	NeedsProxy() bool
+	// AllowProxiedAnswer must succeed before a client receives another member's response. It ensures that later local reads
+	// are not older than that response.
+	AllowProxiedAnswer(ctx context.Context) error
+	// Vouch returns a token by which another member can verify that this one has authenticated a user by certificate. The
+	// token is valid until done is called.
+	Vouch(user string) (voucher string, done func())
+	// VouchedUser returns the user for whom another member has issued a voucher.
+	VouchedUser(voucher string) (string, error)
+}
+
+// CatchUp returns the member's support for proxying.
+func (m *Member) CatchUp() CatchUp { return m.replica }

@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/cluster"
+)
+
+// Errors of membership changes.
+var (
+	ErrNoMember   = errors.New("no such member")
+	ErrRemoved    = errors.New("the member was permanently removed")
+	ErrNotStarted = errors.New("the member has not started yet; it is promoted automatically once it has started and caught up")
+	ErrLagging    = errors.New("the member has not caught up with the leader yet; it is promoted automatically once it catches up")
+)
+
+// Members returns the applied member table, sorted by ID, and the cluster's API version. Both are empty until a new cluster
+// has been set up. The result must not be modified.
+func (m *Member) Members() (members []kernel.Member, version string) { return m.replica.Members() }
+
+// Servers returns the members in the latest Raft configuration, and those of them that vote.
+func (m *Member) Servers() (all, voters []Server) { return m.replica.Servers(), m.replica.Voters() }
+
+// Votes reports whether this member is a voter.
+func (m *Member) Votes() bool { return m.replica.Votes() }
+
+// Contact returns when this member, as the leader, last heard from another one.
+func (m *Member) Contact(id uint64) Contact { return m.replica.Contact(id) }
+
+// TransferLeadership makes this member, which must be the leader, hand over to a voter. With ID 0 it chooses the voter.
+func (m *Member) TransferLeadership(id uint64) error { return m.replica.TransferLeadership(id) }
+
+// AddMember adds a learner with a new ID. The leader promotes it once it has started and caught up.
+func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string) (kernel.Member, error) {
+	if _, err := m.Linearizable(ctx); err != nil { // fails without an unknown outcome if there is no quorum
+		return kernel.Member{}, err
+	}
+	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs}
+	return added, m.propose(ctx, c, &kernel.AddMember{Member: added})
+}
+
+// UpdateMember replaces the peer URLs of a member. The error may be ErrNoMember or ErrRemoved.
+func (m *Member) UpdateMember(ctx context.Context, c Caller, id uint64, peerURLs []string) error {
+	return m.changeMember(ctx, c, id, &kernel.UpdateMember{ID: id, PeerURLs: peerURLs})
+}
+
+// RemoveMember removes a member permanently. The error may be ErrNoMember or ErrRemoved. The leader rejects a removal that
+// would leave no quorum of reachable voters.
+func (m *Member) RemoveMember(ctx context.Context, c Caller, id uint64) error {
+	return m.changeMember(ctx, c, id, &kernel.RemoveMember{ID: id})
+}
+
+// RemoveServer removes a server in the Raft configuration. Unlike RemoveMember, it also works on a member that is not
+// ready, and its errors are worded for operators.
+func (m *Member) RemoveServer(ctx context.Context, c Caller, id uint64) error {
+	return m.node.agent.RemoveMember(m.node.as(ctx, c), id)
+}
+
+func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command kernel.Command) error {
+	if _, err := m.findMember(ctx, id); err != nil {
+		return err
+	}
+	err := m.propose(ctx, c, command)
+	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeKeyNotFound {
+		return ErrRemoved // by a concurrent request
+	}
+	return err
+}
+
+// CheckPromoted returns nil if a member votes. Otherwise the error is ErrNotStarted, ErrLagging, ErrNoMember or ErrRemoved.
+func (m *Member) CheckPromoted(ctx context.Context, id uint64) error {
+	found, err := m.findMember(ctx, id)
+	switch {
+	case err != nil || slices.ContainsFunc(m.replica.Voters(), func(v Server) bool { return v.ID == id }):
+		return err
+	case len(found.ClientURLs) == 0:
+		return ErrNotStarted
+	}
+	return ErrLagging
+}
+
+// findMember looks up a member in the current table.
+func (m *Member) findMember(ctx context.Context, id uint64) (*kernel.Member, error) {
+	view, err := m.Linearizable(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(view.Members, func(m kernel.Member) bool { return m.ID == id }); i >= 0 {
+		return &view.Members[i], nil
+	}
+	if view.MemberRemoved(id) {
+		return nil, ErrRemoved
+	}
+	return nil, ErrNoMember
+}

@@ -1,0 +1,195 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/node/auth"
+	"holdfast/node/backup"
+	"holdfast/node/bootstrap"
+	"holdfast/node/cluster"
+	"holdfast/node/keystore"
+	"holdfast/node/replica"
+	"holdfast/node/schedule"
+)
+
+// Config configures a node. Only the required fields of cluster.Config must be set.
+type Config struct {
+	// Config identifies the node and determines how it finds its cluster. If its Fatal is nil, an error that stops the
+	// member closes [Node.Done] instead.
+	cluster.Config
+	// Revision is the commit from which the program was built.
+	Revision string
+	// Secrets encrypts the stored secrets. The default uses the key file in DataDir.
+	Secrets *keystore.Keystore
+	// Backups are the locations that table backups may use. The zero value allows none.
+	Backups backup.Locations
+	// MaxRestoreBytes limits the uncompressed size of the data in a restore. Zero means no limit.
+	MaxRestoreBytes uint64
+	// Schedule configures scheduled snapshots. There are none if its Location is empty.
+	Schedule schedule.Config
+	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].
+	Checks bootstrap.Config
+}
+
+// State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.
+type State uint8
+
+const (
+	Starting    State = 1 << iota // Start has not returned yet
+	Idle                          // a server that does not belong to a cluster yet
+	ClientAgent                   // stores no data, and proxies requests to members
+	Joined                        // a member of a cluster
+)
+
+// Node is one process of a cluster. Its methods are safe for concurrent use. Methods that describe or change the node's
+// place in the cluster must not be called while it is [Starting], unless their documentation says otherwise.
+type Node struct {
+	cfg       Config
+	passwords *auth.Checker
+	agent     *cluster.Agent
+	bootstrap *bootstrap.Bootstrap // nil on a client agent
+	started   atomic.Bool          // publishes agent and bootstrap
+	member    atomic.Pointer[Member]
+	joined    chan struct{}
+
+	done    context.Context //nolint:containedctx // its cause is the result of Err
+	finish  context.CancelCauseFunc
+	ctx     context.Context //nolint:containedctx // of the workers; canceled by Close
+	cancel  context.CancelFunc
+	workers sync.WaitGroup
+	closed  atomic.Bool
+}
+
+// New returns a node that is [Starting]. It can report its health while Start reads the disk.
+func New(cfg Config) *Node {
+	if cfg.Secrets == nil {
+		cfg.Secrets = keystore.New(keystore.KeyFile(cfg.DataDir))
+	}
+	n := &Node{cfg: cfg, passwords: auth.NewChecker(), joined: make(chan struct{})}
+	n.done, n.finish = context.WithCancelCause(context.Background())
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	return n
+}
+
+// Start loads the data directory, opens the peer port and starts to look for the cluster. It does not wait for a leader,
+// and ctx only limits the start itself. After an error the node cannot be used, and need not be closed.
+func (n *Node) Start(ctx context.Context) (err error) {
+	cfg := n.cfg.Config
+	cfg.Log, cfg.Replica.Warnings = n.cfg.Log.Module("cluster"), n.Warnings
+	cfg.Fatal = func(err error) {
+		if n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved) { // a removed member can finish its requests
+			n.finish(err)
+		} else {
+			n.cfg.Fatal(err)
+		}
+	}
+	if n.agent, err = cluster.StartAgent(ctx, cfg); err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return cmp.Or(n.agent.Close(), ctx.Err())
+	}
+	if cfg.Mode != cluster.Client {
+		n.bootstrap = bootstrap.New(n.cfg.Checks, n.agent, n.passwords, bootstrapTarget{n}, n.cfg.Log.Module("bootstrap"))
+	}
+	if m := n.agent.Member(); m != nil {
+		n.setMember(m)
+	}
+	n.started.Store(true)
+	n.workers.Go(n.supervise)
+	return nil
+}
+
+// supervise waits for an idle server to become a member, and then for the node to leave its cluster.
+func (n *Node) supervise() {
+	if n.Member() == nil {
+		switch m, err := n.agent.Wait(n.ctx); {
+		case err != nil:
+			n.finish(err)
+		case m != nil:
+			n.setMember(m)
+		}
+	}
+	select {
+	case <-n.agent.Ended():
+		n.finish(nil)
+	case <-n.ctx.Done():
+	}
+}
+
+// setMember publishes the member and starts its background workers.
+func (n *Node) setMember(joined *cluster.Member) {
+	m := newMember(n, joined, filepath.Join(n.cfg.DataDir, "tmp"))
+	n.cfg.Secrets.SetReplica(m.replica)
+	n.member.Store(m)
+	close(n.joined)
+	// These workers may be blocked in a backup location, so Close does not wait for them.
+	go m.runRestoreJobs(n.ctx)
+	go n.cfg.Secrets.CheckAtStart(n.cfg.Log.Warnf)
+	if m.schedule != nil {
+		go m.schedule.Run(n.ctx)
+	}
+}
+
+// Close stops the node and closes its files. A member remains a member of its cluster: see [Node.Leave].
+// Later calls do nothing.
+func (n *Node) Close() error {
+	n.cancel()
+	n.workers.Wait()
+	n.finish(nil)
+	if !n.started.Load() || n.closed.Swap(true) {
+		return nil
+	}
+	return n.agent.Close()
+}
+
+// Done is closed when the node should be closed: it has left its cluster, was removed from it, or has failed.
+func (n *Node) Done() <-chan struct{} { return n.done.Done() }
+
+// Err returns why Done is closed. It returns nil if the node has left its cluster or is still running.
+func (n *Node) Err() error {
+	if err := context.Cause(n.done); err != context.Canceled { //nolint:errorlint // a failure may wrap it
+		return err
+	}
+	return nil
+}
+
+// State returns the current state.
+func (n *Node) State() State {
+	switch {
+	case !n.started.Load():
+		return Starting
+	case n.cfg.Mode == cluster.Client:
+		return ClientAgent
+	case n.Member() == nil:
+		return Idle
+	}
+	return Joined
+}
+
+// Member returns the node's member, or nil if it has none yet. It may be called in any state.
+func (n *Node) Member() *Member { return n.member.Load() }
+
+// Joined is closed once Member returns a member. It is never closed on a client agent.
+func (n *Node) Joined() <-chan struct{} { return n.joined }
+
+// Bootstrap returns the state machine that creates, joins or recovers a cluster on request. It returns nil while the
+// node is starting, and on a client agent.
+func (n *Node) Bootstrap() *bootstrap.Bootstrap {
+	if !n.started.Load() {
+		return nil
+	}
+	return n.bootstrap
+}
+
+// Build returns the version of the program and the commit from which it was built. It may be called in any state.
+func (n *Node) Build() (version, revision string) { return n.cfg.Build, n.cfg.Revision }
+
+// RequestTimeout returns how long an operation waits for the leader. It may be called in any state.
+func (n *Node) RequestTimeout() time.Duration { return n.cfg.Replica.RequestTimeout() }

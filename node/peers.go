@@ -1,0 +1,55 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"holdfast/node/cluster"
+	"holdfast/transport"
+)
+
+// Self describes this node as other nodes see it.
+func (n *Node) Self() cluster.Node { return n.agent.Self() }
+
+// Nodes lists all known servers and client agents, including this node.
+func (n *Node) Nodes() []cluster.Node { return n.agent.Nodes() }
+
+// Datacenter returns the name that all nodes of the cluster share. It may be called in any state.
+func (n *Node) Datacenter() string { return cmp.Or(n.cfg.Datacenter, cluster.DefaultDatacenter) }
+
+// Join connects this node to the node at the peer address addr, whose port defaults to 2380. If one of them is a member and
+// the other an idle server, that server is added to the cluster. An idle server presents the caller's credentials to the
+// cluster, and the error wraps [cluster.ErrNoConsent] if they are rejected.
+func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
+	return n.agent.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
+}
+
+// Leave removes this node from its cluster and closes Done. Done is also closed after an error, which explains why the
+// node is still a member, so the caller must have been authorized before.
+func (n *Node) Leave(ctx context.Context, c Caller) error { return n.agent.Leave(n.as(ctx, c)) }
+
+// ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears from
+// Nodes. The error is [cluster.ErrNoNode] if there is no such node. A client agent only updates its own list.
+func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool) error {
+	return n.agent.ForceLeave(n.as(ctx, c), name, prune)
+}
+
+// Upstream tells a client agent where to send requests. Its methods are safe for concurrent use.
+type Upstream interface {
+	// ServerURLs returns the client URLs of the reachable members, those with a leader first.
+	ServerURLs() []string
+	// ServerRuns reports whether the member with a client URL is still alive.
+	ServerRuns(url string) bool
+	// FoundCluster identifies the cluster of those members.
+	FoundCluster() transport.ClusterIdentity
+	// ClusterRequiresAuth reports whether authentication was enabled when a member last responded.
+	ClusterRequiresAuth() bool
+}
+
+// Upstream returns the members of a client agent's cluster, or nil in any other state.
+func (n *Node) Upstream() Upstream {
+	if n.State() != ClientAgent {
+		return nil
+	}
+	return n.agent
+}

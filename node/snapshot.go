@@ -1,0 +1,217 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/archive"
+	"holdfast/node/replica"
+)
+
+const (
+	// MaxSnapshots limits the open results of [Member.Snapshot]. Each keeps a whole state of the store in memory.
+	MaxSnapshots = 2
+	// minFreeBytes is the disk space that an upload must leave free, because a member stops if its log cannot grow.
+	minFreeBytes = 512 << 20
+)
+
+// Errors of snapshots and restores. Nothing was changed.
+var (
+	ErrTooManySnapshots = fmt.Errorf("%d snapshot downloads are already in progress", MaxSnapshots)
+	ErrRestoring        = errors.New("this member is already restoring another archive")
+	ErrTooLarge         = errors.New("the archive is too large for this member's memory")
+	ErrNoSpace          = errors.New("not enough disk space on this member")
+)
+
+// Snapshot is the whole state of a member at one moment, and describes how current that state is.
+type Snapshot struct {
+	*replica.Backup
+	meta    archive.Meta
+	stopped <-chan struct{}
+	release func()
+}
+
+// Snapshot returns the member's state, which the caller must close. The state includes the log index since: use the
+// AppliedIndex from [Member.Linearizable], or 0 to accept a stale state even if there is no leader.
+func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
+	release, ok := m.downloads.acquire()
+	if !ok {
+		return nil, ErrTooManySnapshots
+	}
+	state, err := m.replica.Backup(since)
+	if err == nil { // without a leader the state includes unapplied entries, so it may have newer permissions
+		err = m.node.Check(state.Access(), c, Root)
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	s := &Snapshot{state, archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()), m.Stopped(), release}
+	s.meta.Committed = state.Committed
+	return s, nil
+}
+
+// WriteArchive writes the state in the format of package archive. It fails if the member stops in the meantime.
+func (s *Snapshot) WriteArchive(w io.Writer) error {
+	return archive.Write(w, s.Snapshot, s.meta, s.stopped)
+}
+
+// Close releases the state. It may be called more than once.
+func (s *Snapshot) Close() error {
+	s.Backup = nil
+	s.release()
+	return nil
+}
+
+// snapshotSlots counts the open snapshots.
+type snapshotSlots struct {
+	mu             sync.Mutex
+	open, rejected uint64
+}
+
+func (s *snapshotSlots) acquire() (release func(), ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open >= MaxSnapshots {
+		s.rejected++
+		return nil, false
+	}
+	s.open++
+	return sync.OnceFunc(func() {
+		s.mu.Lock()
+		s.open--
+		s.mu.Unlock()
+	}), true
+}
+
+func (s *snapshotSlots) load() Gauge {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Gauge{Now: s.open, Limit: MaxSnapshots, Refused: s.rejected}
+}
+
+// Restore is a reservation to restore one archive through a member.
+type Restore struct {
+	member *Member
+	caller Caller
+}
+
+// BeginRestore reserves the member's upload file, or returns ErrRestoring. The caller must close the result.
+func (m *Member) BeginRestore(c Caller) (*Restore, error) {
+	if !m.upload.busy.TryLock() {
+		return nil, ErrRestoring
+	}
+	c.Authorization = bytes.Clone(c.Authorization)
+	return &Restore{m, c}, nil
+}
+
+// Close releases the reservation.
+func (r *Restore) Close() { r.member.upload.busy.Unlock() }
+
+// Permitted reports whether the caller still has the root role. A slow upload should stop as soon as it does not.
+func (r *Restore) Permitted() bool {
+	return r.member.node.Check(r.member.Access(), r.caller, Root) == nil
+}
+
+// Run replaces the contents of the store with those of an archive. It saves and verifies the whole archive before it
+// changes anything. The error may wrap ErrNoSpace, ErrTooLarge, [archive.ErrDamaged], kernel.ErrNewerVersion or an error of from.
+func (r *Restore) Run(ctx context.Context, from io.Reader) error {
+	m, began, log := r.member, time.Now(), r.member.node.cfg.Log
+	file, err := m.upload.receive(from)
+	if err != nil {
+		return err
+	}
+	defer m.upload.discard(file)
+	meta, err := m.restoreFile(m.node.as(ctx, r.caller), file)
+	if err != nil {
+		log.Warnf("restore: %v", err)
+		return err
+	}
+	log.Infof("restore: restored the store from archive %s (%d bytes) in %v", meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
+	return nil
+}
+
+func (m *Member) restoreFile(ctx context.Context, file *os.File) (archive.Meta, error) {
+	meta, _, err := archive.Verify(file)
+	if err != nil {
+		return meta, err
+	}
+	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && uint64(meta.Size) > limit {
+		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB", ErrTooLarge, meta.Size>>20, limit>>20)
+	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return meta, err
+	}
+	return meta, m.replica.Restore(ctx, rand.Text(), func(to *kernel.Stager) (w kernel.Swap, err error) {
+		_, err = archive.Read(file, func(_ archive.Meta, state io.Reader) (err error) {
+			w, err = to.Snapshot(state)
+			return err
+		})
+		return w, err
+	})
+}
+
+// bootstrapTarget is the node as package bootstrap uses it.
+type bootstrapTarget struct{ *Node }
+
+// RestoreFile implements bootstrap.Node. It is called once the node is ready, as part of an authorized action.
+func (t bootstrapTarget) RestoreFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = t.Member().restoreFile(replica.Internal(context.Background()), file)
+	return err
+}
+
+// uploadFile holds an uploaded archive until it has been restored.
+type uploadFile struct {
+	path string
+	busy sync.Mutex
+}
+
+func (u *uploadFile) open(dir string) {
+	u.path = filepath.Join(dir, "restore")
+	_ = os.Remove(u.path) // left by an earlier process; the next upload overwrites it in any case
+}
+
+// receive writes an upload to the file, and returns the file positioned at its start.
+func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
+	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
+	}
+	const each = 16 << 20
+	for n := int64(each); err == nil && n == each; {
+		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+each {
+			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free", ErrNoSpace, free>>20, minFreeBytes>>20)
+			break
+		}
+		if n, err = io.CopyN(file, from, each); errors.Is(err, io.EOF) {
+			err = nil
+		}
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		u.discard(file)
+		return nil, err
+	}
+	return file, nil
+}
+
+func (u *uploadFile) discard(file *os.File) {
+	_ = file.Close()
+	_ = os.Remove(u.path) // otherwise the next upload or the next start removes it
+}

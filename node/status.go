@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"holdfast/node/replica"
+)
+
+// Types that describe a node, from the packages that implement it.
+type (
+	Status        = replica.Status        // a member's view of itself and its leader
+	View          = replica.View          // an immutable state of the store
+	Server        = replica.Server        // a member in the Raft configuration
+	Contact       = replica.Contact       // the leader's last exchange with a member
+	Metrics       = replica.Metrics       // a member's counters
+	ProposalKind  = replica.Outcome       // an index into Metrics.Proposals
+	Gauge         = replica.Gauge         // the size and the limit of a queue or table
+	Histogram     = replica.Histogram     // counts by bucket
+	TimeHistogram = replica.TimeHistogram // collects durations for a Histogram
+)
+
+// NewTimeHistogram returns an empty histogram with the buckets that all latency metrics share.
+func NewTimeHistogram() TimeHistogram { return replica.NewTimeHistogram() }
+
+// SlowThreshold is the duration from which an operation is logged as slow.
+const SlowThreshold = replica.SlowThreshold
+
+// ProbeTimeout limits the quorum read of a health or readiness check. It is the same as in etcd.
+const ProbeTimeout = time.Second
+
+// Health returns the health of the cluster as this node sees it. It may be called in any state.
+func (n *Node) Health() replica.Health {
+	if !n.started.Load() {
+		return replica.UnknownHealth("this member is starting and is still loading its snapshot and log")
+	}
+	return n.agent.Health()
+}
+
+// Warnings returns the problems of this node that make the cluster degraded. It may be called in any state.
+func (n *Node) Warnings() (list []string) {
+	if warnings := n.cfg.Replica.Warnings; warnings != nil {
+		list = warnings()
+	}
+	if m := n.Member(); m != nil && m.schedule != nil {
+		list = append(list, m.schedule.Warnings()...)
+	}
+	return list
+}
+
+// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster that
+// serves requests. It may be called in any state, and blocks for at most ProbeTimeout.
+func (n *Node) CheckReady() error {
+	health, m := n.Health(), n.Member()
+	switch {
+	case !health.Serves():
+		return errors.New(health.Message())
+	case n.State() == ClientAgent:
+		return nil
+	case m == nil:
+		return ErrNotReady
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
+	defer cancel()
+	if _, err := m.replica.Linearizable(ctx); err != nil { // a healthy cluster does not imply that reads succeed here
+		return err
+	}
+	return m.replica.CheckVoter(&health)
+}
+
+// UnavailableReason explains why a node without a member cannot serve a request. It may be called in any state.
+func (n *Node) UnavailableReason() string {
+	if !n.started.Load() {
+		return "this member is starting; try again"
+	}
+	return n.agent.Lacks()
+}
+
+// Stats are the counters of the operations in this package since the start.
+type Stats struct {
+	// ReadsSuccess and ReadsFail count calls of [Member.Get], except those that were denied.
+	ReadsSuccess, ReadsFail uint64
+	// Snapshots counts the open results of [Member.Snapshot], and Passwords the callers that wait for a password check.
+	Snapshots, Passwords Gauge
+	// LastBackup and LastSnapshot are the times of the cluster's last table backup and scheduled snapshot, or zero.
+	LastBackup, LastSnapshot time.Time
+}
+
+// Stats returns the current counters. It may be called in any state.
+func (n *Node) Stats() Stats {
+	s := Stats{Passwords: n.passwords.Waiting(), Snapshots: Gauge{Limit: MaxSnapshots}}
+	if m := n.Member(); m != nil {
+		s.ReadsSuccess, s.ReadsFail, s.Snapshots = m.readsSuccess.Load(), m.readsFail.Load(), m.downloads.load()
+		s.LastBackup, s.LastSnapshot = m.replica.LastSuccess(replica.TableBackup), m.replica.LastSuccess(replica.ScheduledSnapshot)
+	}
+	return s
+}

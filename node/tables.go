@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/replica"
+)
+
+// restoreRetryPause is the pause before a table restore is resumed after an error.
+const restoreRetryPause = time.Second
+
+// BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Backups.Create].
+func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Request) (*backup.Result, error) {
+	ctx = m.node.as(ctx, c)
+	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
+	if m.Identity().Lineage == [16]byte{} {
+		writer = ""
+	}
+	result, err := m.backups.Create(ctx, writer, request, tableStore{m.replica}.View)
+	if err == nil && result.Status == backup.Completed {
+		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
+			m.backups.Logf("backup %q completed, but updating the last-success metric failed: %v", request.BackupID, err)
+		}
+	}
+	return result, err
+}
+
+// BackupProgress describes this member's current or last backup.
+func (m *Member) BackupProgress() backup.Progress { return m.backups.Progress() }
+
+// ListBackups lists the backups at a location. See [backup.Backups.List].
+func (m *Member) ListBackups(ctx context.Context, location string) (*backup.Listing, error) {
+	return m.backups.List(ctx, location)
+}
+
+// RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
+// progress. See [backup.Restores.Start].
+func (m *Member) RestoreTables(ctx context.Context, c Caller, request backup.RestoreRequest) (*backup.RestoreResult, error) {
+	return m.restores.Start(m.node.as(ctx, c), request, tableStore{m.replica})
+}
+
+// CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.
+func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestoreProgress, error) {
+	return backup.Cancel(m.node.as(ctx, c), tableStore{m.replica})
+}
+
+// runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
+func (m *Member) runRestoreJobs(ctx context.Context) {
+	ctx = replica.Internal(ctx) // a job is authorized when it starts
+	var failure string
+	for {
+		var retry <-chan time.Time
+		if failure != "" {
+			retry = time.After(restoreRetryPause)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.replica.OwnRestoreJob():
+		case <-retry:
+		}
+		switch err := m.restores.CarryOn(ctx, tableStore{m.replica}); {
+		case err == nil:
+			failure = ""
+		case err.Error() != failure && ctx.Err() == nil:
+			failure = err.Error()
+			m.restores.Logf("restore: %v; retrying", err)
+		}
+	}
+}
+
+// tableStore implements backup.Store.
+type tableStore struct{ *replica.Replica }
+
+// ID returns the member ID.
+func (s tableStore) ID() uint64 { return s.Status().ID }
+
+// View returns a linearizable view, if that state permits the caller in ctx to read it.
+func (s tableStore) View(ctx context.Context) (*kernel.View, error) {
+	v, err := s.Linearizable(ctx)
+	if err == nil && !replica.Permitted(ctx, v.Access) {
+		return nil, ErrForbidden
+	}
+	return v.View, err
+}
