@@ -42,7 +42,7 @@ const (
 type node struct {
 	name, dataDir                       string
 	agent                               bool
-	namespace                           *namespace
+	namespace                           *process.Namespace
 	host, clientAddr, peerAddr, opsAddr string
 	process                             atomic.Pointer[process.Member] // the current or last one
 
@@ -53,6 +53,9 @@ type node struct {
 
 // endpoint is the node's URL in the history. TLS is added when dialing.
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
+
+// peerURL has the scheme http even with TLS, as in the list of members.
+func (n *node) peerURL() string { return "http://" + n.peerAddr }
 
 // kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.
 func (n *node) kill() error {
@@ -103,11 +106,11 @@ func (c *cluster) members() []*node { return c.nodes[:c.cfg.Nodes] }
 
 func (c *cluster) file(name string) string { return filepath.Join(c.cfg.Dir, name) }
 
-func (c *cluster) url(addr string) string {
+func (c *cluster) clientURL(n *node) string {
 	if c.cfg.TLS {
-		return "https://" + addr
+		return "https://" + n.clientAddr
 	}
-	return "http://" + addr
+	return n.endpoint()
 }
 
 // form creates the nodes and waits until all are healthy. The caller must call close even if it fails.
@@ -168,7 +171,7 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 func (c *cluster) formationFlags(n *node, members []*node, state string) []string {
 	var addrs, pairs []string
 	for _, m := range members {
-		addrs, pairs = append(addrs, m.peerAddr), append(pairs, m.name+"="+c.url(m.peerAddr))
+		addrs, pairs = append(addrs, m.peerAddr), append(pairs, m.name+"="+m.peerURL())
 	}
 	join := []string{"--retry-join", strings.Join(addrs, ",")}
 	switch {
@@ -185,8 +188,8 @@ func (c *cluster) formationFlags(n *node, members []*node, state string) []strin
 func (c *cluster) flags(n *node) []string {
 	flags := slices.Concat(c.cfg.Program.Lead, n.formation, []string{
 		"--name", n.name, "--data-dir", n.dataDir,
-		"--listen-client-urls", c.url(n.clientAddr), "--advertise-client-urls", c.url(n.clientAddr),
-		"--listen-peer-urls", c.url(n.peerAddr), "--initial-advertise-peer-urls", c.url(n.peerAddr),
+		"--listen-client-urls", c.clientURL(n), "--advertise-client-urls", c.clientURL(n),
+		"--listen-peer-urls", n.peerURL(), "--initial-advertise-peer-urls", n.peerURL(),
 	})
 	if c.cfg.holdfast() {
 		flags = append(flags, "--listen-ops-urls", "http://"+n.opsAddr)
@@ -216,7 +219,7 @@ func (c *cluster) launch(n *node, plan *faults.Plan) error {
 		}
 		path, env = c.cfg.FaultsPath, append(slices.Clone(env), faults.Environment+"="+string(text))
 	}
-	args := n.namespace.command(append([]string{path}, c.flags(n)...)...)
+	args := n.namespace.Command(append([]string{path}, c.flags(n)...)...)
 	p := process.Other(c.cfg.Dir, n.name, args[0], args[1:]...)
 	p.Env = env
 	n.process.Store(p)
@@ -248,7 +251,7 @@ func (c *cluster) awaitResponse(ctx context.Context, n *node, path string) error
 
 // dial connects to a node, with TLS if the address requires it.
 func (c *cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := c.network.hub.dial(ctx, addr)
+	conn, err := c.network.hub.Dial(ctx, addr)
 	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.clientAddr == addr })
 	if err != nil || c.tls == nil || i < 0 {
 		return conn, err

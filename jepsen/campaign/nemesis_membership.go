@@ -59,7 +59,7 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 			return err
 		}
 		for _, m := range list.Members {
-			if slices.Contains(m.PeerURLs, in.url(n.peerAddr)) {
+			if slices.Contains(m.PeerURLs, n.peerURL()) {
 				id = m.ID
 			}
 		}
@@ -86,7 +86,7 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 func (in *injection) addMember(ctx context.Context, n *node, current []*node) error {
 	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
 		if id == "" && !in.cfg.Gossip { // with gossip, the node adds itself
-			_, err = in.request(ctx, requestTimeout, http.MethodPost, url, map[string][]string{"peerURLs": {in.url(n.peerAddr)}}, nil)
+			_, err = in.request(ctx, requestTimeout, http.MethodPost, url, map[string][]string{"peerURLs": {n.peerURL()}}, nil)
 		}
 		return err
 	})

@@ -39,11 +39,11 @@ func partition(ctx context.Context, in *injection) error {
 				rules += "add rule ip partition input ip saddr " + sender.host + " drop\n"
 			}
 		}
-		return n.namespace.run(ctx, rules, "nft", "-f", "-")
+		return n.namespace.Run(ctx, rules, "nft", "-f", "-")
 	})
 	if err != nil {
 		return err
 	}
 	sleep(ctx, in.cfg.Interval/2+in.duration())
-	return each(order, func(n *node) error { return n.namespace.run(ctx, "delete table ip partition", "nft", "-f", "-") })
+	return each(order, func(n *node) error { return n.namespace.Run(ctx, "delete table ip partition", "nft", "-f", "-") })
 }

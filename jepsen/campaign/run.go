@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 // HistoryFile is the name of the history in Config.Dir, in the format of jepsen.ReadHistory.
@@ -58,7 +59,7 @@ type runner struct {
 	recorder     *jepsen.Recorder
 	cancel       context.CancelFunc // ends the run early
 	noNamespaces error              // why the nodes use loopback ports; nil if they do not
-	clockHook    clockHook
+	clockHook    process.ClockHook
 	dataset      dataset
 	serial       atomic.Int64 // for unique values
 	sessions     sync.Map     // process numbers in use

@@ -71,7 +71,7 @@ func (r *runner) checkGrowth(ctx context.Context) {
 }
 
 func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
-	page, err := r.request(ctx, 2*time.Second, http.MethodGet, "http://"+n.opsAddr+"/metrics", nil, nil)
+	page, err := r.request(ctx, 2*time.Second, http.MethodGet, "http://"+n.opsAddr+process.MetricsPath, nil, nil)
 	if err != nil {
 		return nil, err
 	}

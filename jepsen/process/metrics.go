@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// MetricsPath is the path at which Holdfast and etcd serve metrics.
+const MetricsPath = "/metrics"
+
 // ErrNoMetric is wrapped by the error about a metric that a page does not have.
 var ErrNoMetric = errors.New("no such metric")
 
@@ -47,7 +50,7 @@ func (m *Member) Metrics(ctx context.Context) (Metrics, error) {
 	if url == "" {
 		url = m.ClientURL
 	}
-	body, status, err := Fetch(ctx, url+"/metrics")
+	body, status, err := Fetch(ctx, url+MetricsPath)
 	if err == nil && status != http.StatusOK {
 		err = fmt.Errorf("status %d", status)
 	}

@@ -1,0 +1,71 @@
+package process
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// Namespace is an anonymous network namespace. The kernel removes it when it is closed, or this process exits, and no
+// process runs in it. The nil namespace is that of this process.
+type Namespace struct{ file *os.File }
+
+// onOwnThread calls f on a thread that is discarded afterward, so that f may change the thread's namespace.
+func onOwnThread(f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		done <- f()
+	}()
+	return <-done
+}
+
+// NewNamespace creates a namespace without links. It requires root privileges.
+func NewNamespace() (*Namespace, error) {
+	ns := &Namespace{}
+	return ns, onOwnThread(func() (err error) {
+		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("create a network namespace: %w", err)
+		}
+		ns.file, err = os.Open("/proc/thread-self/ns/net")
+		return err
+	})
+}
+
+// Close releases the namespace.
+func (ns *Namespace) Close() error { return ns.file.Close() }
+
+// Path identifies the namespace to other programs.
+func (ns *Namespace) Path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.file.Fd()) }
+
+// Command returns a command line that runs args in the namespace. nsenter does not fork, so signals reach the program.
+func (ns *Namespace) Command(args ...string) []string {
+	if ns == nil {
+		return args
+	}
+	return append([]string{"nsenter", "--net=" + ns.Path()}, args...)
+}
+
+// Run runs a program in the namespace with the given standard input.
+func (ns *Namespace) Run(ctx context.Context, input string, args ...string) error {
+	args = ns.Command(args...)
+	return Command(ctx, args[0], "", input, args[1:]...)
+}
+
+// Dial connects from the namespace. For a literal IP address, the socket is created on the calling thread.
+func (ns *Namespace) Dial(ctx context.Context, addr string) (conn net.Conn, err error) {
+	err = onOwnThread(func() (err error) {
+		if ns != nil {
+			if err := unix.Setns(int(ns.file.Fd()), unix.CLONE_NEWNET); err != nil {
+				return fmt.Errorf("enter the network namespace: %w", err)
+			}
+		}
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return err
+	})
+	return conn, err
+}
