@@ -1,17 +1,17 @@
 //go:build gate
 
-package conform_test
+package conform
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/jepsen/conform"
 	"holdfast/jepsen/process"
 )
 
@@ -19,43 +19,42 @@ import (
 // because a smaller set would pass more easily.
 const corpusSize = 281
 
-func plainScenarios(t *testing.T) []conform.Scenario {
-	all, err := conform.Load("testdata")
+// scenarios returns the recorded scenarios that match, and checks their number.
+func scenarios(t *testing.T, count int, match func(*Scenario) bool) []*Scenario {
+	all, err := Load("testdata")
 	require.NoError(t, err)
-	var plain []conform.Scenario
-	for _, s := range all {
-		if !s.HasTag(conform.TagAuth, conform.TagDestructive) {
-			plain = append(plain, s)
-		}
-	}
-	require.Len(t, plain, corpusSize)
-	return plain
+	all = slices.DeleteFunc(all, func(s *Scenario) bool { return !match(s) })
+	require.Len(t, all, count)
+	return all
 }
 
-// replay runs the scenarios against a member and accepts the listed differences.
-func replay(t *testing.T, base, differences string) {
-	allowed, err := conform.LoadDifferences(differences)
-	require.NoError(t, err)
-	r, err := conform.NewRunner(base)
-	require.NoError(t, err)
-	defer r.Close()
-	results := r.Run(t.Context(), plainScenarios(t), nil)
-	require.Len(t, results, corpusSize, "the replay ended before the corpus did")
-	passed, failed := conform.Tally(results)
-	t.Logf("%d passed, %d failed, %d of them allowed to", passed, failed, len(allowed))
-	for _, u := range conform.Unexpected(results, allowed) {
-		t.Error(u)
+func replayAll(t *testing.T, base string, scenarios []*Scenario, allowed []Difference) {
+	server, failures := connect(t, base), map[string][]string{}
+	defer server.Close()
+	for _, s := range scenarios {
+		failures[s.ID()] = server.Replay(t.Context(), s)
 	}
+	for _, problem := range Unexpected(failures, allowed) {
+		t.Error(problem)
+	}
+}
+
+// replayCorpus replays the scenarios that can share a server, and accepts the listed differences.
+func replayCorpus(t *testing.T, base, differences string) {
+	allowed, err := LoadDifferences(differences)
+	require.NoError(t, err)
+	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.HasTag(TagAuth, TagDestructive) }), allowed)
 }
 
 // A new single member and a follower of three give all recorded answers, except for the listed
 // differences.
 func TestCorpus(t *testing.T) {
+	t.Parallel()
 	program := process.TestProgram(t)
 	t.Run("single member", func(t *testing.T) {
 		t.Parallel()
 		c := process.TestCluster(t, program, 1, "--cors", "*")
-		replay(t, c.Members[0].ClientURL, "testdata/single-differences.json")
+		replayCorpus(t, c.Members[0].ClientURL, "testdata/single-differences.json")
 	})
 	t.Run("follower of three", func(t *testing.T) {
 		t.Parallel()
@@ -64,7 +63,7 @@ func TestCorpus(t *testing.T) {
 		defer cancel()
 		f, err := c.Follower(ctx)
 		require.NoError(t, err)
-		replay(t, f.ClientURL, "testdata/follower-differences.json")
+		replayCorpus(t, f.ClientURL, "testdata/follower-differences.json")
 		leads, err := f.IsLeader(t.Context())
 		require.NoError(t, err)
 		assert.False(t, leads, "the member became leader meanwhile, so the run proves nothing about followers")
@@ -73,33 +72,22 @@ func TestCorpus(t *testing.T) {
 
 // The recorded changes of members are answered like etcd's, on a single member and on a follower.
 func TestChangesOfMembers(t *testing.T) {
-	all, err := conform.Load("testdata")
-	require.NoError(t, err)
-	var changes []conform.Scenario
-	for _, s := range all {
-		if s.HasTag(conform.TagDestructive) {
-			changes = append(changes, s)
-		}
-	}
-	require.Len(t, changes, 4)
+	t.Parallel()
+	changes := scenarios(t, 4, func(s *Scenario) bool { return s.HasTag(TagDestructive) })
 	program := process.TestProgram(t)
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("cluster of %d", size), func(t *testing.T) {
 			t.Parallel()
 			c := process.TestCluster(t, program, size)
-			asked := c.Members[0]
+			member := c.Members[0]
 			if size > 1 {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				asked, err = c.Follower(ctx)
+				var err error
+				member, err = c.Follower(ctx)
 				require.NoError(t, err)
 			}
-			r, err := conform.NewRunner(asked.ClientURL)
-			require.NoError(t, err)
-			defer r.Close()
-			for _, u := range conform.Unexpected(r.Run(t.Context(), changes, nil), nil) {
-				t.Error(u)
-			}
+			replayAll(t, member.ClientURL, changes, nil)
 		})
 	}
 }

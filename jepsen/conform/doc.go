@@ -1,16 +1,19 @@
-// Package conform replays recorded conversations with the real etcd v2 API and compares every
-// answer.
+// Package conform checks that a server responds like etcd's v2 API. Indexes are compared exactly,
+// so no other client may write to the server during a check.
 //
-// The conversations are in testdata: one JSON file per [Scenario], one folder per area. [Load]
-// reads them. [Runner.Run] replays them one after another against a base URL. Each [Result] lists
-// the differences. Indices are compared exactly, so no other client may write to the server
-// meanwhile.
+// # Recorded scenarios
 //
-// Scenarios with the tag auth turn authentication on and off. Those with the tag destructive add
-// and remove members. Both need a server that is thrown away afterwards. Scenarios with the tag
-// quirk record faults of etcd that a server may choose not to copy.
+// testdata holds conversations recorded from etcd, one JSON file per [Scenario]. [Load] reads them
+// and [Server.Replay] replays one. An expected value is JSON whose strings may contain placeholders
+// (${root}; see expand.go) or be tokens (@+1, @uint; see token.go). Scenarios tagged auth or
+// destructive need a server that is discarded afterward. Those tagged quirk record etcd bugs that a
+// server need not copy.
 //
-// An expectation is JSON. Its strings may have placeholders, ${...}, and may be tokens, such as @+1
-// (the index after the first one of the scenario) or @uint. See expand.go and token.go for the
-// lists. The package cannot record conversations.
+// # Random scripts
+//
+// [Generate] derives a script of key operations and watches from a seed. [Compare] runs it on two
+// live servers, compares every response and the counters of /v2/stats/store, and shrinks a script
+// that shows a difference. Bodies must be equal byte for byte, except for a constant offset between
+// the servers' indexes, up to two seconds in times, the order of unsorted listings, and the bodies
+// of redirects. Expiration and the end of the event history are covered only by the recordings.
 package conform

@@ -17,9 +17,6 @@ type scope struct {
 	at    time.Time         // the time that @time refers to
 }
 
-// maxExpanded is the maximum length of a string made by ${x*n}.
-const maxExpanded = 64 << 20
-
 var placeholder = regexp.MustCompile(`\$\$\{|\$\{[^}]*\}`)
 
 // expand replaces the placeholders in s:
@@ -59,10 +56,9 @@ func (s *scope) value(name string) (string, error) {
 		}
 		return fmt.Sprintf(format, s.base+n), nil
 	}
-	if what, times, ok := cutLast(name, "*"); ok {
-		n, err := strconv.Atoi(times)
-		if err == nil && n >= 0 && n*len(what) <= maxExpanded {
-			return strings.Repeat(what, n), nil
+	if star := strings.LastIndex(name, "*"); star > 0 {
+		if n, err := strconv.Atoi(name[star+1:]); err == nil && n >= 0 && n*star <= maxBodyBytes {
+			return strings.Repeat(name[:star], n), nil
 		}
 	}
 	v, ok := dig(s.vars, name)
@@ -70,14 +66,6 @@ func (s *scope) value(name string) (string, error) {
 		return "", fmt.Errorf("placeholder ${%s}: nothing has that name; capture it first", name)
 	}
 	return plain(v), nil
-}
-
-func cutLast(s, sep string) (before, after string, ok bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 1 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 // dig follows a dotted path through objects and arrays; "" is v itself.

@@ -1,14 +1,21 @@
 //go:build gate
 
-package conform_test
+package conform
 
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
 	// The thread that starts daemons exists as long as the process.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
+}
+
+func connect(t *testing.T, base string) *Server {
+	s, err := NewServer(base)
+	require.NoError(t, err)
+	return s
 }

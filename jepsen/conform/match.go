@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 )
 
@@ -136,27 +135,16 @@ func (c *comparison) matchSome(want, got []any, at string) {
 
 // sortByKey sorts nodes by their expanded key. Other lists are not changed.
 func (c *comparison) sortByKey(list []any) []any {
-	type node struct {
-		key string
-		v   any
-	}
-	nodes := make([]node, len(list))
-	for i, v := range list {
-		k, ok := dig(v, "key")
-		text, isText := k.(string)
-		if !ok || !isText {
-			return list
+	keyOf := func(node any) string {
+		key, _ := dig(node, "key")
+		text, _ := key.(string)
+		if expanded, err := c.expand(text); err == nil { // a response may contain text that looks like a placeholder
+			return expanded
 		}
-		key, err := c.expand(text)
-		if err != nil {
-			key = text // an answer may contain text that looks like a placeholder
-		}
-		nodes[i] = node{key, v}
+		return text
 	}
-	sort.SliceStable(nodes, func(i, j int) bool { return nodes[i].key < nodes[j].key })
-	out := make([]any, len(list))
-	for i := range nodes {
-		out[i] = nodes[i].v
+	if slices.ContainsFunc(list, func(node any) bool { return keyOf(node) == "" }) {
+		return list
 	}
-	return out
+	return slices.SortedStableFunc(slices.Values(list), func(a, b any) int { return strings.Compare(keyOf(a), keyOf(b)) })
 }

@@ -5,21 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"sort"
 	"strings"
 )
 
-// Limits for the scenario files.
-const (
-	// MaxFileBytes bounds one scenario file.
-	MaxFileBytes = 4 << 20
-	// MaxRepeat is the maximum number of times that one step is sent.
-	MaxRepeat = 100_000
-)
+// maxRepeat bounds Step.Repeat.
+const maxRepeat = 100_000
 
 // ErrScenario is wrapped by errors about a scenario file.
 var ErrScenario = errors.New("bad scenario")
@@ -37,7 +31,7 @@ type Scenario struct {
 	Doc   string   `json:"doc"`
 	Tags  []string `json:"tags"`
 	Steps []Step   `json:"steps"`
-	// Finally is always sent at the end. Its answers are ignored.
+	// Finally is always sent at the end. Its responses are ignored.
 	Finally []Step `json:"finally"`
 }
 
@@ -62,7 +56,7 @@ type Step struct {
 	Auth       string            `json:"auth"` // user:password
 
 	SleepMS    int    `json:"sleep_ms"` // before anything else
-	Repeat     int    `json:"repeat"`   // how often to send; the last answer counts
+	Repeat     int    `json:"repeat"`   // how often to send; the last response counts
 	Background bool   `json:"background"`
 	ID         string `json:"id"`    // of a background request
 	Await      string `json:"await"` // id to wait for
@@ -72,14 +66,14 @@ type Step struct {
 	TimeoutMS  int    `json:"timeout_ms"`
 	Rebase     bool   `json:"rebase"`
 
-	// Capture stores parts of the answer: variable to JSON path, "" for the whole body,
+	// Capture stores parts of the response: variable to JSON path, "" for the whole body,
 	// "header:Name" for a header.
 	Capture map[string]string `json:"capture"`
 	Expect  *Expect           `json:"expect"`
 	Rec     json.RawMessage   `json:"rec"` // of the recorder; not used
 }
 
-// Expect is the answer of the real server.
+// Expect is the response of the real server.
 type Expect struct {
 	Status   int               `json:"status"`
 	Headers  map[string]string `json:"headers"`
@@ -111,80 +105,43 @@ func (f *fields) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Load reads every scenario below dir, ordered by area and name.
-func Load(dir string) ([]Scenario, error) {
-	var all []Scenario
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Dir(path) == filepath.Clean(dir) || !strings.HasSuffix(path, ".json") {
-			return err
-		}
-		s, err := loadFile(path)
-		if err != nil {
-			return err
-		}
-		all = append(all, *s)
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("load corpus %s: %w", dir, err)
+// Load reads the scenarios in the subdirectories of dir, ordered by ID. Errors wrap [ErrScenario].
+func Load(dir string) ([]*Scenario, error) {
+	files, err := filepath.Glob(filepath.Join(dir, "*", "*.json"))
+	if err != nil || len(files) == 0 {
+		return nil, errors.Join(fmt.Errorf("%w: no scenarios in the subdirectories of %s", ErrScenario, dir), err)
 	}
-	if len(all) == 0 {
-		return nil, fmt.Errorf("load corpus %s: %w: no scenario in it; give the folder that holds the areas", dir, ErrScenario)
-	}
-	sort.Slice(all, func(i, j int) bool { return all[i].ID() < all[j].ID() })
-	for i := 1; i < len(all); i++ {
-		if all[i].ID() == all[i-1].ID() {
-			return nil, fmt.Errorf("load corpus %s: %w: two are named %s; rename one", dir, ErrScenario, all[i].ID())
+	byID := map[string]*Scenario{}
+	for _, file := range files {
+		s := &Scenario{}
+		switch err := readJSON(file, s); {
+		case err != nil:
+			return nil, err
+		case s.Name == "" || s.Area == "" || len(s.Steps) == 0:
+			return nil, fmt.Errorf("%w: %s: name, area or steps are missing", ErrScenario, file)
+		case slices.ContainsFunc(s.Steps, func(st Step) bool { return st.Repeat > maxRepeat }):
+			return nil, fmt.Errorf("%w: %s: repeat exceeds %d", ErrScenario, file, maxRepeat)
+		case byID[s.ID()] != nil:
+			return nil, fmt.Errorf("%w: %s: another scenario is also named %s", ErrScenario, file, s.ID())
 		}
+		byID[s.ID()] = s
 	}
-	return all, nil
+	return slices.SortedFunc(maps.Values(byID), func(a, b *Scenario) int { return strings.Compare(a.ID(), b.ID()) }), nil
 }
 
-func loadFile(path string) (*Scenario, error) {
-	info, err := os.Stat(path)
+// readJSON decodes a file. Unknown fields are errors, because a misspelled expectation would check nothing.
+func readJSON(file string, v any) error {
+	content, err := os.ReadFile(file)
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(content))
+		decoder.UseNumber()
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(v)
+	}
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("%w: %s: %w", ErrScenario, file, err)
 	}
-	if info.Size() > MaxFileBytes {
-		return nil, fmt.Errorf("%w: %s: %d bytes; keep it below %d", ErrScenario, path, info.Size(), MaxFileBytes)
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	s, err := parse(b)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrScenario, path, err)
-	}
-	return s, nil
+	return nil
 }
 
-// parse decodes one file. Unknown members are errors, because a misspelt expectation would check
-// nothing.
-func parse(b []byte) (*Scenario, error) {
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.UseNumber()
-	dec.DisallowUnknownFields()
-	s := &Scenario{}
-	if err := dec.Decode(s); err != nil {
-		return nil, err
-	}
-	if s.Name == "" || s.Area == "" || len(s.Steps) == 0 {
-		return nil, errors.New("name, area or steps are missing")
-	}
-	for i := range s.Steps {
-		if s.Steps[i].Repeat > MaxRepeat {
-			return nil, fmt.Errorf("step %d: repeat %d; at most %d", i+1, s.Steps[i].Repeat, MaxRepeat)
-		}
-	}
-	return s, nil
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
-}
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -28,7 +28,7 @@ func isToken(want string) bool {
 	return strings.HasPrefix(want, "@") && !strings.HasPrefix(want, "@@")
 }
 
-// token holds got against one token and returns why it does not fit:
+// token returns an error if got does not match the token want:
 //
 //	@+3 @-1          the base index plus 3, minus 1
 //	@time(+5) @time(+5,1)  RFC 3339, UTC, now plus 5 s, give or take 2 s, or 1 s
@@ -40,7 +40,7 @@ func isToken(want string) bool {
 func (s *scope) token(want string, got any) error {
 	m := tokenForm.FindStringSubmatch(want)
 	if m == nil {
-		return fmt.Errorf("token %s: not understood", want)
+		return invalidToken(want)
 	}
 	name, args, rest := m[1], m[2], m[3]
 	_, none := got.(missing)
@@ -60,6 +60,8 @@ func (s *scope) token(want string, got any) error {
 	}
 	return matchClass(want, name, args, got)
 }
+
+func invalidToken(token string) error { return fmt.Errorf("invalid token %s", token) }
 
 // demand returns an error if the condition is not met.
 func demand(met bool, want string, got any) error {
@@ -92,24 +94,22 @@ func matchClass(want, name, args string, got any) error {
 		}
 		return demand(isText && re.MatchString(text), want, got)
 	case "set":
-		return demand(isText && slices.Equal(listOf(text), listOf(args)), want, got)
+		return demand(isText && sortedList(text) == sortedList(args), want, got)
 	}
-	return fmt.Errorf("token %s: not understood", want)
+	return invalidToken(want)
 }
 
-func listOf(s string) []string {
-	l := strings.Split(s, ",")
-	for i := range l {
-		l[i] = strings.TrimSpace(l[i])
-	}
-	slices.Sort(l)
-	return l
+// sortedList returns a comma-separated list in canonical form.
+func sortedList(list string) string {
+	items := strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	slices.Sort(items)
+	return strings.Join(items, ",")
 }
 
 func (s *scope) matchIndex(want string, got any) error {
 	d, err := strconv.ParseInt(want[1:], 10, 64)
 	if err != nil {
-		return fmt.Errorf("token %s: not understood", want)
+		return invalidToken(want)
 	}
 	n, ok := number(got)
 	if !ok || !n.IsInt64() {
@@ -131,7 +131,7 @@ func (s *scope) matchTime(want, args string, got any) error {
 		within = time.Duration(n) * time.Second
 	}
 	if err != nil {
-		return fmt.Errorf("token %s: not understood", want)
+		return invalidToken(want)
 	}
 	text, _ := got.(string)
 	t, err := time.Parse(time.RFC3339Nano, text)
@@ -149,7 +149,7 @@ func matchRange(want, args string, got any) error {
 	a, err1 := strconv.ParseInt(low, 10, 64)
 	b, err2 := strconv.ParseInt(high, 10, 64)
 	if err := errors.Join(err1, err2); err != nil {
-		return fmt.Errorf("token %s: not understood", want)
+		return invalidToken(want)
 	}
 	n, ok := new(big.Int), true
 	if _, none := got.(missing); !none {
@@ -167,7 +167,7 @@ func (s *scope) matchRef(want, path, rest string, got any) error {
 	rest, atLeast := strings.CutPrefix(rest, ">=")
 	d, err := strconv.ParseInt(rest, 10, 64)
 	if err != nil {
-		return fmt.Errorf("token %s: not understood", want)
+		return invalidToken(want)
 	}
 	n, ok := number(got)
 	if !ok {

@@ -1,4 +1,4 @@
-package differential
+package conform
 
 import (
 	"math/rand/v2"
@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// maxSteps is the maximum length of a generated script.
-const maxSteps = 24
+// maxCalls is the maximum length of a generated script.
+const maxCalls = 24
 
 // The words of the scripts. Few names cause many conflicts. The odd ones are forms that servers
 // tend to treat differently.
 var (
-	names    = []string{"a", "a", "a", "b", "b", "c", "_h"}
-	oddNames = []string{"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
+	keyNames    = []string{"a", "a", "a", "b", "b", "c", "_h"}
+	oddKeyNames = []string{"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
 		"a=b", "a@b", "%3F", "%23", "~", "%25", "%zz", "A", "_", "__h", "%5F", "%22", "%3C%26%3E", "%FF", "%E2%80%A8", "%F0%9F%98%80", "a.", ".a", "00000000000000000001"}
 	values    = []string{"1", "2", "1", "2", "v", ""}
 	oddValues = []string{"héllo wörld", "<a href=\"x\">&amp;</a>", "日本語", "\u2028\u2029", "\xff\xfe", "line\nbreak\ttab", "back\\slash \"quoted\"", "😀", "\x00", "\x7f\x1b",
@@ -23,7 +23,7 @@ var (
 	oddBools = []string{"1", "0", "t", "T", "TRUE", "True", "f", "F", "FALSE", "False", "yes", "2", "", "tRUE", "%20true", "null", "true&dir=false"}
 	ttls     = []string{"100", "1000", "100000", "86400"}
 	oddTTLs  = []string{"-1", "x", "", "1.5", "1e3", "0x10", "+500", "00300", "%20100", "99999999999999999999", "100s"}
-	indices  = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
+	indexes  = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
 )
 
 // generator generates one script.
@@ -32,19 +32,19 @@ type generator struct {
 	// oddity is the probability of odd words. It is drawn once per script, so that many scripts are
 	// normal and reach deep states, while others are odd throughout.
 	oddity float64
-	steps  []Step
-	writes []int // IDs of steps that may have changed something
+	calls  []Call
+	writes []int // IDs of calls that may have changed something
 }
 
 // Generate returns the script of a seed.
 func Generate(seed uint64) Script {
 	g := &generator{rng: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))}
 	g.oddity = []float64{0, 0.03, 0.1, 0.3}[g.rng.IntN(4)]
-	for n := 4 + g.rng.IntN(maxSteps-3); len(g.steps) < n; {
-		g.add(g.step())
+	for n := 4 + g.rng.IntN(maxCalls-3); len(g.calls) < n; {
+		g.add(g.call())
 	}
 	g.reachTop()
-	return Script{Seed: seed, Steps: g.steps}
+	return Script{Seed: seed, Calls: g.calls}
 }
 
 func (g *generator) chance(p float64) bool { return g.rng.Float64() < p }
@@ -58,7 +58,7 @@ func (g *generator) pick(plain, odd []string) string {
 }
 
 // key draws a path. Mostly it is one that was written before, or near one, because otherwise most
-// answers would be "not found".
+// responses would be "not found".
 func (g *generator) key() string {
 	if len(g.writes) > 0 && g.chance(0.6) {
 		k := g.earlier().Key
@@ -66,13 +66,13 @@ func (g *generator) key() string {
 		case up > 0 && g.chance(0.15):
 			k = k[:up]
 		case g.chance(0.1):
-			k += "/" + g.pick(names, oddNames)
+			k += "/" + g.pick(keyNames, oddKeyNames)
 		}
 		return k
 	}
 	var b strings.Builder
 	for range []int{1, 1, 1, 2, 2, 3, 0}[g.rng.IntN(7)] {
-		b.WriteString("/" + g.pick(names, oddNames))
+		b.WriteString("/" + g.pick(keyNames, oddKeyNames))
 	}
 	if g.chance(g.oddity / 2) {
 		b.WriteString("/")
@@ -80,24 +80,24 @@ func (g *generator) key() string {
 	return b.String()
 }
 
-func (g *generator) add(st Step) {
-	st.ID = len(g.steps)
-	if st.Method != "GET" && st.Method != "HEAD" && st.Method != "OPTIONS" {
-		g.writes = append(g.writes, st.ID)
+func (g *generator) add(c Call) {
+	c.ID = len(g.calls)
+	if c.Method != "GET" && c.Method != "HEAD" && c.Method != "OPTIONS" {
+		g.writes = append(g.writes, c.ID)
 	}
-	g.steps = append(g.steps, st)
+	g.calls = append(g.calls, c)
 }
 
 // reachTop sends a few of the writes to the root of the store. A POST there would leave a key that
 // other scripts do not expect.
 func (g *generator) reachTop() {
-	for i := range g.steps {
-		st := &g.steps[i]
-		st.Top = (st.Method == "PUT" || st.Method == "DELETE") && g.chance(0.02)
+	for i := range g.calls {
+		c := &g.calls[i]
+		c.Top = (c.Method == "PUT" || c.Method == "DELETE") && g.chance(0.02)
 	}
 }
 
-func (g *generator) step() Step {
+func (g *generator) call() Call {
 	switch n := g.rng.IntN(100); {
 	case n < 38:
 		return g.put()
@@ -112,7 +112,7 @@ func (g *generator) step() Step {
 	case n < 97:
 		return g.live()
 	default:
-		return Step{Method: []string{"HEAD", "HEAD", "OPTIONS", "PATCH"}[g.rng.IntN(4)], Key: g.key(), Query: g.flags("recursive", "quorum", "sorted")}
+		return Call{Method: []string{"HEAD", "HEAD", "OPTIONS", "PATCH"}[g.rng.IntN(4)], Key: g.key(), Query: g.flags("recursive", "quorum", "sorted")}
 	}
 }
 
@@ -136,11 +136,11 @@ func (g *generator) flags(of ...string) []string {
 }
 
 // put draws a set, update, create, swap or refresh.
-func (g *generator) put() Step {
+func (g *generator) put() Call {
 	if g.chance(0.3) {
 		return g.conditional()
 	}
-	st := Step{Method: "PUT", Key: g.key()}
+	c := Call{Method: "PUT", Key: g.key()}
 	var params []string
 	if g.chance(0.85) {
 		params = append(params, "value="+url.QueryEscape(g.pick(values, oddValues)))
@@ -157,25 +157,25 @@ func (g *generator) put() Step {
 	if g.chance(0.1) {
 		params = append(params, g.flag("noValueOnSuccess"))
 	}
-	params = append(params, g.conditions(&st, 0.08)...)
+	params = append(params, g.conditions(&c, 0.08)...)
 	if g.chance(g.oddity / 3) {
 		params = append(params, g.stray())
 	}
-	g.place(&st, params)
-	return st
+	g.place(&c, params)
+	return c
 }
 
 // conditional draws a swap, an update or a refresh of something written before, with exactly the
 // parameters that it needs.
-func (g *generator) conditional() Step {
-	st := Step{Method: "PUT", Key: g.key()}
+func (g *generator) conditional() Call {
+	c := Call{Method: "PUT", Key: g.key()}
 	value := "value=" + url.QueryEscape(g.pick(values, oddValues))
 	var params []string
 	switch g.rng.IntN(4) {
 	case 0:
 		params = []string{value, "prevValue=" + url.QueryEscape(g.pick(values[:4], oddValues))}
 	case 1:
-		params = append(g.conditionIndex(&st), value)
+		params = append(g.conditionIndex(&c), value)
 	case 2:
 		params = []string{value, g.flag("prevExist")}
 	default:
@@ -187,12 +187,12 @@ func (g *generator) conditional() Step {
 	if g.chance(0.2) {
 		params = append(params, "ttl="+g.pick(ttls, ttls))
 	}
-	g.place(&st, params)
-	return st
+	g.place(&c, params)
+	return c
 }
 
 // conditions draws prevExist, prevValue and prevIndex, each with the given probability.
-func (g *generator) conditions(st *Step, chance float64) []string {
+func (g *generator) conditions(c *Call, chance float64) []string {
 	var params []string
 	if g.chance(chance) {
 		params = append(params, g.flag("prevExist"))
@@ -201,26 +201,26 @@ func (g *generator) conditions(st *Step, chance float64) []string {
 		params = append(params, "prevValue="+url.QueryEscape(g.pick(values, oddValues)))
 	}
 	if g.chance(chance) {
-		params = append(params, g.conditionIndex(st)...)
+		params = append(params, g.conditionIndex(c)...)
 	}
 	return params
 }
 
-// conditionIndex adds a prevIndex to the step, mostly one that an answer had.
-func (g *generator) conditionIndex(st *Step) []string {
+// conditionIndex adds a prevIndex to the call, mostly one that a response had.
+func (g *generator) conditionIndex(c *Call) []string {
 	if len(g.writes) == 0 || g.chance(0.2) {
-		return []string{"prevIndex=" + url.QueryEscape(indices[g.rng.IntN(len(indices))])}
+		return []string{"prevIndex=" + url.QueryEscape(indexes[g.rng.IntN(len(indexes))])}
 	}
 	w := g.earlier()
-	st.Key = w.Key // otherwise the index would hardly ever match
-	st.Ref = &Ref{Step: w.ID, Param: "prevIndex", Delta: []int{0, 0, 0, 1, -1}[g.rng.IntN(5)]}
+	c.Key = w.Key // otherwise the index would hardly ever match
+	c.Ref = &Ref{Call: w.ID, Param: "prevIndex", Delta: []int{0, 0, 0, 1, -1}[g.rng.IntN(5)]}
 	return nil
 }
 
-// earlier draws one of the last steps that may have changed something.
-func (g *generator) earlier() Step {
+// earlier draws one of the last calls that may have changed something.
+func (g *generator) earlier() Call {
 	n := min(len(g.writes), 4)
-	return g.steps[g.writes[len(g.writes)-1-g.rng.IntN(n)]]
+	return g.calls[g.writes[len(g.writes)-1-g.rng.IntN(n)]]
 }
 
 // stray draws a parameter that does not belong to the request.
@@ -229,34 +229,34 @@ func (g *generator) stray() string {
 }
 
 // place adds parameters to the form, the query, or both.
-func (g *generator) place(st *Step, params []string) {
-	st.Form = []string{}
+func (g *generator) place(c *Call, params []string) {
+	c.Form = []string{}
 	for _, p := range params {
 		switch {
 		case g.chance(0.1):
-			st.Query = append(st.Query, p)
+			c.Query = append(c.Query, p)
 		case g.chance(g.oddity / 2):
-			st.Query = append(st.Query, p)
-			st.Form = append(st.Form, p)
+			c.Query = append(c.Query, p)
+			c.Form = append(c.Form, p)
 		default:
-			st.Form = append(st.Form, p)
+			c.Form = append(c.Form, p)
 		}
 	}
 	if g.chance(g.oddity / 2) { // a body without the content type of a form
-		st.Body, st.Form = strings.Join(st.Form, "&"), nil
+		c.Body, c.Form = strings.Join(c.Form, "&"), nil
 	}
 }
 
-func (g *generator) get() Step {
-	st := Step{Method: "GET", Key: g.key(), Query: g.flags("recursive", "sorted", "quorum")}
+func (g *generator) get() Call {
+	c := Call{Method: "GET", Key: g.key(), Query: g.flags("recursive", "sorted", "quorum")}
 	if g.chance(g.oddity / 2) {
-		st.Query = append(st.Query, []string{"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x"}[g.rng.IntN(8)])
+		c.Query = append(c.Query, []string{"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x"}[g.rng.IntN(8)])
 	}
-	return st
+	return c
 }
 
-func (g *generator) post() Step {
-	st := Step{Method: "POST", Key: g.key()}
+func (g *generator) post() Call {
+	c := Call{Method: "POST", Key: g.key()}
 	params := []string{"value=" + url.QueryEscape(g.pick(values, oddValues))}
 	if g.chance(0.15) {
 		params = append(params, "ttl="+g.pick(ttls, oddTTLs))
@@ -267,47 +267,47 @@ func (g *generator) post() Step {
 	if g.chance(0.1) {
 		params = append(params, g.flag("noValueOnSuccess"))
 	}
-	params = append(params, g.conditions(&st, g.oddity/4)...)
-	g.place(&st, params)
-	return st
+	params = append(params, g.conditions(&c, g.oddity/4)...)
+	g.place(&c, params)
+	return c
 }
 
-func (g *generator) delete() Step {
-	st := Step{Method: "DELETE", Key: g.key(), Query: g.flags("dir", "recursive")}
-	st.Query = append(st.Query, g.conditions(&st, 0.15)...)
-	return st
+func (g *generator) delete() Call {
+	c := Call{Method: "DELETE", Key: g.key(), Query: g.flags("dir", "recursive")}
+	c.Query = append(c.Query, g.conditions(&c, 0.15)...)
+	return c
 }
 
-// replay draws a watch for the event of an earlier step, if it had one.
-func (g *generator) replay() Step {
+// replay draws a watch for the event of an earlier call, if it had one.
+func (g *generator) replay() Call {
 	if len(g.writes) == 0 {
 		return g.put()
 	}
 	w := g.earlier()
-	st := Step{Method: "GET", Key: w.Key, Query: []string{"wait=true"}, Watch: Replay,
-		Ref: &Ref{Step: w.ID, Param: "waitIndex", Delta: -g.rng.IntN(3)}}
+	c := Call{Method: "GET", Key: w.Key, Query: []string{"wait=true"}, Watch: HistoryWatch,
+		Ref: &Ref{Call: w.ID, Param: "waitIndex", Delta: -g.rng.IntN(3)}}
 	switch {
 	case w.Method == "POST", g.chance(0.3):
-		st.Query = append(st.Query, "recursive=true")
+		c.Query = append(c.Query, "recursive=true")
 	}
-	if parent := strings.LastIndex(st.Key, "/"); parent > 0 && g.chance(0.2) {
-		st.Key = st.Key[:parent]
-		st.Query = []string{"wait=true", "recursive=true"}
+	if parent := strings.LastIndex(c.Key, "/"); parent > 0 && g.chance(0.2) {
+		c.Key = c.Key[:parent]
+		c.Query = []string{"wait=true", "recursive=true"}
 	}
 	if w.Method == "DELETE" && len(w.Query) > 0 && g.chance(0.4) {
-		st.Key += "/" + strconv.Itoa(g.rng.IntN(3)) // below the removed key
+		c.Key += "/" + strconv.Itoa(g.rng.IntN(3)) // below the removed key
 	}
-	return st
+	return c
 }
 
 // live draws a watch that stays open.
-func (g *generator) live() Step {
-	st := Step{Method: "GET", Key: g.key(), Query: []string{"wait=true"}, Watch: Live}
+func (g *generator) live() Call {
+	c := Call{Method: "GET", Key: g.key(), Query: []string{"wait=true"}, Watch: LiveWatch}
 	if g.chance(0.6) {
-		st.Query = append(st.Query, "recursive=true")
+		c.Query = append(c.Query, "recursive=true")
 	}
 	if g.chance(0.5) {
-		st.Query = append(st.Query, "stream=true")
+		c.Query = append(c.Query, "stream=true")
 	}
-	return st
+	return c
 }

@@ -1,6 +1,6 @@
 //go:build gate
 
-package differential_test
+package conform
 
 import (
 	"bytes"
@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/jepsen/differential"
 	"holdfast/jepsen/process"
 )
 
@@ -26,17 +25,17 @@ var (
 )
 
 // compare runs n scripts on both servers and returns the differences, at most shown.
-func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*differential.Mismatch {
-	p, err := differential.NewPair(a, b)
-	require.NoError(t, err)
-	defer p.Close()
-	var found []*differential.Mismatch
-	scriptsWithFleeting := 0
+func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
+	serverA, serverB := connect(t, a), connect(t, b)
+	defer serverA.Close()
+	defer serverB.Close()
+	var found []*Mismatch
+	transients := 0
 	for i := range n {
-		m, fleeting, err := p.Run(t.Context(), differential.Generate(seed+uint64(i)))
+		m, transient, err := Compare(t.Context(), serverA, serverB, Generate(seed+uint64(i)))
 		require.NoError(t, err)
-		if fleeting > 0 {
-			scriptsWithFleeting++
+		if transient {
+			transients++
 			t.Logf("seed %d: a difference did not show again", seed+uint64(i))
 		}
 		if m != nil {
@@ -48,12 +47,13 @@ func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*differenti
 	}
 	// Sometimes a second of a TTL ends between two answers. An intermittent fault would occur more
 	// often.
-	require.LessOrEqual(t, scriptsWithFleeting, 1+n/100, "differences that did not show again")
+	require.LessOrEqual(t, transients, 1+n/100, "differences that did not show again")
 	return found
 }
 
 // Holdfast gives the same answers to random scripts as etcd.
-func TestHoldfastAnswersAsEtcd(t *testing.T) {
+func TestRandomScripts(t *testing.T) {
+	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1)
 	b := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*")
 	for _, m := range compare(t, a.Members[0].ClientURL, b.Members[0].ClientURL, *firstSeed, *scripts, 10) {
@@ -66,6 +66,7 @@ func TestHoldfastAnswersAsEtcd(t *testing.T) {
 // changes the answers of one of them this is detected, and the scripts are reduced, so it is strict
 // enough.
 func TestComparisonItself(t *testing.T) {
+	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	b := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	for i := range 17 {
@@ -82,7 +83,7 @@ func TestComparisonItself(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		spoil    func(*http.Response, []byte) []byte
-		maxSteps int
+		maxCalls int
 	}{
 		{"status", func(r *http.Response, b []byte) []byte {
 			if r.StatusCode == http.StatusCreated {
@@ -117,7 +118,7 @@ func TestComparisonItself(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			found := compare(t, a, spoiling(t, b, c.spoil), 1, 200, 1)
 			require.NotEmpty(t, found, "200 scripts do not show the fault")
-			assert.LessOrEqual(t, len(found[0].Script.Steps), c.maxSteps, found[0])
+			assert.LessOrEqual(t, len(found[0].Script.Calls), c.maxCalls, found[0])
 		})
 	}
 }
@@ -165,9 +166,9 @@ func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte
 func TestGenerateIsAFunctionOfTheSeed(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {
-		s := differential.Generate(seed)
-		require.Equal(t, s, differential.Generate(seed))
-		require.GreaterOrEqual(t, len(s.Steps), 4)
+		s := Generate(seed)
+		require.Equal(t, s, Generate(seed))
+		require.GreaterOrEqual(t, len(s.Calls), 4)
 		seen[s.String()] = true
 	}
 	assert.Len(t, seen, 300)

@@ -1,27 +1,28 @@
 //go:build gate
 
-package differential
+package conform
 
 import (
+	"io"
 	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 )
 
-func answered(body string) *answer {
-	return &answer{status: 200, header: http.Header{"X-Etcd-Index": {"12"}}, body: []byte(body)}
+func answered(body string) *response {
+	return &response{status: 200, header: http.Header{"X-Etcd-Index": {"12"}}, body: []byte(body), ended: true}
 }
 
 // Exactly the allowed differences are ignored. Answer a is from a server whose script began at
 // index 10. For b it is also 10 or, for the offset, 510.
 func TestDifference(t *testing.T) {
 	const node = `{"action":"get","node":{"key":"/r/a","value":"1","expiration":"2030-01-01T00:00:05.5Z","ttl":5,"modifiedIndex":11,"createdIndex":11}}` + "\n"
-	sorted := &Step{Method: "GET", Query: []string{"sorted=true"}}
-	get := &Step{Method: "GET"}
+	sorted := &Call{Method: "GET", Query: []string{"sorted=true"}}
+	get := &Call{Method: "GET"}
 	for _, c := range []struct {
 		name  string
-		step  *Step
+		step  *Call
 		a, b  string
 		equal bool
 	}{
@@ -35,6 +36,8 @@ func TestDifference(t *testing.T) {
 		{"no index", get, `{"index":0}`, `{"index":11}`, false},
 		{"order of nodes", get, `{"nodes":[{"key":"a"},{"key":"b"}]}`, `{"nodes":[{"key":"b"},{"key":"a"}]}`, true},
 		{"order of nodes asked for", sorted, `{"nodes":[{"key":"a"},{"key":"b"}]}`, `{"nodes":[{"key":"b"},{"key":"a"}]}`, false},
+		{"order of nested nodes", get, `{"nodes":[{"key":"c","ttl":9},{"key":"d","nodes":[{"key":"a"},{"key":"b","ttl":1}]}]}`, `{"nodes":[{"key":"d","nodes":[{"key":"b","ttl":1},{"key":"a"}]},{"key":"c","ttl":9}]}`, true},
+		{"field in a value", get, `{"value":"\"ttl\":5"}`, `{"value":"\"ttl\":6"}`, false},
 		{"order of members", get, `{"a":1,"b":2}`, `{"b":2,"a":1}`, false},
 		{"spelling of a string", get, `{"value":"\u003c"}`, `{"value":"<"}`, false},
 		{"second value", get, "{\"a\":1}\n{\"a\":2}\n", "{\"a\":1}\n{\"a\":3}\n", false},
@@ -63,8 +66,8 @@ func TestDifference(t *testing.T) {
 		}
 	})
 	t.Run("ends", func(t *testing.T) {
-		for _, b := range []*answer{{skipped: true}, {failure: "x"}, {status: 201}, {status: 200, pending: true}} {
-			assert.NotEmpty(t, difference(get, &answer{status: 200}, b, 10, 10))
+		for _, b := range []*response{{err: errNoIndex}, {status: 200, err: io.ErrUnexpectedEOF}, {status: 201, ended: true}, {status: 200}} {
+			assert.NotEmpty(t, difference(&Call{Watch: HistoryWatch}, &response{status: 200, ended: true}, b, 10, 10))
 		}
 	})
 }
@@ -84,20 +87,20 @@ func TestDeclinedReplay(t *testing.T) {
 		{"/a", "/r/a/b_h", false},
 		{"/b", "/r/a/_h", false},
 	} {
-		st := &Step{Method: "GET", Key: c.watched, Watch: Replay}
-		d := difference(st, answered(`{"action":"set","node":{"key":"`+c.key+`"}}`), &answer{status: 200, pending: true}, 10, 10)
+		st := &Call{Method: "GET", Key: c.watched, Watch: HistoryWatch}
+		d := difference(st, answered(`{"action":"set","node":{"key":"`+c.key+`"}}`), &response{status: 200}, 10, 10)
 		assert.Equal(t, c.forgiven, d == "", "%s %s: %s", c.watched, c.key, d)
 	}
 }
 
-// For live watches only the two differences in declined.go are ignored.
+// For live watches only the two differences in known_differences.go are ignored.
 func TestDeclined(t *testing.T) {
 	const (
 		set     = `{"action":"set","node":{"key":"/r/d/a"}}` + "\n"
 		deleted = `{"action":"delete","node":{"key":"/r/d/a"}}` + "\n"
 		above   = `{"action":"delete","node":{"key":"/r/d","dir":true}}` + "\n"
 	)
-	live := &Step{Method: "GET", Watch: Live}
+	live := &Call{Method: "GET", Watch: LiveWatch}
 	for _, c := range []struct {
 		name  string
 		a, b  string
@@ -116,15 +119,14 @@ func TestDeclined(t *testing.T) {
 			assert.Equal(t, c.equal, d == "", d)
 		})
 	}
-	assert.NotEmpty(t, difference(&Step{Method: "GET", Watch: Replay}, answered(""), answered(above), 10, 10))
+	assert.NotEmpty(t, difference(&Call{Method: "GET", Watch: HistoryWatch}, answered(""), answered(above), 10, 10))
 }
 
-// Normalizing any answer ends without a panic.
+// Normalizing any response ends without a panic.
 func FuzzNormalize(f *testing.F) {
 	f.Add([]byte(`{"nodes":[{"key":"00000000000000000012","ttl":-1}],"cause":"[1 != 2]"}` + "\n{}"))
 	f.Add([]byte("not found\n"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		n := &normalizer{first: 10}
-		n.body(b)
+		normalize(b, 10, false)
 	})
 }

@@ -1,6 +1,6 @@
 //go:build gate
 
-package conform_test
+package conform
 
 import (
 	"io"
@@ -14,8 +14,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen/conform"
 )
 
 // planted is a conversation with every type of check.
@@ -84,14 +82,11 @@ func replayPlanted(t *testing.T, answers map[string]*canned) []string {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "x"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x", "x-planted.json"), []byte(planted), 0o644))
-	all, err := conform.Load(dir)
+	all, err := Load(dir)
 	require.NoError(t, err)
-	r, err := conform.NewRunner(serve(t, answers))
-	require.NoError(t, err)
-	defer r.Close()
-	results := r.Run(t.Context(), all, nil)
-	require.Len(t, results, 1)
-	return results[0].Failures
+	server := connect(t, serve(t, answers))
+	defer server.Close()
+	return server.Replay(t.Context(), all[0])
 }
 
 // A server that follows the scenario passes. Each single fault is detected at its place.
@@ -134,8 +129,8 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 		{"event too few", in("stream", "{\"n\":2}\n", ""), "events: want 2, got 1"},
 		{"event too many", in("stream", "{\"n\":2}\n", "{\"n\":2}\n{\"n\":3}\n"), "events: want 2, got 3"},
 		{"event", in("stream", "2", "3"), "event 1.n"},
-		{"answer too early", func(a map[string]*canned) { a["silent"].body = "{}"; a["silent"].keepOpen = false }, "answer: want none yet"},
-		{"late headers", func(a map[string]*canned) { a["silent"].tardily = 2300 * time.Millisecond }, "headers: they did not come at once"},
+		{"answer too early", func(a map[string]*canned) { a["silent"].body = "{}"; a["silent"].keepOpen = false }, "response: want none yet"},
+		{"late headers", func(a map[string]*canned) { a["silent"].tardily = 2300 * time.Millisecond }, "headers: they did not arrive immediately"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -154,19 +149,18 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 // The allowed differences cover only what they name, and a difference that does not occur is an
 // error.
 func TestDifferencesAreTight(t *testing.T) {
-	sc := &conform.Scenario{Area: "a", Name: "a-b"}
-	failing := []conform.Result{{Scenario: sc, Failures: []string{"step 1 (GET /): body.state: want x"}}}
-	list := func(id string, where ...string) []conform.Difference {
-		return []conform.Difference{{Scenario: id, Where: where, Reason: "r"}}
+	failing := map[string][]string{"a/a-b": {"step 1 (GET /): body.state: want x"}}
+	list := func(id string, where ...string) []Difference {
+		return []Difference{{Scenario: id, Where: where, Reason: "r"}}
 	}
-	assert.Empty(t, conform.Unexpected(failing, list("a/a-b", "body.state")))
-	assert.Len(t, conform.Unexpected(failing, nil), 1)
-	assert.Len(t, conform.Unexpected(failing, list("a/a-c", "body.state")), 2, "another scenario: a failure and a stale line")
-	assert.Len(t, conform.Unexpected(failing, list("a/a-b", "body.other")), 2)
-	assert.Len(t, conform.Unexpected(failing, list("a/a-b", "body.state", "body.other")), 1)
+	assert.Empty(t, Unexpected(failing, list("a/a-b", "body.state")))
+	assert.Len(t, Unexpected(failing, nil), 1)
+	assert.Len(t, Unexpected(failing, list("a/a-c", "body.state")), 2, "another scenario: a failure and a stale line")
+	assert.Len(t, Unexpected(failing, list("a/a-b", "body.other")), 2)
+	assert.Len(t, Unexpected(failing, list("a/a-b", "body.state", "body.other")), 1)
 	maybe := list("a/a-b")
 	maybe[0].Maybe = []string{"body.state", "body.other"}
-	assert.Empty(t, conform.Unexpected(failing, maybe), "what may occur need not")
+	assert.Empty(t, Unexpected(failing, maybe), "what may occur need not")
 }
 
 // A scenario with a mistake is refused.
@@ -181,11 +175,11 @@ func TestLoadRefuses(t *testing.T) {
 			dir := t.TempDir()
 			require.NoError(t, os.Mkdir(filepath.Join(dir, "x"), 0o755))
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "x", "f.json"), []byte(c.file), 0o644))
-			_, err := conform.Load(dir)
-			require.ErrorIs(t, err, conform.ErrScenario)
+			_, err := Load(dir)
+			require.ErrorIs(t, err, ErrScenario)
 			assert.Contains(t, err.Error(), c.want)
 		})
 	}
-	_, err := conform.Load(t.TempDir())
-	assert.ErrorIs(t, err, conform.ErrScenario)
+	_, err := Load(t.TempDir())
+	assert.ErrorIs(t, err, ErrScenario)
 }

@@ -6,39 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"slices"
 	"strings"
-	"time"
 )
-
-// answer is the answer to a request, as far as it has arrived.
-type answer struct {
-	status   int
-	header   http.Header
-	transfer string // chunked, length or close
-	body     []byte
-	lines    []timedLine // of a background request
-	at       time.Time   // when the last byte came
-	ended    bool
-	lateHead bool // the headers of a background request did not arrive in time
-	err      error
-}
-
-type timedLine struct {
-	text string
-	at   time.Time
-}
-
-func (a *answer) head(resp *http.Response) {
-	a.status, a.header, a.transfer = resp.StatusCode, resp.Header, "close"
-	switch {
-	case slices.Contains(resp.TransferEncoding, "chunked"):
-		a.transfer = "chunked"
-	case resp.ContentLength >= 0:
-		a.transfer = "length"
-	}
-}
 
 // decodeJSON decodes exactly one value and keeps numbers as they are written.
 func decodeJSON(b []byte) (any, error) {
@@ -54,24 +23,36 @@ func decodeJSON(b []byte) (any, error) {
 	return v, nil
 }
 
-// check compares an answer with the expected one and returns the differences.
-func (s *scope) check(x *Expect, a *answer) []string {
-	if x == nil {
+// check compares the response to a step, if it has one, with the recording, and captures values from it.
+func (s *scope) check(st *Step, a *response) (differences []string) {
+	if a == nil {
 		return nil
 	}
+	if s.at = a.at; st.Expect != nil {
+		differences = s.compare(st.Expect, a)
+	}
+	if a.err == nil && a.ended {
+		if err := s.capture(st.Capture, a); err != nil {
+			differences = append(differences, err.Error())
+		}
+	}
+	return differences
+}
+
+func (s *scope) compare(x *Expect, a *response) []string {
 	if a.err != nil {
 		return []string{a.err.Error()}
 	}
 	c := &comparison{scope: s, ordered: x.Ordered}
-	if a.lateHead {
-		c.add("headers", errors.New("they did not come at once"))
+	if a.lateHeader {
+		c.add("headers", errors.New("they did not arrive immediately"))
 	}
 	pending := !a.ended && len(a.body) == 0 && x.Events == nil
 	if pending != x.Pending {
 		if x.Pending {
-			return append(c.diffs, fmt.Sprintf("answer: want none yet, got status %d: %s", a.status, show(string(a.body))))
+			return append(c.diffs, fmt.Sprintf("response: want none yet, got status %d: %s", a.status, show(string(a.body))))
 		}
-		return append(c.diffs, "answer: none in time")
+		return append(c.diffs, "response: timed out")
 	}
 	if x.Status != 0 && x.Status != a.status {
 		c.add("status", fmt.Errorf("want %d, got %d", x.Status, a.status))
@@ -83,7 +64,7 @@ func (s *scope) check(x *Expect, a *answer) []string {
 	return c.diffs
 }
 
-func (c *comparison) checkHead(x *Expect, a *answer) {
+func (c *comparison) checkHead(x *Expect, a *response) {
 	for _, name := range sortedKeys(x.Headers) {
 		var got any = missing{}
 		if v := a.header.Get(name); v != "" {
@@ -96,21 +77,12 @@ func (c *comparison) checkHead(x *Expect, a *answer) {
 	}
 }
 
-func (c *comparison) checkBody(x *Expect, a *answer) {
+func (c *comparison) checkBody(x *Expect, a *response) {
 	if x.Events != nil {
 		c.checkEvents(x, a)
 	}
 	if x.JSON != nil {
-		before := len(c.diffs)
-		v, err := decodeJSON(a.body)
-		if err != nil {
-			c.add("body", fmt.Errorf("want JSON, got %s (%w)", show(string(a.body)), err))
-			return
-		}
-		c.match(x.JSON, v, "body")
-		if len(c.diffs) > before {
-			c.diffs[len(c.diffs)-1] += "; the body was " + show(v)
-		}
+		c.matchJSON(x.JSON, string(a.body), "body")
 	}
 	if x.Text != nil {
 		c.match(*x.Text, string(a.body), "text")
@@ -128,25 +100,31 @@ func (c *comparison) checkBody(x *Expect, a *answer) {
 }
 
 // checkEvents compares the lines of a stream, and their times.
-func (c *comparison) checkEvents(x *Expect, a *answer) {
+func (c *comparison) checkEvents(x *Expect, a *response) {
 	if len(x.Events) != len(a.lines) {
 		c.add("events", fmt.Errorf("want %d, got %d: %s", len(x.Events), len(a.lines), show(string(a.body))))
 		return
 	}
 	for i, l := range a.lines {
-		at := fmt.Sprintf("event %d", i)
 		c.at = l.at
-		v, err := decodeJSON([]byte(l.text))
-		if err != nil {
-			c.add(at, fmt.Errorf("want JSON, got %s (%w)", show(l.text), err))
-			continue
-		}
-		c.match(x.Events[i], v, at)
+		c.matchJSON(x.Events[i], l.text, fmt.Sprintf("event %d", i))
 	}
 }
 
-// capture stores the parts of an answer that later steps use.
-func (s *scope) capture(what map[string]string, a *answer) error {
+func (c *comparison) matchJSON(want any, text, at string) {
+	got, err := decodeJSON([]byte(text))
+	if err != nil {
+		c.add(at, fmt.Errorf("want JSON, got %s (%w)", show(text), err))
+		return
+	}
+	before := len(c.diffs)
+	if c.match(want, got, at); len(c.diffs) > before {
+		c.diffs[len(c.diffs)-1] += "; the body was " + show(got)
+	}
+}
+
+// capture stores the parts of a response that later steps use.
+func (s *scope) capture(what map[string]string, a *response) error {
 	for _, name := range sortedKeys(what) {
 		path := what[name]
 		if h, ok := strings.CutPrefix(path, "header:"); ok {

@@ -1,6 +1,6 @@
 //go:build gate
 
-package differential_test
+package conform
 
 import (
 	"bufio"
@@ -183,7 +183,6 @@ func answersTo(t *testing.T, endpoint, text string) []string {
 }
 
 var (
-	number = regexp.MustCompile(`\d+`)
 	// reason matches the reason that etcd adds to "400 Bad Request".
 	reason = regexp.MustCompile(`^(400 Bad Request): .*`)
 )
@@ -198,7 +197,7 @@ func readAnswer(r *bufio.Reader, method string) (answer string, again bool, err 
 	if err != nil {
 		return "", false, fmt.Errorf("body: %w", err)
 	}
-	text := number.ReplaceAllString(reason.ReplaceAllString(string(body), "$1"), "N")
+	text := digits.ReplaceAllString(reason.ReplaceAllString(string(body), "$1"), "N")
 	h := resp.Header
 	return fmt.Sprintf("%d close=%t type=%q allow=%q location=%q cors=%t %s", resp.StatusCode, resp.Close,
 		h.Get("Content-Type"), h.Get("Allow"), h.Get("Location"), h.Get("Access-Control-Allow-Origin") != "", text), !resp.Close, nil

@@ -1,4 +1,4 @@
-package differential
+package conform
 
 import (
 	"bytes"
@@ -51,9 +51,9 @@ func removedAboveOnly(a, b []byte) bool {
 
 // hiddenReplay reports whether the first server replayed the event of a key that is hidden from the
 // watch, while the second one continued with a later event, or is waiting.
-func hiddenReplay(st *Step, a []byte) bool {
+func hiddenReplay(c *Call, a []byte) bool {
 	e, ok := parseEvent(a)
-	watched, err := url.PathUnescape(st.Key)
+	watched, err := url.PathUnescape(c.Key)
 	if !ok || err != nil {
 		return false
 	}
@@ -66,8 +66,9 @@ func hiddenReplay(st *Step, a []byte) bool {
 type event struct {
 	Action string
 	Node   struct {
-		Key string
-		Dir bool
+		Key           string
+		Dir           bool
+		ModifiedIndex uint64
 	}
 }
 

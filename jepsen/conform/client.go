@@ -1,0 +1,220 @@
+package conform
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// requestTimeout bounds a request that does not run in the background.
+	requestTimeout = 10 * time.Second
+	// maxBodyBytes bounds how much of a response is read.
+	maxBodyBytes = 64 << 20
+	formType     = "application/x-www-form-urlencoded"
+)
+
+// Server is a client of the server under test. It is not safe for concurrent use.
+type Server struct {
+	base      *url.URL
+	transport *http.Transport
+	prefix    string // makes root directories unique, so that a server can be checked again
+	roots     int    // the number of root directories so far
+}
+
+// NewServer returns a client of the server at base, such as http://127.0.0.1:2379.
+func NewServer(base string) (*Server, error) {
+	u, err := url.Parse(strings.TrimRight(base, "/"))
+	if err != nil || u.Scheme != "http" || u.Host == "" {
+		return nil, fmt.Errorf("invalid client URL %q; use the form http://HOST:PORT", base)
+	}
+	return &Server{base: u, transport: &http.Transport{DisableCompression: true}, prefix: "c" + strconv.FormatInt(time.Now().UnixNano()%1e9, 36)}, nil
+}
+
+// Close closes idle connections.
+func (s *Server) Close() { s.transport.CloseIdleConnections() }
+
+// newRoot returns the name of an unused top-level directory.
+func (s *Server) newRoot() string {
+	s.roots++
+	return fmt.Sprintf("%s-%d", s.prefix, s.roots)
+}
+
+// request is sent unchanged, including dots and invalid escapes in its target.
+type request struct {
+	method, target string
+	header         http.Header
+	body           io.Reader
+}
+
+// response is a response as far as it has arrived.
+type response struct {
+	status     int
+	header     http.Header
+	transfer   string // chunked, length or close
+	body       []byte
+	lines      []timedLine // the lines of the body that are not blank
+	at         time.Time   // when the last byte arrived
+	ended      bool
+	lateHeader bool // the header of a background request was overdue
+	err        error
+}
+
+type timedLine struct {
+	text string
+	at   time.Time
+}
+
+// An exchange is a request in progress.
+type exchange struct {
+	cancel  context.CancelFunc
+	ended   chan struct{} // closed at the end of the response
+	changed chan struct{} // receives a value when the header or a line arrives
+
+	mu       sync.Mutex
+	response response
+}
+
+// start sends a request in the background, and waits up to headerTimeout for the response header.
+func (s *Server) start(ctx context.Context, r request, headerTimeout time.Duration) *exchange {
+	ctx, cancel := context.WithCancel(ctx)
+	e := &exchange{cancel: cancel, ended: make(chan struct{}), changed: make(chan struct{}, 1)}
+	go func() {
+		defer close(e.ended)
+		defer cancel()
+		err := s.receive(ctx, r, e)
+		e.update(func(r *response) {
+			// An exchange that this side has closed is incomplete, but has not failed.
+			if r.ended = err == nil; ctx.Err() == nil || r.status == 0 {
+				r.err = err
+			}
+		})
+	}()
+	select {
+	case <-e.changed:
+	case <-time.After(headerTimeout):
+		e.update(func(r *response) { r.lateHeader = true })
+	}
+	return e
+}
+
+func (s *Server) receive(ctx context.Context, r request, e *exchange) error {
+	req, err := http.NewRequestWithContext(ctx, r.method, s.base.String(), r.body)
+	if err != nil {
+		return err
+	}
+	req.URL = &url.URL{Scheme: s.base.Scheme, Host: s.base.Host, Opaque: r.target}
+	maps.Copy(req.Header, r.header)
+	resp, err := s.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	e.update(func(r *response) {
+		r.status, r.header, r.transfer = resp.StatusCode, resp.Header, "close"
+		if slices.Contains(resp.TransferEncoding, "chunked") {
+			r.transfer = "chunked"
+		} else if resp.ContentLength >= 0 {
+			r.transfer = "length"
+		}
+	})
+	for body := bufio.NewReader(io.LimitReader(resp.Body, maxBodyBytes)); err == nil; {
+		var line string
+		line, err = body.ReadString('\n')
+		e.update(func(r *response) {
+			if r.at, r.body = time.Now(), append(r.body, line...); strings.TrimSpace(line) != "" {
+				r.lines = append(r.lines, timedLine{line, r.at})
+			}
+		})
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return fmt.Errorf("read the body of a %d response: %w", resp.StatusCode, err)
+}
+
+func (e *exchange) update(change func(*response)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	change(&e.response)
+	select {
+	case e.changed <- struct{}{}:
+	default:
+	}
+}
+
+// current returns the response so far. Its slices are only ever appended to, so they can be shared.
+func (e *exchange) current() *response {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	r := e.response
+	return &r
+}
+
+// wait returns the response when it has ended, or as far as it has arrived after the timeout.
+func (e *exchange) wait(timeout time.Duration) *response {
+	select {
+	case <-e.ended:
+	case <-time.After(timeout):
+	}
+	return e.current()
+}
+
+// waitStream waits until a stream has n lines and has then been silent for the quiet time.
+func (e *exchange) waitStream(n int, timeout, quiet time.Duration) *response {
+	for deadline := time.After(timeout); ; {
+		if len(e.current().lines) >= n {
+			deadline = time.After(quiet)
+		}
+		select {
+		case <-e.changed:
+			continue
+		case <-e.ended:
+		case <-deadline:
+		}
+		return e.current()
+	}
+}
+
+// close closes the connection unless the response has ended, and returns what has arrived.
+func (e *exchange) close() *response {
+	e.cancel()
+	<-e.ended
+	return e.current()
+}
+
+// do sends a request and returns the complete response, or one with an error.
+func (s *Server) do(ctx context.Context, r request, timeout time.Duration) *response {
+	e := s.start(ctx, r, timeout)
+	e.wait(timeout)
+	resp := e.close()
+	if resp.err == nil && (!resp.ended || resp.lateHeader) {
+		resp.err = fmt.Errorf("no complete response within %v", timeout)
+	}
+	return resp
+}
+
+// index returns the server's X-Etcd-Index. header may hold credentials.
+func (s *Server) index(ctx context.Context, header http.Header) (uint64, error) {
+	r := s.do(ctx, request{method: http.MethodGet, target: "/v2/keys/", header: header}, requestTimeout)
+	index, err := strconv.ParseUint(r.header.Get("X-Etcd-Index"), 10, 63)
+	if err != nil || r.status != http.StatusOK {
+		return 0, errors.Join(fmt.Errorf("read the index of %s: status %d", s.base, r.status), r.err, err)
+	}
+	return index, nil
+}
+
+// removeRoot removes a root directory, which may not exist.
+func (s *Server) removeRoot(ctx context.Context, name string) {
+	s.do(ctx, request{method: http.MethodDelete, target: "/v2/keys/" + name + "?recursive=true"}, requestTimeout)
+}
