@@ -253,7 +253,7 @@ func TestStats(t *testing.T) {
 }
 
 // TestStatsOfErrors: like etcd, the counters count some failed operations as successes.
-// jepsen/differential compares them with the real server.
+// jepsen/conform compares them with the real server.
 func TestStatsOfErrors(t *testing.T) {
 	for _, c := range []struct {
 		command Command

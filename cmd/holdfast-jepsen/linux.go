@@ -18,7 +18,6 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen/diskfault"
 	"holdfast/jepsen/hostile"
-	"holdfast/jepsen/limits"
 	"holdfast/jepsen/powercut"
 	"holdfast/jepsen/soak"
 )
@@ -26,7 +25,7 @@ import (
 // linuxCommands returns the commands that break disks or measure the resources of processes.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
-		runCommand(), powercutCommand(), diskFaultsCommand(), hostileCommand(), limitsCommand(), soakCommand(),
+		runCommand(), powercutCommand(), diskFaultsCommand(), hostileCommand(), soakCommand(),
 	}
 }
 
@@ -131,30 +130,23 @@ and exit code, and writes the results as a table.`,
 func hostileCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "hostile",
-		Usage: "attack a member with hostile clients and write a table of the results",
-		Description: `For each test case, starts a member and attacks it over the network with thousands of
-abandoned connections, with slow, oversized, or malformed requests, or with other protocols.
-Checks the responses, and checks the goroutines, file descriptors, and memory still in use
-five seconds later. Writes the results as a table.`,
+		Usage: "attack a member with hostile clients and print a table of the results",
+		Description: `For each test case, starts a member and attacks it over the network: with thousands of
+abandoned connections, with slow, oversized, or malformed requests, with other protocols, or
+by exhausting its memory, event history, or open files. Checks the responses, and checks the
+goroutines, file descriptors, and memory still in use five seconds later.`,
 		Flags: []cli.Flag{
-			program.Text("out", "bin/hostile.md", "write the table to `FILE` if all cases run and pass"),
-			program.Text("row", "", "run only cases whose name contains `TEXT`, and do not write the table"),
-			program.Int("beside", 6, 1, maxCount, "`NUMBER` of cases to run in parallel"),
+			program.Text("only", "", "run only cases whose name contains `TEXT`"),
+			program.Int("parallel", 6, 1, 100, "`NUMBER` of cases to run in parallel"),
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
-			text := r.String("row")
-			rows := slices.DeleteFunc(hostile.Rows(), func(row hostile.Row) bool { return !strings.Contains(row.Name, text) })
-			if len(rows) == 0 {
-				return program.Usage(r.Command, "--row %q does not match the name of any case; run without --row to list them", text)
+			text := r.String("only")
+			cases := slices.DeleteFunc(hostile.Cases(), func(c hostile.Case) bool { return !strings.Contains(c.Name, text) })
+			if len(cases) == 0 {
+				return program.Usage(r.Command, "--only %q does not match the name of any case; run without --only to list them", text)
 			}
-			results, err := hostile.Run(ctx, hostile.Config{Program: r.Program, Dir: r.Dir, Rows: rows, Beside: r.Int("beside"), Progress: r.Progress})
-			if err == nil {
-				err = errors.Join(hostile.WriteTable(r.Out, results), failures(results, func(row hostile.Result) (string, string) { return row.Name, row.Wrong }))
-			}
-			if err != nil || text != "" {
-				return err
-			}
-			return writeTable(r.String("out"), func(w io.Writer) error { return hostile.WriteTable(w, results) })
+			results, err := hostile.Run(ctx, hostile.Config{Program: r.Program, Dir: r.Dir, Cases: cases, Parallel: r.Int("parallel"), Progress: r.Progress})
+			return errors.Join(err, hostile.WriteTable(r.Out, results))
 		},
 	}.Command()
 }
@@ -176,50 +168,6 @@ func writeTable(name string, write func(io.Writer) error) error {
 		return err
 	}
 	return os.WriteFile(name, page.Bytes(), 0o644)
-}
-
-// limitsParts has the measurements of the command limits by name.
-var limitsParts = []struct {
-	name string
-	run  func(context.Context, limits.Config) error
-}{
-	{"replays", func(ctx context.Context, cfg limits.Config) error {
-		return errors.Join(
-			limits.Replays(ctx, cfg, limits.Replaying{History: 5000, Back: 3000, Writers: 64, Streams: 2000}),
-			limits.Replays(ctx, cfg, limits.Replaying{History: 1000, Back: 900, Writers: 128, Streams: 2000}))
-	}},
-	{"silent", limits.SilentStream},
-	{"descriptors", func(ctx context.Context, cfg limits.Config) (err error) {
-		for _, files := range []int{256, 1024, 4096} {
-			for _, members := range []int{1, 3} {
-				err = errors.Join(err, limits.Descriptors(ctx, cfg, files, members))
-			}
-		}
-		return err
-	}},
-}
-
-func limitsCommand() *cli.Command {
-	var names []string
-	for _, p := range limitsParts {
-		names = append(names, p.name)
-	}
-	return experiment.Experiment{
-		Name:  "limits",
-		Usage: "push a member to its resource limits and measure the effects",
-		Description: `Opens 2,000 watch streams at old indexes while other clients write, and counts the streams
-that miss events. Measures the memory used by a stream that is never read. Opens more
-connections than the member's open-file limit allows. Fails if a result exceeds its limit.`,
-		Flags: []cli.Flag{program.Names("only", names, "`PARTS` of the test to run")},
-		Do: func(ctx context.Context, r *experiment.Run) (err error) {
-			for _, p := range limitsParts {
-				if slices.Contains(strings.Split(r.String("only"), ","), p.name) {
-					err = errors.Join(err, p.run(ctx, limits.Config{Program: r.Program, Dir: r.Dir, Report: r.Out}))
-				}
-			}
-			return err
-		},
-	}.Command()
 }
 
 func soakCommand() *cli.Command {

@@ -33,10 +33,9 @@ func TestCalledWrongly(t *testing.T) {
 		{[]string{"soak", "--for", "1s"}, program.ExitUsage, "must be between 5s"},
 		{[]string{"soak", "--load", "100"}, program.ExitUsage, "must be between 1 and 99"},
 		{[]string{"soak", "--bin", daemon}, program.ExitUsage, "does not export metrics; specify a holdfast"},
-		{[]string{"hostile", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any case"},
+		{[]string{"hostile", "--bin", daemon, "--only", "kindness"}, program.ExitUsage, "does not match the name of any case"},
 		{[]string{"mistakes", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any scenario"},
 		{[]string{"backups", "--keys", "1"}, program.ExitUsage, "must be between 400"},
-		{[]string{"limits", "--only", "none"}, program.ExitUsage, `"none" is not one of replays, silent, descriptors`},
 		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {
 		var out, errs bytes.Buffer

@@ -1,18 +1,11 @@
-// Package hostile attacks a real daemon from outside in each way of a table, and measures what the
-// attack leaves behind.
+// Package hostile attacks a real daemon with abusive clients and measures the effects.
 //
-// # Promise
+// Each [Case] runs against new processes. It counts the responses to the attacker, and samples the
+// daemon's goroutines, file descriptors and resident memory before the attack, during it, and five
+// seconds after the attacker has disconnected. A case fails if a response is missing or unexpected,
+// resources are not released, a well-behaved client is not served promptly and correctly, or the
+// daemon exits, panics or floods its log.
 //
-//   - Each row is a run of the daemon in a process of its own. All answers are counted. The
-//     daemon's goroutines, open descriptors and resident memory are read before the attack, during
-//     it, and five seconds after the attacker's connections have been closed. [WriteTable] writes
-//     them.
-//   - A row fails if an answer is missing or unexpected, or if more than [MoreGoroutines],
-//     [MoreDescriptors] or [MoreResident] are left. It also fails if a well-behaved client waits
-//     longer than [ServedWithin] or gets no answer, or if the daemon exits, panics, or fills its
-//     log.
-//
-// The bounds are generous, because this is not a test of speed. The peaks are for people to read.
-// Attacks by members of the cluster that follow the protocol but lie are tested by the simulator.
-// The package needs Linux for /proc.
+// The limits are generous, because this is not a benchmark. The simulator covers peers that follow
+// the protocol but send false data. The package requires Linux.
 package hostile

@@ -3,8 +3,8 @@
 package hostile
 
 import (
+	"bufio"
 	"bytes"
-	"context"
 	"io"
 	"slices"
 	"strings"
@@ -17,100 +17,96 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// small returns a row of the table with fewer clients.
-func small(t *testing.T, name string, count int, want map[string]int) Row {
-	all := Rows()
-	i := slices.IndexFunc(all, func(r Row) bool { return r.Name == name })
+// small returns a case with fewer clients.
+func small(t *testing.T, name string, count int, want map[string]int) Case {
+	all := Cases()
+	i := slices.IndexFunc(all, func(c Case) bool { return c.Name == name })
 	require.GreaterOrEqual(t, i, 0, name)
-	r := all[i]
-	r.Count, r.Want, r.Alone = count, want, false
-	return r
+	c := all[i]
+	if want == nil { // the responses are proportional to the count
+		want = map[string]int{}
+		for response, n := range c.want {
+			want[response] = n * count / c.count
+		}
+	}
+	c.count, c.want, c.exclusive = count, want, false
+	return c
 }
 
-// A small attack of each kind passes. It fails if another answer, or one more, is expected. For the
-// whole table at full size run holdfast-jepsen hostile.
-func TestRows(t *testing.T) {
-	rows := []Row{
-		small(t, "watches, closed", 20, map[string]int{parked: 20}),
-		small(t, "watches, reset", 20, map[string]int{parked: 20}),
-		small(t, "half-closed connections", 20, map[string]int{"201": 20}),
-		small(t, "bodies of 100 MiB", 1, map[string]int{tooLong: 1}),
-		small(t, "broken escapes", 1, Rows()[indexOf(t, "broken escapes")].wantOnce()),
-		small(t, "ops port: silence", 70, map[string]int{held: 63, silently: 7}),
-		small(t, "snapshots that nobody reads", 10, map[string]int{snapshotBegun: snapshotsSent, snapshotRefused: 10 - snapshotsSent}),
-		small(t, "listing everything", 5000, map[string]int{"200, 5000 keys": listings, "200, left in the middle": listingsCut, "written beside": writersAside}),
+// A small attack of each kind passes, and fails if other responses are expected. For the full
+// sizes, run holdfast-jepsen hostile.
+func TestCases(t *testing.T) {
+	replay := replayCase(500, 100, 4)
+	replay.count, replay.want, replay.exclusive = 40, map[string]int{allEvents: 40}, false
+	passing := []Case{
+		replay,
+		small(t, "watches, closed", 20, nil),
+		small(t, "watches, reset", 20, nil),
+		small(t, "half-closed connections", 20, nil),
+		small(t, "bodies of 100 MiB", 1, nil),
+		small(t, "broken escapes", 1, nil),
+		small(t, "ops port: silence", 70, map[string]int{held: 63, closedSilently: 7}),
+		small(t, "unread snapshots", 10, map[string]int{accepted: maxSnapshots, tooManySnapshots: 10 - maxSnapshots}),
+		small(t, "listing everything", 5000, map[string]int{"200, 5000 keys": listings, listingAbandoned: listings}),
 	}
-	planted := []Row{
-		small(t, "watches, closed", 20, map[string]int{parked: 21}),
-		small(t, "half-closed connections", 20, map[string]int{silently: 20}),
-		small(t, "snapshots that nobody reads", 10, map[string]int{snapshotBegun: 10}),
+	failing := []Case{
+		small(t, "watches, closed", 20, map[string]int{accepted: 21}),
+		small(t, "half-closed connections", 20, map[string]int{closedSilently: 20}),
+		small(t, "unread snapshots", 10, map[string]int{accepted: 10}),
 	}
-	results, err := Run(t.Context(), Config{
-		Program: process.TestProgram(t), Dir: t.TempDir(), Rows: append(slices.Clone(rows), planted...), Beside: 11,
-		Progress: io.Discard,
-	})
-	require.NoError(t, err)
-	for _, r := range results[:len(rows)] {
-		assert.Empty(t, r.Wrong, r.Name)
-		assert.Positive(t, r.Before.Goroutines, r.Name)
-		assert.GreaterOrEqual(t, r.Peak.Descriptors, r.Before.Descriptors, r.Name)
+	cases := slices.Concat(passing, failing)
+	results, err := Run(t.Context(), Config{Program: process.TestProgram(t), Dir: t.TempDir(), Cases: cases, Parallel: len(cases), Progress: io.Discard})
+	require.Error(t, err)
+	require.Len(t, results, len(cases))
+	for _, r := range results[:len(passing)] {
+		assert.NoError(t, r.Err, r.Name)
+		assert.Positive(t, r.before.goroutines, r.Name)
+		assert.GreaterOrEqual(t, r.peak.descriptors, r.before.descriptors, r.Name)
 	}
-	for _, r := range results[len(rows):] {
-		assert.NotEmpty(t, r.Wrong, "planted: %s", r.Name)
+	for _, r := range results[len(passing):] {
+		assert.ErrorContains(t, r.Err, "times, want", r.Name)
 	}
 	var table bytes.Buffer
 	require.NoError(t, WriteTable(&table, results))
-	assert.Contains(t, table.String(), "| half-closed connections | 20 clients send a write and close their side of the connection at once; they must be answered | 20 × `201` | ")
+	assert.Contains(t, table.String(), "| half-closed connections | 20 clients send a write and immediately close their side of the connection | 20 × `201` | ")
 }
 
-func indexOf(t *testing.T, name string) int {
-	i := slices.IndexFunc(Rows(), func(r Row) bool { return r.Name == name })
-	require.GreaterOrEqual(t, i, 0, name)
-	return i
-}
-
-// wantOnce returns the expected answers of a row of requests if each is sent once.
-func (r Row) wantOnce() map[string]int {
-	want := map[string]int{}
-	for answer, n := range r.Want {
-		want[answer] = n / r.Count
-	}
-	return want
-}
-
-// Each bound is inclusive, and a value beyond it is detected.
-func TestEvaluate(t *testing.T) {
-	good := func() *Result {
+// Each limit is inclusive, and a value above it is detected.
+func TestCheck(t *testing.T) {
+	atLimits := func() *Result {
 		return &Result{
-			Row: Row{Want: map[string]int{"200": 2}}, Answers: map[string]int{"200": 2},
-			Before:   Sample{Goroutines: 30, Descriptors: 17, Resident: 20 << 20},
-			After:    Sample{Goroutines: 30 + MoreGoroutines, Descriptors: 17 + MoreDescriptors, Resident: 20<<20 + MoreResident},
-			Served:   Served{Asked: 1, Worst: ServedWithin},
-			LogBytes: maxLogBytes,
+			Case:      Case{want: map[string]int{"200": 2, "503": atLeastOne}},
+			responses: map[string]int{"200": 2, "503": 7},
+			before:    sample{30, 17, 20 << 20},
+			after:     sample{30 + maxExtraGoroutines, 17 + maxExtraDescriptors, 20<<20 + maxExtraResident},
+			bystander: bystander{requests: 1, slowest: maxLatency},
+			logBytes:  maxLogBytes,
 		}
 	}
-	assert.Empty(t, evaluate(good()))
-	for _, planted := range []struct {
-		name, want string
-		plant      func(*Result)
-	}{
-		{"goroutines", "11 goroutines more", func(r *Result) { r.After.Goroutines++ }},
-		{"descriptors", "11 descriptors more", func(r *Result) { r.After.Descriptors++ }},
-		{"memory", "resident more", func(r *Result) { r.After.Resident++ }},
-		{"a slow answer", "waited for 5.001s", func(r *Result) { r.Served.Worst += time.Millisecond }},
-		{"a wrong answer", "read \"\"", func(r *Result) { r.Served.Wrong = `read ""` }},
-		{"nobody asked", "no well-behaved client", func(r *Result) { r.Served.Asked = 0 }},
-		{"an answer too few", `1 times, not 2: "200"`, func(r *Result) { r.Answers["200"] = 1 }},
-		{"no answers", `0 times, not 2: "200"`, func(r *Result) { r.Answers = nil }},
-		{"another answer", `1 times, not expected: "500"`, func(r *Result) { r.Answers["500"] = 1 }},
-		{"a full log", "to its log", func(r *Result) { r.LogBytes++ }},
+	assert.NoError(t, atLimits().check())
+	for want, change := range map[string]func(*Result){
+		"11 more goroutines":           func(r *Result) { r.after.goroutines++ },
+		"11 more file descriptors":     func(r *Result) { r.after.descriptors++ },
+		"more resident memory":         func(r *Result) { r.after.resident++ },
+		"waited for 5.001s":            func(r *Result) { r.bystander.slowest += time.Millisecond },
+		"unexpected EOF":               func(r *Result) { r.bystander.err = io.ErrUnexpectedEOF },
+		"no request of a well-behaved": func(r *Result) { r.bystander.requests = 0 },
+		`got "200" 1 times, want 2`:    func(r *Result) { r.responses["200"] = 1 },
+		`got "200" 0 times, want 2`:    func(r *Result) { r.responses = nil },
+		`never got "503"`:              func(r *Result) { delete(r.responses, "503") },
+		`got unexpected "500"`:         func(r *Result) { r.responses["500"] = 1 },
+		"logged 65537 bytes":           func(r *Result) { r.logBytes++ },
 	} {
-		t.Run(planted.name, func(t *testing.T) {
-			r := good()
-			planted.plant(r)
-			assert.Contains(t, evaluate(r), planted.want)
-		})
+		r := atLimits()
+		change(r)
+		assert.ErrorContains(t, r.check(), want)
 	}
+}
+
+func TestCountLines(t *testing.T) {
+	long := strings.Repeat("x", 100_000) + "\n"
+	assert.Equal(t, 2, countLines(bufio.NewReader(strings.NewReader(long+long+"torn")), 3))
+	assert.Equal(t, 1, countLines(bufio.NewReader(strings.NewReader(long+long)), 1))
 }
 
 // A server that leaks is detected by the same measurement as real daemons.
@@ -121,23 +117,19 @@ func TestLeaksAreFound(t *testing.T) {
 		want  string
 	}{
 		{"none", leaks{}, ""},
-		{"goroutines", leaks{goroutines: 20}, "goroutines more than before"},
-		{"descriptors", leaks{descriptors: 20}, "descriptors more than before"},
-		{"memory", leaks{bytes: 64 << 20}, "resident more than before"},
-		{"answers", leaks{mute: true}, "not expected: \"closed without a word\""},
+		{"goroutines", leaks{goroutines: 20}, "more goroutines than before"},
+		{"descriptors", leaks{descriptors: 20}, "more file descriptors than before"},
+		{"memory", leaks{bytes: 64 << 20}, "more resident memory than before"},
+		{"responses", leaks{mute: true}, `unexpected "closed without a response"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			target := serveLeaking(t, c.leaks)
-			result, err := measure(t.Context(), target, Row{
-				Name: "planted", Did: "%d", Count: 1, Want: map[string]int{"404 100 Key not found": 1},
-				Attack: func(_ context.Context, s *stage) error { return s.ask(strings.NewReader(get("/v2/keys/attack"))) },
-			}, 100*time.Millisecond)
-			require.NoError(t, err)
+			r := Result{Case: requests("leak", 1, "%d", []request{{get("/v2/keys/attack"), noKey}})}
+			err := r.measure(t.Context(), serveLeaking(t, c.leaks), 100*time.Millisecond)
 			if c.want == "" {
-				assert.Empty(t, result.Wrong)
-				return
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, c.want)
 			}
-			assert.Contains(t, result.Wrong, c.want)
 		})
 	}
 }

@@ -23,7 +23,7 @@ type leaks struct {
 
 // serveLeaking runs a server in this process for the measurement and the well-behaved client. It
 // leaks when it gets a request for the key "attack".
-func serveLeaking(t *testing.T, l leaks) Target {
+func serveLeaking(t *testing.T, l leaks) *stage {
 	end := make(chan struct{})
 	var leaked sync.WaitGroup
 	var mu sync.Mutex
@@ -74,5 +74,5 @@ func serveLeaking(t *testing.T, l leaks) Target {
 		runtime.KeepAlive(kept)
 	})
 	addr := server.Listener.Addr().(*net.TCPAddr).String()
-	return Target{PID: os.Getpid(), Client: addr, Ops: addr, Peer: addr}
+	return &stage{count: 1, pid: os.Getpid(), client: addr, ops: addr, peer: addr}
 }

@@ -3,114 +3,49 @@
 package hostile
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"time"
 
 	"holdfast/jepsen/process"
 )
 
-// Sample is what a daemon uses at one moment.
-type Sample struct {
-	Goroutines  int
-	Descriptors int
-	Resident    int64 // bytes of memory
+const sampleInterval = 200 * time.Millisecond
+
+// A sample is the resource usage of a daemon at one moment.
+type sample struct {
+	goroutines, descriptors int
+	resident                int64 // bytes
 }
 
-// most returns the greater value of each.
-func (s Sample) most(o Sample) Sample {
-	return Sample{max(s.Goroutines, o.Goroutines), max(s.Descriptors, o.Descriptors), max(s.Resident, o.Resident)}
-}
-
-// meter reads samples of one daemon. It keeps its connection to the ops port, so that it also works
-// during an attack on that port.
+// A meter samples a daemon. It keeps its connection to the ops port, so that it also works during
+// an attack on that port.
 type meter struct {
-	pid  int
-	conn net.Conn
-	from *bufio.Reader
+	*conn
+	pid int
 }
 
-// readTime limits one reading of the ops port.
-const readTime = 30 * time.Second
-
-func newMeter(t Target) (*meter, error) {
-	c, err := net.Dial("tcp", t.Ops)
+func (m meter) sample() (sample, error) {
+	response, err := m.send(get("/metrics"))
 	if err != nil {
-		return nil, fmt.Errorf("read the ops port: %w", err)
+		return sample{}, fmt.Errorf("read metrics: %w", err)
 	}
-	return &meter{t.PID, c, bufio.NewReader(c)}, nil
+	defer response.Body.Close()
+	metrics, metricsErr := process.ReadMetrics(response.Body)
+	goroutines, missingErr := metrics.Sum("go_goroutines")
+	descriptors, descriptorsErr := process.Descriptors(m.pid)
+	usage, usageErr := process.UsageOf(m.pid)
+	return sample{int(goroutines), descriptors, usage.Resident}, errors.Join(metricsErr, missingErr, descriptorsErr, usageErr)
 }
 
-func (m *meter) close() { _ = m.conn.Close() }
-
-func (m *meter) read() (Sample, error) {
-	goroutines, err := m.goroutines()
-	if err != nil {
-		return Sample{}, fmt.Errorf("read the ops port: %w", err)
+// peak samples at least once and until ctx is done, and returns the maximum of each value.
+func (m meter) peak(ctx context.Context) (peak sample, err error) {
+	for more := true; more && err == nil; more = ctx.Err() == nil {
+		var s sample
+		s, err = m.sample()
+		peak = sample{max(peak.goroutines, s.goroutines), max(peak.descriptors, s.descriptors), max(peak.resident, s.resident)}
+		sleep(ctx, sampleInterval)
 	}
-	open, err := process.Descriptors(m.pid)
-	if err != nil {
-		return Sample{}, err
-	}
-	used, err := process.UsageOf(m.pid)
-	if err != nil {
-		return Sample{}, err
-	}
-	return Sample{goroutines, open, used.Resident}, nil
+	return peak, err
 }
-
-// goroutines reads the number of goroutines from /metrics.
-func (m *meter) goroutines() (int, error) {
-	if err := m.conn.SetDeadline(time.Now().Add(readTime)); err != nil {
-		return 0, err
-	}
-	if _, err := io.WriteString(m.conn, "GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
-		return 0, err
-	}
-	resp, err := http.ReadResponse(m.from, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	metrics, err := process.ReadMetrics(resp.Body)
-	if err != nil {
-		return 0, err
-	}
-	goroutines, err := metrics.Sum("go_goroutines")
-	return int(goroutines), err
-}
-
-// watchPeak takes samples until it is stopped and returns the greatest values.
-func (m *meter) watchPeak(ctx context.Context) (stop func() (Sample, error)) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	var peak Sample
-	var err error
-	go func() {
-		defer close(done)
-		for {
-			var s Sample
-			if s, err = m.read(); err != nil {
-				return
-			}
-			peak = peak.most(s)
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(sampleEvery):
-			}
-		}
-	}()
-	return func() (Sample, error) {
-		cancel()
-		<-done
-		return peak, err
-	}
-}
-
-// sampleEvery is the pause between two samples during an attack.
-const sampleEvery = 200 * time.Millisecond

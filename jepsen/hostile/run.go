@@ -7,235 +7,200 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
+	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/jepsen/process"
 )
 
-// Config describes a run.
+const (
+	// settleTime is how soon the daemon must release the resources that an attack used.
+	settleTime = 5 * time.Second
+	// warmupTime lets the well-behaved client fill pools and caches before the first sample.
+	warmupTime   = time.Second
+	startTimeout = time.Minute
+	// largeCaseFiles slightly exceeds the number of connections of the largest case.
+	largeCaseFiles = 18_000
+)
+
+// Config configures [Run].
 type Config struct {
-	// Program is the daemon.
 	Program process.Program
-	// Dir is the directory for data and logs, a directory for each row.
-	Dir string
-	// Rows are the attacks. Beside is the number of rows that run at the same time, at least 1.
-	// Rows that need the whole machine run one after the other.
-	Rows   []Row
-	Beside int
-	// Settle is the time from the end of the attacker's connections to the last
-	// measurement; zero: [Settle].
-	Settle time.Duration
-	// Progress gets a line for every row.
+	// Dir is an existing directory for data and logs.
+	Dir   string
+	Cases []Case
+	// Parallel is the number of cases that may run concurrently. It must be at least 1.
+	Parallel int
+	// Progress receives a line for each case.
 	Progress io.Writer
 }
 
-// Settle is the time after which everything that an attack used must have been released.
-const Settle = 5 * time.Second
-
-// warmTime is how long only a well-behaved client runs before the first measurement. It fills pools
-// and caches that would otherwise be counted as the attack's.
-const warmTime = time.Second
-
-// Result is the result of a row.
-type Result struct {
-	Row
-	// Answers counts the daemon's answers to the attacker.
-	Answers map[string]int
-	// Before, Peak and After are samples of the daemon.
-	Before, Peak, After Sample
-	// Served is the experience of the client beside the attack.
-	Served Served
-	// LogBytes is how much the daemon wrote to its log meanwhile.
-	LogBytes int64
-	// Took is the time from the first measurement to the end of the attacker's connections.
-	Took time.Duration
-	// Wrong is what was not as expected, empty if nothing.
-	Wrong string
-}
-
-// Target is a daemon to attack, with the addresses (host:port) of its ports.
-type Target struct {
-	PID               int
-	Client, Peer, Ops string
-	log               string // a file; empty: none
-}
-
-// Run runs all rows. An error means that this was not possible. Unexpected results are in the
-// results.
-func Run(ctx context.Context, cfg Config) ([]Result, error) {
-	if err := raiseDescriptors(cfg.Rows); err != nil {
-		return nil, err
-	}
-	results := make([]Result, len(cfg.Rows))
-	errs := make([]error, len(cfg.Rows))
-	var progress sync.Mutex
-	try := func(i int) {
-		results[i], errs[i] = tryRow(ctx, &cfg, i)
-		progress.Lock()
-		defer progress.Unlock()
-		verdict := "holds"
-		switch {
-		case errs[i] != nil:
-			verdict = "could not be tried"
-		case results[i].Wrong != "":
-			verdict = "BROKEN: " + results[i].Wrong
-		}
-		fmt.Fprintf(cfg.Progress, "%s: %s\n", cfg.Rows[i].Name, verdict)
-	}
-	for i, row := range cfg.Rows {
-		if row.Alone && ctx.Err() == nil {
-			try(i)
+// Run runs the cases and returns a result for each. The error joins those of the results.
+func Run(ctx context.Context, config Config) (results []Result, err error) {
+	if slices.ContainsFunc(config.Cases, func(c Case) bool { return c.count >= 1000 }) {
+		if err := raiseFileLimit(largeCaseFiles); err != nil {
+			return nil, err
 		}
 	}
-	var wg sync.WaitGroup
-	places := make(chan struct{}, cfg.Beside)
-	for i, row := range cfg.Rows {
-		if row.Alone {
-			continue
+	results = make([]Result, len(config.Cases))
+	var mu sync.Mutex
+	for _, exclusive := range []bool{true, false} {
+		var group errgroup.Group
+		if group.SetLimit(config.Parallel); exclusive {
+			group.SetLimit(1)
 		}
-		places <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-places }()
-			if ctx.Err() == nil {
-				try(i)
+		for i, c := range config.Cases {
+			if results[i].Case = c; c.exclusive != exclusive || ctx.Err() != nil {
+				continue
 			}
-		})
+			group.Go(func() error {
+				r, verdict := &results[i], "ok"
+				r.Err = r.run(ctx, config)
+				mu.Lock()
+				defer mu.Unlock()
+				if r.Err != nil {
+					err, verdict = errors.Join(err, fmt.Errorf("%s: %w", c.Name, r.Err)), "FAILED"
+				}
+				fmt.Fprintf(config.Progress, "%s: %s\n", c.Name, verdict)
+				return nil
+			})
+		}
+		_ = group.Wait() // the errors are in err
 	}
-	wg.Wait()
-	return results, errors.Join(append(errs, ctx.Err())...)
+	return results, errors.Join(err, ctx.Err())
 }
 
-// raiseDescriptors raises the limit on open files of this process, and of the daemons it starts, to
-// what the largest row needs.
-func raiseDescriptors(rows []Row) error {
-	need := uint64(descriptors)
-	if !slices.ContainsFunc(rows, func(r Row) bool { return r.Count >= 1000 }) {
-		need = 1000
-	}
+// raiseFileLimit raises the limit on open files of this process and of the daemons that it starts.
+func raiseFileLimit(files uint64) error {
 	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("read the limit on open files: %w", err)
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur >= files {
+		return err
 	}
-	if limit.Cur >= need {
-		return nil
-	}
-	limit.Cur, limit.Max = need, max(limit.Max, need)
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("raise the limit on open files to %d: %w; let this user have as many (ulimit -Hn)", need, err)
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: files, Max: max(limit.Max, files)}); err != nil {
+		return fmt.Errorf("raise the limit on open files to %d: %w; check ulimit -Hn", files, err)
 	}
 	return nil
 }
 
-// tryRow starts a daemon and attacks it.
-func tryRow(ctx context.Context, cfg *Config, i int) (result Result, err error) {
-	row := cfg.Rows[i]
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("%s: %w", row.Name, err)
-		}
-	}()
-	dir := filepath.Join(cfg.Dir, fmt.Sprintf("%02d", i+1))
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return Result{Row: row}, err
+func (r *Result) run(ctx context.Context, config Config) error {
+	if r.control != nil {
+		return r.comparePeaks(ctx, config)
 	}
-	m, err := process.StartSingle(ctx, cfg.Program, dir, row.Args...)
+	return r.withDaemon(ctx, config, func(s *stage) error { return r.measure(ctx, s, settleTime) })
+}
+
+// withDaemon starts the cluster of a case, calls f, and checks that the cluster stops cleanly.
+func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) error) error {
+	dir, err := os.MkdirTemp(config.Dir, strings.ReplaceAll(c.Name, " ", "-")+"-")
 	if err != nil {
-		return Result{Row: row}, err
-	}
-	result, err = measure(ctx, targetOf(m), row, cfg.Settle)
-	if ended := m.Unexpected(); ended != nil {
-		return result, ended
-	}
-	if stopped := m.Stop(); stopped != nil {
-		return result, errors.Join(err, stopped)
-	}
-	if log, unread := os.ReadFile(m.LogFile); unread != nil {
-		err = errors.Join(err, unread)
-	} else if strings.Contains(string(log), "panic") {
-		result.Wrong = strings.TrimPrefix(result.Wrong+"; it panicked: "+m.LogTail(), "; ")
-	}
-	return result, errors.Join(err, os.RemoveAll(m.DataDir))
-}
-
-func targetOf(m *process.Member) Target {
-	host := func(raw string) string {
-		u, err := url.Parse(raw)
-		if err != nil {
-			return raw
-		}
-		return u.Host
-	}
-	return Target{PID: m.PID(), Client: host(m.ClientURL), Peer: host(m.PeerURL), Ops: host(m.OpsURL), log: m.LogFile}
-}
-
-// measure attacks a running daemon.
-func measure(ctx context.Context, t Target, row Row, settle time.Duration) (Result, error) {
-	if settle == 0 {
-		settle = Settle
-	}
-	result := Result{Row: row}
-	s := newStage(t, row.Count)
-	defer s.hangUp()
-	if row.Prepare != nil {
-		if err := row.Prepare(ctx, s); err != nil {
-			return result, fmt.Errorf("prepare: %w", err)
-		}
-		s.hangUp()
-		wait(ctx, settle)
-	}
-	m, err := newMeter(t)
-	if err != nil {
-		return result, err
-	}
-	defer m.close()
-	served := behave(ctx, "http://"+t.Client)
-	wait(ctx, warmTime)
-	err = result.attack(ctx, m, s, settle)
-	result.Served = served()
-	result.Answers = s.answers.counts
-	if err == nil {
-		result.Wrong = evaluate(&result)
-	}
-	return result, err
-}
-
-// attack carries out the attack between two measurements.
-func (r *Result) attack(ctx context.Context, m *meter, s *stage, settle time.Duration) (err error) {
-	if r.Before, err = m.read(); err != nil {
 		return err
 	}
-	logged := s.target.logBytes()
-	begun := time.Now()
-	peak := m.watchPeak(ctx)
-	err = r.Attack(ctx, s)
-	var unread error
-	r.Peak, unread = peak()
-	s.hangUp()
-	r.Took = time.Since(begun)
-	if err = errors.Join(err, unread); err != nil {
+	program := config.Program
+	if c.openFiles > 0 {
+		program.Lead = slices.Concat([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, c.openFiles), program.Path}, program.Lead)
+		program.Path = "/bin/sh"
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	cluster, err := process.StartCluster(ctx, program, dir, 1+c.followers, c.flags...)
+	if err != nil {
 		return err
 	}
-	wait(ctx, settle)
-	r.LogBytes = s.target.logBytes() - logged
-	r.After, err = m.read()
+	host := func(url string) string { return strings.TrimPrefix(url, "http://") }
+	m := cluster.Members[0]
+	s := &stage{count: c.count, pid: m.PID(), logFile: m.LogFile, client: host(m.ClientURL), peer: host(m.PeerURL), ops: host(m.OpsURL)}
+	for _, url := range cluster.URLs() {
+		s.members = append(s.members, host(url))
+	}
+	err = f(s)
+	s.closeAll()
+	err = errors.Join(err, cluster.StopAll())
+	for _, m := range cluster.Members {
+		log, readErr := os.ReadFile(m.LogFile)
+		if strings.Contains(string(log), "panic") {
+			err = errors.Join(err, fmt.Errorf("%s panicked: %s", m.Name, m.LogTail()))
+		}
+		err = errors.Join(err, readErr, m.Unexpected(), os.RemoveAll(m.DataDir))
+	}
 	return err
 }
 
-func (t *Target) logBytes() int64 {
-	if info, err := os.Stat(t.log); err == nil {
-		return info.Size()
+// measure attacks a running daemon and checks the result.
+func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) error {
+	if r.prepare != nil {
+		if err := r.prepare(ctx, s); err != nil {
+			return fmt.Errorf("prepare: %w", err)
+		}
+		s.closeAll()
+		sleep(ctx, settle)
 	}
-	return 0
+	ops, err := dial(nil, s.ops)
+	if err != nil {
+		return err
+	}
+	defer ops.Close()
+	m := meter{ops, s.pid}
+	stopBystander := background(ctx, func(ctx context.Context) error { r.bystander.run(ctx, s.client); return nil })
+	defer stopBystander()
+	sleep(ctx, warmupTime)
+	if r.before, err = m.sample(); err != nil {
+		return err
+	}
+	logBytes := s.logBytes()
+	stopMeter := background(ctx, func(ctx context.Context) (err error) { r.peak, err = m.peak(ctx); return err })
+	if err := errors.Join(r.attack(ctx, s), stopMeter()); err != nil {
+		return err
+	}
+	s.closeAll()
+	sleep(ctx, settle)
+	r.responses, r.logBytes = s.responses, s.logBytes()-logBytes
+	r.after, err = m.sample()
+	if err := errors.Join(err, stopBystander()); err != nil {
+		return err
+	}
+	return r.check()
 }
 
-func wait(ctx context.Context, d time.Duration) {
+// comparePeaks runs the control and the attack against new daemons. It uses the lower peak of two
+// rounds each, because the amount of garbage at the peak varies.
+func (r *Result) comparePeaks(ctx context.Context, config Config) error {
+	peaks := [2]int64{math.MaxInt64, math.MaxInt64}
+	for round := range 4 {
+		err := r.withDaemon(ctx, config, func(s *stage) error {
+			err := []action{r.control, r.attack}[round%2](ctx, s)
+			usage, usageErr := process.UsageOf(s.pid)
+			peaks[round%2] = min(peaks[round%2], usage.Peak)
+			return errors.Join(err, usageErr)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if r.before.resident, r.peak.resident = peaks[0], peaks[1]; peaks[1]-peaks[0] > maxExtraPeak {
+		return fmt.Errorf("the peak memory is %d MiB, but only %d MiB without the attack", peaks[1]>>20, peaks[0]>>20)
+	}
+	return nil
+}
+
+// background runs f in a goroutine. stop cancels f's context and waits for its result.
+func background(ctx context.Context, f func(context.Context) error) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var group errgroup.Group
+	group.Go(func() error { return f(ctx) })
+	return func() error {
+		cancel()
+		return group.Wait()
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):

@@ -12,220 +12,255 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
-// answerTime is how long an attacker waits for an answer. It is longer than any limit of the daemon
-// on a request.
-const answerTime = 50 * time.Second
+const (
+	// responseTimeout is longer than any of the daemon's request timeouts.
+	responseTimeout = 50 * time.Second
+	// observeTime is how long a complete attack is sustained so that it can be measured.
+	observeTime = time.Second
+	// dialers is the number of connections that are opened concurrently, where that does not matter.
+	dialers = 64
+)
 
-// stage has what an attack uses: the daemon, connections, and a tally.
+// A stage holds the daemon under attack, the attacker's connections, and the count of each response.
 type stage struct {
-	target  Target
-	count   int
-	answers tally
+	count             int // of the case
+	pid               int
+	logFile           string
+	client, peer, ops string   // the host:port of each of the daemon's ports
+	members           []string // the client addresses of all members
 
-	mu    sync.Mutex
-	conns []net.Conn
+	mu        sync.Mutex
+	conns     []*conn
+	responses map[string]int
 }
 
-func newStage(t Target, count int) *stage { return &stage{target: t, count: count} }
-
-// tally counts answers.
-type tally struct {
-	mu     sync.Mutex
-	counts map[string]int
-}
-
-func (t *tally) add(answer string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.counts == nil {
-		t.counts = map[string]int{}
+func (s *stage) record(response string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.responses == nil {
+		s.responses = map[string]int{}
 	}
-	t.counts[answer]++
+	s.responses[response]++
 }
 
-// dial opens a connection that lasts until the attack has ended.
-func (s *stage) dial(addr string) (*net.TCPConn, error) { return s.dialFrom(nil, addr) }
+func (s *stage) logBytes() int64 {
+	if info, err := os.Stat(s.logFile); err == nil {
+		return info.Size()
+	}
+	return 0
+}
 
-// dialFrom is dial from a local address, or from any if it is nil.
-func (s *stage) dialFrom(local net.Addr, addr string) (*net.TCPConn, error) {
-	c, err := (&net.Dialer{Timeout: answerTime, LocalAddr: local, Control: deferPort}).Dial("tcp", addr)
+// dial opens a connection that stays open until the attack has ended.
+func (s *stage) dial(address string) (*conn, error) { return s.dialFrom(nil, address) }
+
+func (s *stage) dialFrom(local net.IP, address string) (*conn, error) {
+	c, err := dial(local, address)
+	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.conns = append(s.conns, c)
+	}
+	return c, err
+}
+
+// closeAll closes all connections. No attacker may be running.
+func (s *stage) closeAll() {
+	for _, c := range s.conns {
+		_ = c.Close() // the attacker or the daemon may have closed it already
+	}
+	s.conns = nil
+}
+
+// clients calls f with each of n new connections to address, at most parallel at a time.
+func (s *stage) clients(ctx context.Context, address string, n, parallel int, f func(c *conn, i int) error) error {
+	return each(ctx, n, parallel, func(i int) error {
+		c, err := s.dial(address)
+		if err != nil {
+			return err
+		}
+		return f(c, i)
+	})
+}
+
+// each calls f for 0 to n-1, at most parallel at a time, and stops at the first error.
+func each(ctx context.Context, n, parallel int, f func(i int) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return f(i) })
+	}
+	return errors.Join(group.Wait(), ctx.Err())
+}
+
+// sendAll sends n requests over separate connections and records the responses. It reads while it
+// writes, because a response may arrive before the end of its request.
+func (s *stage) sendAll(ctx context.Context, address string, n, parallel int, request func(i int) io.Reader) error {
+	return s.clients(ctx, address, n, parallel, func(c *conn, i int) error {
+		var sender sync.WaitGroup
+		defer sender.Wait()
+		sender.Go(func() { _, _ = io.Copy(c, request(i)) }) // if this fails, the response has the reason
+		s.record(c.readResponse())
+		return c.Close()
+	})
+}
+
+// open sends a request whose response is long or never ends, and records the outcome without
+// reading the body of a success.
+func (s *stage) open(c *conn, request string) {
+	switch response, err := c.send(request); {
+	case err != nil:
+		s.record(describeError(err))
+	case response.StatusCode == http.StatusOK:
+		s.record(accepted)
+	default:
+		s.record(describe(response))
+	}
+}
+
+// writeValues writes n values over one connection.
+func (s *stage) writeValues(ctx context.Context, n int, entry func(i int) (key, value string)) error {
+	return s.clients(ctx, s.client, 1, 1, func(c *conn, _ int) error {
+		return each(ctx, n, 1, func(i int) error { return c.put(entry(i)) })
+	})
+}
+
+// startWriters starts n clients that write continuously until they are stopped.
+func (s *stage) startWriters(ctx context.Context, n int, entry func(client, i int) (key, value string)) (stop func() error) {
+	return background(ctx, func(writing context.Context) error {
+		return s.clients(ctx, s.client, n, n, func(c *conn, client int) (err error) {
+			for i := 0; err == nil && writing.Err() == nil; i++ {
+				err = c.put(entry(client, i))
+			}
+			return err
+		})
+	})
+}
+
+// conn is a connection with a small read buffer, so that an attacker can leave data unread.
+type conn struct {
+	*net.TCPConn
+	in *bufio.Reader
+}
+
+// dial connects from a local address, or from any address if local is nil.
+func dial(local net.IP, address string) (*conn, error) {
+	// connect should choose the port: with thousands of open connections, bind takes seconds to find one.
+	dialer := net.Dialer{Timeout: responseTimeout, LocalAddr: &net.TCPAddr{IP: local}, Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
+	}}
+	c, err := dialer.Dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.SetDeadline(time.Now().Add(answerTime)); err != nil {
-		return nil, errors.Join(err, c.Close())
+	return &conn{c.(*net.TCPConn), bufio.NewReaderSize(c, 512)}, c.SetDeadline(time.Now().Add(responseTimeout))
+}
+
+// send sends a request and reads the response header.
+func (c *conn) send(request string) (*http.Response, error) {
+	if err := c.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
+		return nil, err
 	}
-	s.mu.Lock()
-	s.conns = append(s.conns, c)
-	s.mu.Unlock()
-	return c.(*net.TCPConn), nil
-}
-
-// deferPort lets connect choose the local port. With thousands of open connections, bind takes seconds to find one.
-func deferPort(_, _ string, c syscall.RawConn) error {
-	return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
-}
-
-// hangUp closes all connections normally.
-func (s *stage) hangUp() { s.closeAll(func(*net.TCPConn) error { return nil }) }
-
-// reset ends all connections with a reset.
-func (s *stage) reset() error {
-	return s.closeAll(func(c *net.TCPConn) error { return c.SetLinger(0) })
-}
-
-func (s *stage) closeAll(first func(*net.TCPConn) error) (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.conns {
-		if failed := first(c.(*net.TCPConn)); failed != nil && !errors.Is(failed, net.ErrClosed) {
-			err = failed
-		}
-		_ = c.Close() // data that it sent may have been refused
-	}
-	s.conns = nil
-	return err
-}
-
-// openBeside limits how much happens at the same time where that does not matter.
-const openBeside = 64
-
-// each runs a function n times, with a limit on parallel calls, and returns the first error.
-func each(ctx context.Context, n, beside int, do func(i int) error) error {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var first error
-	next := 0
-	for range min(n, beside) {
-		wg.Go(func() {
-			for {
-				mu.Lock()
-				i, stop := next, first != nil || next >= n || ctx.Err() != nil
-				next++
-				mu.Unlock()
-				if stop {
-					return
-				}
-				if err := do(i); err != nil {
-					mu.Lock()
-					first = errors.Join(first, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return errors.Join(first, ctx.Err())
-}
-
-// ask sends a request on a connection of its own and counts the answer.
-func (s *stage) ask(request io.Reader) error {
-	c, err := s.dial(s.target.Client)
+	_, writeErr := io.WriteString(c, request) // the daemon may respond before it has read everything
+	response, err := http.ReadResponse(c.in, nil)
 	if err != nil {
-		return err
+		return nil, errors.Join(err, writeErr)
 	}
-	defer c.Close()
-	s.answers.add(converse(c, request))
+	return response, nil
+}
+
+func (c *conn) put(key, value string) error {
+	response, err := c.send(put("/v2/keys"+key+"?noValueOnSuccess=true", "value="+value))
+	if err != nil {
+		return fmt.Errorf("write %s: %w", key, err)
+	}
+	if outcome := describe(response); outcome != "200" && outcome != "201" {
+		return fmt.Errorf("write %s: %s", key, outcome)
+	}
 	return nil
 }
 
-// converse sends a request and reads the answer at the same time, because it may arrive before the
-// end of the request.
-func converse(c net.Conn, request io.Reader) string {
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		_, _ = io.Copy(c, request) // an error means a refusal, which is read below
-	}()
-	answer := readAnswer(bufio.NewReader(c))
-	_ = c.Close()
-	<-sent
-	return answer
+func get(target string) string { return "GET " + target + " HTTP/1.1\r\nHost: h\r\n\r\n" }
+
+func put(target, form string) string {
+	return fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", target, len(form), form)
 }
 
-// Results without an answer.
+// Outcomes other than a complete response.
 const (
-	silently  = "closed without a word"
-	wasReset  = "reset"
-	notInTime = "no answer"
+	accepted        = "200, body not read"
+	closedSilently  = "closed without a response"
+	connectionReset = "reset"
+	timedOut        = "no response"
 )
 
-// readAnswer reads one answer and returns its status and its text.
-func readAnswer(from *bufio.Reader) string {
+// readResponse reads and describes the next response other than 100 Continue.
+func (c *conn) readResponse() string {
 	for {
-		resp, err := http.ReadResponse(from, nil)
+		response, err := http.ReadResponse(c.in, nil)
 		if err != nil {
-			return noAnswer(err)
+			return describeError(err)
 		}
-		if resp.StatusCode == http.StatusContinue {
-			continue
+		if response.StatusCode != http.StatusContinue {
+			return describe(response)
 		}
-		body, err := io.ReadAll(resp.Body)
-		if err != nil {
-			return fmt.Sprintf("%d, cut off: %v", resp.StatusCode, noAnswer(err))
-		}
-		if resp.Header.Get(injected) != "" {
-			return fmt.Sprintf("%d, with a header of the client's making", resp.StatusCode)
-		}
-		return strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, words(body)))
 	}
 }
 
-func noAnswer(err error) string {
-	var slow net.Error
+func describeError(err error) string {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return silently
+		return closedSilently
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return wasReset
-	case errors.As(err, &slow) && slow.Timeout():
-		return notInTime
+		return connectionReset
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return timedOut
 	}
 	return err.Error()
 }
 
-// injected is a header that attacks by request splitting try to add to answers.
-const injected = "Injected"
-
-// maxWords is the maximum length of an answer's text in the tally.
-const maxWords = 120
-
-// words returns the reason of a refusal: that of the API, or the text. It is empty for an answer
-// with a node, or a redirect.
-func words(body []byte) string {
-	var refusal struct {
-		ErrorCode int
-		Message   string
-		Cause     string
-		Node      json.RawMessage
+// describe reads a response and returns its status and, for an error, the reason.
+func describe(response *http.Response) string {
+	body, err := io.ReadAll(response.Body)
+	var reply struct {
+		ErrorCode      int
+		Message, Cause string
+		Action         string
 	}
-	if err := json.Unmarshal(body, &refusal); err == nil {
-		if refusal.Node != nil {
-			return ""
-		}
-		if refusal.ErrorCode < 200 { // the cause contains the client's own key
-			return fmt.Sprintf("%d %s", refusal.ErrorCode, refusal.Message)
-		}
-		return shorten(fmt.Sprintf("%d %s: %s", refusal.ErrorCode, refusal.Message, refusal.Cause))
+	isJSON := json.Unmarshal(body, &reply) == nil
+	reason, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
+	switch {
+	case err != nil:
+		reason = "truncated: " + describeError(err)
+	case response.Header.Get("Injected") != "": // see the case "header splitting"
+		reason = "with an injected header"
+	case reply.Action != "", bytes.HasPrefix(body, []byte("<a ")): // a success or a redirect
+		reason = ""
+	case isJSON && reply.ErrorCode < 200: // the cause contains the client's key
+		reason = fmt.Sprintf("%d %s", reply.ErrorCode, reply.Message)
+	case isJSON:
+		reason = fmt.Sprintf("%d %s: %s", reply.ErrorCode, reply.Message, reply.Cause)
 	}
-	if bytes.HasPrefix(body, []byte("<a ")) {
-		return "" // a redirect
-	}
-	text, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
-	return shorten(text)
+	return strings.TrimSpace(fmt.Sprintf("%d %.120s", response.StatusCode, reason))
 }
 
-func shorten(text string) string {
-	if len(text) > maxWords {
-		return text[:maxWords] + "…"
+// countLines reads up to limit lines and returns the number of complete ones.
+func countLines(r *bufio.Reader, limit int) (n int) {
+	for n < limit {
+		if _, err := r.ReadSlice('\n'); err == nil {
+			n++
+		} else if !errors.Is(err, bufio.ErrBufferFull) {
+			break
+		}
 	}
-	return text
+	return n
 }

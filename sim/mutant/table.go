@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen/figures"
+	"holdfast/jepsen/bench"
 )
 
 // WriteTable writes the page in Markdown. The same report gives the same bytes.
@@ -23,7 +23,7 @@ func WriteTable(w io.Writer, r *Report) error {
 	}
 	fmt.Fprintf(&b, " The median CPU time per mutant is %s.", r.cpu().text("%.1f s"))
 	b.WriteString("\n\n")
-	table := figures.Table{Heads: []string{"mutant", "fault", "origin", "caught", "checkers", "seeds", "CPU", "seed"}}
+	table := bench.Table{Heads: []string{"mutant", "fault", "origin", "caught", "checkers", "seeds", "CPU", "seed"}}
 	for i := range r.Rows {
 		row := &r.Rows[i]
 		seed := ""

@@ -19,33 +19,33 @@ const (
 	keyTooDeep  = `413 209 Invalid field: the key is longer than 16384 bytes or more than 512 levels deep`
 )
 
-func requestRows() []Row {
+func requestCases() []Case {
 	deep := func(n int) string { return "/v2/keys" + strings.Repeat("/d", n) }
-	return []Row{
-		requests("keys of a mebibyte", 20, "each of %d times: a key of 1 MiB, of 16 KiB, of 13 KiB", []request{
+	return []Case{
+		requests("keys of a mebibyte", 20, "%d times each: a key of 1 MiB, of 16 KiB, of 13 KiB", []request{
 			{get("/v2/keys/" + strings.Repeat("k", 1<<20)), headTooLong},
 			{get("/v2/keys/" + strings.Repeat("k", 16<<10)), headTooLong},
 			{get("/v2/keys/" + strings.Repeat("k", 13<<10)), uriTooLong},
 		}),
-		requests("100,000 headers", 20, "each of %d times: 100,000 headers, one header of 1 MiB, 1,000 short headers", []request{
+		requests("100,000 headers", 20, "%d times each: 100,000 headers, one header of 1 MiB, 1,000 short headers", []request{
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("X-Header: value\r\n", 100_000) + "\r\n", headTooLong},
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX-Header: " + strings.Repeat("v", 1<<20) + "\r\n\r\n", headTooLong},
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("X: v\r\n", 1_000) + "\r\n", "200"},
 		}),
-		requests("deep paths", 20, "each of %d times: a key 512 names deep, 513, 4,000, and 3,000 steps up", []request{
+		requests("deep paths", 20, "%d times each: a key 512 names deep, 513, 4,000, and 3,000 steps up", []request{
 			{put(deep(512), "value=v"), manyParents},
 			{put(deep(513), "value=v"), keyTooDeep},
 			{get("/v2/keys" + strings.Repeat("/e", 4_000)), noKey},
 			{get("/v2/keys" + strings.Repeat("/..", 3_000)), "301"},
 		}),
-		requests("form bombs", 10, "each of %d times: 4 MiB of parameters nobody knows, of one that counts, of faulty ones, 768 KiB of escapes, and 12 KiB in the query", []request{
+		requests("form bombs", 10, "%d times each: 4 MiB of unknown, repeated and malformed parameters, 768 KiB of escapes, and 12 KiB in the query", []request{
 			{put("/v2/keys/form/0", strings.Repeat("a=b&", 1<<20-2)), written},
 			{put("/v2/keys/form/1", strings.Repeat("dir=0&", 690_000)), written},
 			{put("/v2/keys/form/2", "value="+strings.Repeat("%61", 1<<18)), written},
 			{put("/v2/keys/form/3", strings.Repeat("a=%zz&", 690_000)), badEscape},
 			{put("/v2/keys/form/4?"+strings.Repeat("dir=0&", 2_000), "value=v"), written},
 		}),
-		requests("broken escapes", 20, "each of %d times: faulty percent signs in key, query and form", []request{
+		requests("broken escapes", 20, "%d times each: malformed percent signs in key, query and form", []request{
 			{get("/v2/keys/%zz"), bad},
 			{get("/v2/keys/%"), bad},
 			{get("/v2/keys/%0"), bad},
@@ -54,7 +54,7 @@ func requestRows() []Row {
 			{put("/v2/keys/k", "value=%"), `400 210 Invalid POST form: invalid URL escape "%"`},
 			{get("/v2/keys/%00%ff%fe"), noKey},
 		}),
-		requests("bad chunks", 20, "each of %d times: chunks with faulty, negative, huge and missing lengths, missing ends, endless extensions and trailers", []request{
+		requests("bad chunks", 20, "%d times each: chunks with malformed, negative, huge and missing lengths, missing ends, endless extensions and trailers", []request{
 			{chunked("zz\r\nvalue\r\n0\r\n\r\n"), bad},
 			{chunked("-5\r\nvalue\r\n0\r\n\r\n"), bad},
 			{chunked("ffffffffffffffff\r\nvalue\r\n0\r\n\r\n"), bad},
@@ -64,7 +64,7 @@ func requestRows() []Row {
 			{chunked("5;" + strings.Repeat("x", 1<<20) + "\r\nvalue\r\n0\r\n\r\n"), written},
 			{chunked("0\r\n" + strings.Repeat("X-Trailer: v\r\n", 100_000) + "\r\n"), headTooLong},
 		}),
-		requests("header splitting", 20, "each of %d times: line ends, escaped and bare, in paths that are redirected, in keys, values and headers; no answer has a header or body of the client's making", []request{
+		requests("header splitting", 20, "%d times each: line ends, escaped and bare, in paths that are redirected, in keys, values and headers; no response may contain an injected header", []request{
 			{get("/v2/keys/../%0d%0aInjected:%20yes%0d%0a%0d%0abody"), "301"},
 			{get("//v2/keys/%0aInjected:yes"), "301"},
 			{get("/v2/keys/%0d%0aInjected:yes"), noKey},
@@ -74,7 +74,7 @@ func requestRows() []Row {
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX: a\r\n Injected: yes\r\n\r\n", "200"}, // continues the header above,
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX : a\r\n\r\n", bad},
 		}),
-		requests("other protocols", 20, "each of %d times: HTTP/0.9, HTTP/3.0, HTTP/2's preface, TLS, SSH, zeros", []request{
+		requests("other protocols", 20, "%d times each: HTTP/0.9, HTTP/3.0, HTTP/2's preface, TLS, SSH, zeros", []request{
 			{"GET /v2/keys\r\n\r\n", bad},
 			{"GET /v2/keys HTTP/3.0\r\nHost: h\r\n\r\n", "200"}, // as HTTP/1.1,
 			{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00", bad},
@@ -84,8 +84,6 @@ func requestRows() []Row {
 		}),
 	}
 }
-
-func get(target string) string { return "GET " + target + " HTTP/1.1\r\nHost: h\r\n\r\n" }
 
 func chunked(body string) string {
 	return formHead + "Transfer-Encoding: chunked\r\n\r\n" + body
@@ -97,12 +95,12 @@ func clientHello() string {
 	hello := make(chan string)
 	go func() {
 		var b [4096]byte
-		n, _ := ours.Read(b[:]) // after an error this is empty, which no answer matches
+		n, _ := ours.Read(b[:]) // after an error this is empty, which no response matches
 		_ = ours.Close()
 		hello <- string(b[:n])
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = tls.Client(theirs, &tls.Config{ServerName: "h"}).HandshakeContext(ctx) // there is no answer
+	_ = tls.Client(theirs, &tls.Config{ServerName: "h"}).HandshakeContext(ctx) // there is no response
 	return <-hello
 }

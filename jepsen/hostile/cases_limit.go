@@ -1,0 +1,150 @@
+//go:build linux
+
+package hostile
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const allEvents = "all events"
+
+// limitCases push the daemon to its limits with valid requests.
+func limitCases() []Case {
+	cases := []Case{
+		replayCase(5000, 3000, 64), replayCase(1000, 900, 128),
+		{
+			// The history would also keep the values.
+			Name: "limits: unread stream", count: 150, exclusive: true, flags: []string{"--history-events", "1"},
+			description: "one stream is read and another is not while %d values of 1 MiB are written (before is the peak without the second)",
+			control:     streamLargeValues,
+			attack: func(ctx context.Context, s *stage) error {
+				c, err := s.dial(s.client)
+				if err == nil {
+					_, err = c.send(watch("stream=true"))
+				}
+				return errors.Join(err, streamLargeValues(ctx, s))
+			},
+		},
+	}
+	for _, files := range []int{256, 1024, 4096} {
+		for _, members := range []int{1, 3} {
+			cases = append(cases, Case{
+				Name:  fmt.Sprintf("limits: %d open files, cluster of %d", files, members),
+				count: files, openFiles: files, followers: members - 1, exclusive: true, growsStore: true, attack: exhaustFiles,
+				description: "%d clients per member keep a watch open, and then 100 values of 900 kB are written",
+				want:        map[string]int{"200": atLeastOne, "503": atLeastOne},
+			})
+		}
+	}
+	return cases
+}
+
+// replayCase checks that a stream from an index in the history receives all of its events,
+// however much is written meanwhile.
+func replayCase(history, back, writers int) Case {
+	const streams = 2000
+	return Case{
+		Name:  fmt.Sprintf("limits: replaying %d of %d events", back, history),
+		count: streams, exclusive: true, growsStore: true, flags: []string{"--history-events", strconv.Itoa(history)},
+		description: fmt.Sprintf("%%d streams, eight at a time, start %d events back while %d clients write", back, writers),
+		want:        map[string]int{allEvents: streams},
+		prepare: func(ctx context.Context, s *stage) error {
+			return s.writeValues(ctx, history, func(i int) (string, string) { return fmt.Sprint("/watched/", i%100), "0" })
+		},
+		attack: func(ctx context.Context, s *stage) error {
+			stopWriters := s.startWriters(ctx, writers, func(client, i int) (string, string) { return fmt.Sprint("/watched/", client), strconv.Itoa(i) })
+			return errors.Join(each(ctx, s.count, 8, func(int) error { return s.replay(back) }), stopWriters())
+		},
+	}
+}
+
+// replay reads a stream that starts n events back. It retries if that index has left the history.
+func (s *stage) replay(n int) error {
+	c, err := s.dial(s.client)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	response, err := c.send(get("/v2/keys/watched/0"))
+	if err != nil {
+		return err
+	}
+	outcome := describe(response)
+	index, err := strconv.Atoi(response.Header.Get("X-Etcd-Index"))
+	if err != nil {
+		return fmt.Errorf("read the index: %s: %w", outcome, err)
+	}
+	switch response, err = c.send(watch(fmt.Sprint("stream=true&waitIndex=", index+1-n))); {
+	case err != nil:
+		return err
+	case response.StatusCode != http.StatusOK:
+		if outcome = describe(response); strings.HasPrefix(outcome, "400 401 ") {
+			return errors.Join(c.Close(), s.replay(n))
+		}
+	case countLines(bufio.NewReader(response.Body), n) == n:
+		outcome = allEvents
+	default:
+		outcome = "the stream ended early"
+	}
+	s.record(outcome)
+	return nil
+}
+
+// streamLargeValues writes values that take 6 MiB each in JSON, and reads them from a stream.
+func streamLargeValues(ctx context.Context, s *stage) error {
+	reader, readerErr := s.dial(s.client)
+	writer, writerErr := s.dial(s.client)
+	if err := errors.Join(readerErr, writerErr); err != nil {
+		return err
+	}
+	response, err := reader.send(watch("stream=true"))
+	if err != nil {
+		return err
+	}
+	events, value := bufio.NewReader(response.Body), strings.Repeat("\x01", 1<<20)
+	return each(ctx, s.count, 1, func(int) error {
+		err := errors.Join(writer.put("/watched/large", value), reader.SetDeadline(time.Now().Add(responseTimeout)))
+		if err == nil && countLines(events, 1) != 1 {
+			return errors.New("the stream that is being read has ended")
+		}
+		return err
+	})
+}
+
+// exhaustFiles opens as many connections to each member as it may have open files. Then it fills
+// several log segments, which needs files too.
+func exhaustFiles(ctx context.Context, s *stage) error {
+	var writers []*conn
+	for _, address := range s.members {
+		writer, err := s.dial(address)
+		if err == nil {
+			err = writer.put("/before", "v")
+		}
+		if writers = append(writers, writer); err != nil {
+			return err
+		}
+	}
+	// Idle connections would be evicted, so the clients watch. They use their own address, so that
+	// they do not evict the writers.
+	err := each(ctx, s.count*len(s.members), 1, func(i int) error {
+		c, err := s.dialFrom(net.IPv4(127, 0, 0, 2), s.members[i/s.count])
+		if err != nil {
+			return err
+		}
+		response, err := c.send(watch("stream=false"))
+		if err == nil {
+			s.record(strconv.Itoa(response.StatusCode))
+		}
+		return err
+	})
+	value := strings.Repeat("v", 900_000)
+	return errors.Join(err, each(ctx, 100, 1, func(i int) error { return writers[i%len(writers)].put(fmt.Sprint("/large/", i%4), value) }))
+}

@@ -1,0 +1,136 @@
+//go:build linux
+
+package hostile
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"strings"
+	"time"
+)
+
+// Data that may arrive at the wrong port.
+var garbage = []string{
+	get("/v2/keys/"),
+	clientHello(),
+	strings.Repeat("\x00", 1<<20),
+	strings.Repeat("\xff", 1<<20),
+	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+	"HFST\x09\x01\x00\x00",                              // an unknown protocol
+	"HFST\x01\x02\x00\x00",                              // another version
+	"HFST\x01\x01\x00\x00" + strings.Repeat("x", 1<<20), // raft's, then garbage
+	"HFST\x02\x01\x00\x00" + strings.Repeat("x", 1<<20), // that for forwarding, then garbage
+	"HFST\x02\x01\x00\x00" + strings.Repeat("\xff", 13),
+	"HFST\x03\x01\x00\x00" + strings.Repeat("x", 1<<20), // that for joining, then garbage
+}
+
+func portCases() []Case {
+	return []Case{
+		{
+			Name: "peer port: garbage", count: 20, want: map[string]int{closed: 20 * (len(garbage) - 1), closedAfterData: 20},
+			description: "%d times each: HTTP, TLS, zeros, ones, wrong and right preambles with garbage behind them",
+			attack: func(ctx context.Context, s *stage) error {
+				return s.clients(ctx, s.peer, s.count*len(garbage), dialers, func(c *conn, i int) error { return s.sendToPeer(c, garbage[i%len(garbage)]) })
+			},
+		},
+		{
+			Name: "peer port: silence", count: 1000, want: map[string]int{closed: 1000},
+			description: "%d connections send nothing",
+			attack: func(ctx context.Context, s *stage) error {
+				return s.clients(ctx, s.peer, s.count, s.count, func(c *conn, _ int) error { return s.sendToPeer(c, "") })
+			},
+		},
+		{
+			Name: "peer port: claims", count: 2 * 400, attack: claim,
+			// For each protocol as many as its limit on connections.
+			want:        map[string]int{held: 128, heldAsPeer: 256, closed: 1 + 2*400 - 128 - 256},
+			description: "%d connections use the member's own identity, announce a Raft request of 32 MiB or a forwarded request of 2 MiB, and send no more",
+		},
+		{
+			Name: "ops port: garbage", count: 20,
+			want:        map[string]int{headTooLong: 5 * 20, tooSlow: 3 * 20, bad: 2 * 20, "404 404 page not found": 20},
+			description: "%d times each: HTTP for the other port, TLS, zeros, ones, the peer port's preambles",
+			attack: func(ctx context.Context, s *stage) error {
+				return s.sendAll(ctx, s.ops, s.count*len(garbage), senders, func(i int) io.Reader { return strings.NewReader(garbage[i%len(garbage)]) })
+			},
+		},
+		{
+			Name: "ops port: silence", count: 200, want: map[string]int{held: 63, closedSilently: 137},
+			description: "%d connections send nothing, more than the limit of 64, of which the measurement has one",
+			attack:      func(ctx context.Context, s *stage) error { return connectOnly(ctx, s, s.ops) },
+		},
+	}
+}
+
+// sendToPeer sends text to the peer port and waits until the connection is closed.
+func (s *stage) sendToPeer(c *conn, text string) error {
+	go func() { _, _ = io.WriteString(c, text) }()
+	s.record(readEnd(c))
+	return c.Close()
+}
+
+const (
+	closed          = "closed"
+	closedAfterData = "closed after a response"
+	heldAsPeer      = "held open and treated as a peer"
+)
+
+// readEnd reads until the connection is closed or times out. The peer port responds only to its own protocols.
+func readEnd(c *conn) string {
+	n, err := io.Copy(io.Discard, c.in)
+	switch end := describeError(cmp.Or(err, io.EOF)); {
+	case end == timedOut && n > 0:
+		return heldAsPeer
+	case end == timedOut:
+		return held
+	case end != closedSilently && end != connectionReset:
+		return end
+	case n > 0:
+		return closedAfterData
+	}
+	return closed
+}
+
+// greet opens a connection for a protocol of the peer port, with an identity, and returns that of the member.
+func (s *stage) greet(proto, identity string) (*conn, string, error) {
+	c, err := s.dial(s.peer)
+	if err != nil {
+		return nil, "", err
+	}
+	reply := make([]byte, 6+identityBytes)
+	if _, err = io.WriteString(c, "HFST"+proto+"\x02"+identity); err == nil {
+		_, err = io.ReadFull(c, reply)
+	}
+	return c, string(reply[6:]), err
+}
+
+// identityBytes is the length of an identity: the level of features, the cluster, and its lineage.
+const identityBytes = 2 + 8 + 16
+
+// claim opens connections that announce a large request and do not send it. The member tells everybody its identity,
+// so the attacker uses it.
+func claim(ctx context.Context, s *stage) error {
+	_, learned, err := s.greet("\x02", strings.Repeat("\x00", identityBytes))
+	if err != nil {
+		return err
+	}
+	beginnings := [][2]string{
+		{"\x01", "\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00"}, // raft: an append of 32 MiB
+		{"\x02", "\x00\x20\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01"},             // a proposal of 2 MiB
+	}
+	// One at a time, because of the connections that have not sent anything yet the oldest are
+	// closed.
+	if err := each(ctx, s.count, 1, func(i int) error {
+		sleep(ctx, time.Millisecond)
+		b := beginnings[i%len(beginnings)]
+		c, _, err := s.greet(b[0], learned)
+		if err == nil {
+			_, err = io.WriteString(c, b[1])
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	return s.observe(ctx, readEnd)
+}
