@@ -24,7 +24,7 @@ type Access struct {
 	// Enabled says that authentication is on. Otherwise everybody has all rights.
 	Enabled bool
 	// WasEnabled says that authentication has been disabled since the user root was created. Enabling it again does not
-	// create a guest role. It needs PrivilegedLevel.
+	// create a guest role.
 	WasEnabled bool
 	// Users and Roles are ordered by name, Tokens by id.
 	Users  []User
@@ -163,9 +163,6 @@ func (a *Access) succeededBy(next Access) *Access {
 	next.Revision = a.Revision + 1
 	return &next
 }
-
-// PrivilegedLevel is the first feature level at which privileged commands carry an access revision.
-const PrivilegedLevel = 4
 
 // Privileged is a command that requires the root role.
 type Privileged interface {

@@ -8,7 +8,6 @@ import (
 const (
 	accessEnabled = 1 << iota
 	accessWasEnabled
-	accessCreators
 	accessFlagsEnd
 )
 
@@ -20,9 +19,6 @@ func (a *Access) append(b []byte) []byte {
 	}
 	if a.WasEnabled {
 		flags |= accessWasEnabled
-	}
-	if a.hasCreators() {
-		flags |= accessCreators
 	}
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
@@ -38,10 +34,7 @@ func (a *Access) append(b []byte) []byte {
 	for i := range a.Tokens {
 		t := &a.Tokens[i]
 		b = appendString(appendString(appendString(b, t.ID), t.Hash), t.Role)
-		b = binary.AppendUvarint(b, t.Expires)
-		if flags&accessCreators != 0 {
-			b = appendString(b, t.Creator)
-		}
+		b = appendString(binary.AppendUvarint(b, t.Expires), t.Creator)
 	}
 	return b
 }
@@ -101,39 +94,19 @@ func (r *reader) access() *Access {
 		last = role.Name
 		a.Roles = append(a.Roles, role)
 	}
-	a.WasEnabled, a.Tokens = flags&accessWasEnabled != 0, r.tokens(flags&accessCreators != 0)
-	if a.hasCreators() != (flags&accessCreators != 0) {
-		r.fail("creators of tokens")
-	}
+	a.WasEnabled, a.Tokens = flags&accessWasEnabled != 0, r.tokens()
 	if err := a.check(); err != nil && r.err == nil {
 		r.err = err
 	}
 	return a
 }
 
-// appendAccess appends the record of users and roles. Without any change there is none, so that older
-// builds can read the snapshot.
+// appendAccess appends the record of users and roles. There is none if they were never changed.
 func appendAccess(b []byte, kind byte, a *Access) []byte {
 	if a.Revision == 0 {
 		return b
 	}
 	return a.append(binary.AppendUvarint(append(b, kind), a.Revision))
-}
-
-// appendEnd appends to a snapshot's end record what older builds do not know: the number of secrets, the
-// revision of users and roles, and the number of labels. Where there are none, it appends nothing, so that those builds can read the
-// snapshot.
-func appendEnd(b []byte, secrets []Secret, a *Access, labels []Label) []byte {
-	if len(secrets) > 0 || a.Revision > 0 {
-		b = binary.AppendUvarint(b, uint64(len(secrets)))
-	}
-	if a.Revision > 0 {
-		b = binary.AppendUvarint(b, a.Revision)
-	}
-	if len(labels) > 0 {
-		b = binary.AppendUvarint(b, uint64(len(labels)))
-	}
-	return b
 }
 
 // accessRecord reads the record of appendAccess, after its kind.
@@ -145,4 +118,16 @@ func (r *reader) accessRecord() *Access {
 	a := r.access()
 	a.Revision = revision
 	return a
+}
+
+func (r *reader) tokens() (list []Token) {
+	for range r.count(MaxAccessBytes) {
+		t := Token{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.uvarint(), r.string(MaxNameBytes, true)}
+		if t.ID == "" || len(list) > 0 && t.ID <= list[len(list)-1].ID {
+			r.fail("order of tokens")
+			return nil
+		}
+		list = append(list, t)
+	}
+	return list
 }

@@ -94,6 +94,9 @@ func (br *blockReader) header() error {
 	if version > snapshotVersion {
 		return fmt.Errorf("version %d: %w", version, ErrNewerVersion)
 	}
+	if version < snapshotVersion {
+		return olderVersion(version)
+	}
 	br.end = int64(len(b))
 	return nil
 }

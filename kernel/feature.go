@@ -2,31 +2,17 @@ package kernel
 
 import (
 	"cmp"
-	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 )
 
-// BuildFeatureLevel is the feature level of this build: it can apply the operations of this level
-// and of all lower ones. The feature level of the cluster is State.ClusterFeatureLevel.
+// BuildFeatureLevel is the highest feature level whose commands this build can apply. Level 1 is the first release, and
+// includes every command so far. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
 //
-// A member stops at an entry that it cannot decode. So an operation of a higher level may enter
-// the log only when all members can apply it. The leader asks all members for the level of
-// their build. When all have reached a level, it proposes an OpFeatureLevel, which records this
-// in the log.
-//
-//	0  the operations of the first builds
-//	1  OpFeatureLevel, with the lineage
-//	2  every member in the table knows the lineage, or will before it publishes its client URLs;
-//	   OpStage, OpSwap, OpUnstage, OpSecretSet, OpSecretDelete, OpRestoreStep and OpAccess
-//	3  OpLabel, and a UID in an OpMemberAdd
-//	4  privileged commands carry an access revision; a limit on the parent directories that a command creates
-//	5  Swap.MinIndex, RestoreStep.AnyRevision, longer job texts, and the age of staged data in snapshots;
-//	   the quota, and the size limit of the event history
-//
-// To add an operation, raise this number, and propose the operation only when the cluster has
-// reached it.
-const BuildFeatureLevel = 5
+// A member stops at an entry that it cannot decode. So to add an operation, or to change how one is encoded or applied,
+// increment this constant, and use the change only once [State.ClusterFeatureLevel] has reached it. The leader raises the
+// cluster's level when all members report a build that supports it.
+const BuildFeatureLevel = 1
 
 // Lineage is the UUID of a cluster: a random id that the cluster gets once and keeps forever.
 //
@@ -51,7 +37,7 @@ func (*RaiseFeatureLevel) opcode() opcode { return opRaiseFeatureLevel }
 func (f *RaiseFeatureLevel) fields(c *codec) {
 	number(c, &f.Level)
 	if f.Level > BuildFeatureLevel {
-		c.check(fmt.Errorf("feature level %d, but this build supports up to %d: %w", f.Level, BuildFeatureLevel, ErrNewerVersion))
+		c.check(newerFeatureLevel(uint64(f.Level)))
 	}
 	c.array(f.Lineage[:])
 	c.require(f.Level > 0 && f.Lineage != Lineage{}, "no feature level or no lineage")
@@ -74,49 +60,6 @@ func ParseLineage(text string) (l Lineage, err error) {
 	return l, nil
 }
 
-// ClusterFeatureLevel returns the feature level of the cluster, which all members can apply. It can
-// be lower than that of this build.
-func (s *State) ClusterFeatureLevel() int { return s.level }
-
-// Lineage returns the cluster's lineage. It is zero as long as the cluster's feature
-// level is 0.
-func (s *State) Lineage() Lineage { return s.lineage }
-
-// appendFeature appends the record of level, lineage and quota. At level 0 a snapshot has no such
-// record, so that older builds can read it.
-func (s *State) appendFeature(b []byte) []byte {
-	if s.level == 0 {
-		return b
-	}
-	b = binary.AppendUvarint(append(b, recordFeature), uint64(s.level))
-	b = append(b, s.lineage[:]...)
-	if s.settings.QuotaBytes != 0 {
-		b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
-	}
-	return b
-}
-
-func (l *loader) feature(r *reader) {
-	level := r.uvarint()
-	if r.err == nil && level > BuildFeatureLevel {
-		r.err = fmt.Errorf("feature level %d, but this build supports up to %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
-		return
-	}
-	l.s.level = int(level)
-	if len(r.b) < len(l.s.lineage) {
-		r.fail("lineage cut short")
-		return
-	}
-	r.b = r.b[copy(l.s.lineage[:], r.b):]
-	if level == 0 || l.s.lineage == (Lineage{}) {
-		r.fail("no level or no lineage")
-	}
-	if level >= QuotaLevel && len(r.b) > 0 {
-		quota := r.uvarint()
-		if quota < MinQuotaBytes || quota > MaxQuotaBytes {
-			r.fail("the quota")
-		}
-		l.s.settings.QuotaBytes = int64(quota)
-		l.s.eventHistory.resize(l.s.settings)
-	}
+func newerFeatureLevel(level uint64) error {
+	return fmt.Errorf("feature level %d, but this build supports up to %d: %w", level, BuildFeatureLevel, ErrNewerVersion)
 }

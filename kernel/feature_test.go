@@ -12,8 +12,6 @@ func TestFeatureLevel(t *testing.T) {
 	l := newLeader(t)
 	assert.Zero(t, l.s.ClusterFeatureLevel())
 	assert.Zero(t, l.s.Lineage())
-	before := snapshotBytes(t, l.s)
-	assert.NotContains(t, string(before[:64]), "F\x01", "a snapshot of level 0 is what the first builds read")
 
 	first := Lineage{1, 2, 3}
 	l.must(set("/a", ""))

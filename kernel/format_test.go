@@ -141,6 +141,7 @@ func formatAccess(t *testing.T) string {
 		{"one token: id", "\x01\x02id"},
 		{"one byte of hash, role guest", "\x01\x03\x05guest"},
 		{"expires 300 seconds after 1970 began", "\xac\x02"},
+		{"no creator", "\x00"},
 	})
 }
 
@@ -152,13 +153,15 @@ func formatSnapshot(t *testing.T) string {
 	l.resize(1)
 	l.must(set("/d/k", "v"))
 	records := []field{
-		{"record of 21 bytes: S, applied log index 4, store index 2", "\x15S\x04\x02"},
+		{"record of 39 bytes: S, applied log index 4, store index 2", "\x27S\x04\x02"},
 		{"history hash", string(binary.BigEndian.AppendUint64(nil, l.s.HistoryHash()))},
 		{"session: term 3, restore count 0", "\x03\x00"},
 		{"cluster time 300 ns, opened at 0", "\xac\x02\x00"},
 		{"wall clock there, 1,000 ns", "\xd0\x0f"},
 		{"event history for 1 event", "\x01"},
 		{"last UID 1", "\x01"},
+		{"no quota, feature level 0", "\x00\x00"},
+		{"no lineage", string(make([]byte, 16))},
 		{"no cluster version", "\x00"},
 		{"record of 29 bytes: M, id", "\x1dM\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{"UID 1, name n1", "\x01\x02n1"},
@@ -168,7 +171,8 @@ func formatSnapshot(t *testing.T) string {
 		{"record of 18 bytes: E, set, a node, index 2", "\x12E\x01\x01\x02"},
 		{"cluster time 300 ns, wall offset 1,000 ns", "\xac\x02\xd0\x0f"},
 		{"node: no flags, /d/k, value v, created 2, modified 2", "\x00\x04/d/k\x01v\x02\x02"},
-		{"record of 5 bytes: Z, 1 member, none removed, 2 nodes, 1 event", "\x05Z\x01\x00\x02\x01"},
+		{"record of 8 bytes: Z, 1 member, none removed, 2 nodes, 1 event", "\x08Z\x01\x00\x02\x01"},
+		{"no secrets, no labels, access revision 0", "\x00\x00\x00"},
 	}
 	var body []byte
 	for _, f := range records {
@@ -177,7 +181,7 @@ func formatSnapshot(t *testing.T) string {
 	sum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return example(t, snapshotBytes(t, l.s), append([]field{
 		{"magic", "HOLDFAST"},
-		{"version 1", "\x01"},
+		{"version 2", "\x02"},
 		{fmt.Sprintf("block of %d bytes", len(body)), string(binary.BigEndian.AppendUint32(nil, uint32(len(body))))},
 		{"CRC-32C of them", string(binary.BigEndian.AppendUint32(nil, sum))},
 	}, records...))

@@ -43,19 +43,19 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 }
 
 // add counts a record that has been checked.
-func (i *SnapshotInfo) add(stage int, rec []byte) {
-	switch stage {
-	case stageMember:
+func (i *SnapshotInfo) add(kind byte, rec []byte) {
+	switch kind {
+	case recordMember:
 		i.Members.add(rec)
-	case stageRemoved:
+	case recordRemoved:
 		i.Removed.add(rec)
-	case stageAccess:
+	case recordAccess:
 		i.Access.add(rec)
-	case stageSecret:
+	case recordSecret:
 		i.Secrets.add(rec)
-	case stageEvent:
+	case recordEvent:
 		i.Events.add(rec)
-	case stageNode:
+	case recordNode:
 		if rec[1]&nodeDir != 0 {
 			i.Dirs.add(rec)
 		} else {

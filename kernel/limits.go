@@ -51,7 +51,7 @@ const (
 	// MaxLabels is the highest number of labels of the cluster and all members together.
 	MaxLabels = 512
 	// maxRestoreStepBytes is the maximum length of the text of a RestoreStep, and MaxRestoreJobBytes that of a
-	// whole RestoreJob: see RestoreJobLimit.
+	// whole RestoreJob.
 	maxRestoreStepBytes = 1 << 20
 	MaxRestoreJobBytes  = 2 * maxRestoreStepBytes
 	// MaxURLs and MaxURLBytes bound each list of URLs of a member.

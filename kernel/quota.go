@@ -9,8 +9,6 @@ import (
 // that a restore stages are limited to the quota separately, because they replace others. Members, labels and restore
 // jobs have small limits of their own and do not count, so that a full cluster can still be operated.
 const (
-	// QuotaLevel is the first feature level with a quota.
-	QuotaLevel = 5
 	// DefaultQuotaBytes is the default quota, as in etcd.
 	DefaultQuotaBytes = 2 << 30
 	// MinQuotaBytes and MaxQuotaBytes are the bounds of the quota.

@@ -12,7 +12,6 @@ import (
 
 func leaderWithQuota(t *testing.T, quota int64) *leader {
 	l := newLeader(t)
-	l.must(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1}})
 	l.must(&SetQuota{Bytes: quota})
 	return l
 }

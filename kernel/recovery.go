@@ -2,9 +2,6 @@ package kernel
 
 import "slices"
 
-// RecoveryLevel is the first feature level with Swap.MinIndex and RestoreStep.AnyRevision.
-const RecoveryLevel = 5
-
 const (
 	// indexStep is the minimum increase of the store index in a new lineage. It covers the lost writes if the wall clock is wrong.
 	indexStep = 1_000_000_000

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 )
 
 // Restore reads a snapshot into a new state. It returns the reader's own error, wrapped,
@@ -23,9 +24,9 @@ func Restore(r io.Reader) (*State, error) {
 // field, because the rest of the package relies on them.
 type loader struct {
 	s             *State
-	stage         int
+	last          byte       // kind of the previous record
 	tree          nodeLoader // of the state's tree
-	nodes, events uint64
+	nodes, events int
 	staged        uint64 // staged nodes that are still to come
 	hidden        uint64 // staged secrets, and the record of users and roles, that are still to come
 	// info, if not nil, is filled instead of the tree and the event history.
@@ -44,7 +45,7 @@ func (l *loader) read(r io.Reader) error {
 	if err := in.header(); err != nil {
 		return err
 	}
-	for l.stage != stageEnd {
+	for l.last != recordEnd {
 		rec, err := in.next()
 		if err == nil {
 			err = l.load(rec)
@@ -56,112 +57,52 @@ func (l *loader) read(r io.Reader) error {
 	return in.atEnd()
 }
 
-// The stages of a snapshot, one for each kind of record.
-const (
-	stageNone = iota
-	stageState
-	stageFeature
-	stageMember
-	stageRemoved
-	stageLabel
-	stageAccess
-	stageSecret
-	stageNode
-	stageEvent
-	stageJob
-	stageRestore
-	stagePending
-	stageHidden
-	stageStaged
-	stageEnd
-)
-
-func stageOf(kind byte) int {
-	switch kind {
-	case recordState:
-		return stageState
-	case recordFeature:
-		return stageFeature
-	case recordMember:
-		return stageMember
-	case recordRemoved:
-		return stageRemoved
-	case recordLabel:
-		return stageLabel
-	case recordAccess:
-		return stageAccess
-	case recordSecret:
-		return stageSecret
-	case recordNode:
-		return stageNode
-	case recordEvent:
-		return stageEvent
-	case recordJob:
-		return stageJob
-	case recordRestore:
-		return stageRestore
-	case recordPending:
-		return stagePending
-	case recordHidden:
-		return stageHidden
-	case recordStaged:
-		return stageStaged
-	case recordEnd:
-		return stageEnd
-	}
-	return stageNone
-}
-
 func (l *loader) load(rec []byte) error {
 	r := &reader{b: rec}
 	kind := r.byte()
-	stage := stageOf(kind)
-	// Stages never go backwards. The state record comes first and once, the records of the feature level,
-	// of users and roles, of a job and of a restore at most once.
-	once := slices.Contains([]int{stageFeature, stageAccess, stageJob, stageRestore, stagePending}, stage)
-	if stage == stageNone || stage < l.stage || (stage == stageState) != (l.stage == stageNone) || once && l.stage == stage {
+	position, last := strings.IndexByte(recordOrder, kind), strings.IndexByte(recordOrder, l.last)
+	repeated := kind == l.last && strings.IndexByte(singleRecords, kind) >= 0
+	if position < 0 || position < last || repeated || l.last == 0 && kind != recordState {
 		return fmt.Errorf("record %q out of place: %w", kind, ErrMalformed)
 	}
-	l.stage = stage
-	switch stage {
-	case stageState:
+	l.last = kind
+	switch kind {
+	case recordState:
 		l.state(r)
-	case stageFeature:
-		l.feature(r)
-	case stageMember:
+	case recordMember:
 		l.member(r)
-	case stageRemoved:
+	case recordRemoved:
 		l.removed(r)
-	case stageLabel:
+	case recordLabel:
 		l.label(r)
-	case stageAccess:
+	case recordAccess:
 		l.s.access = r.accessRecord()
-	case stageSecret:
+	case recordSecret:
 		l.s.secrets = r.nextSecret(l.s.secrets)
-	case stageNode:
+	case recordNode:
 		l.node(r)
-	case stageEvent:
+	case recordEvent:
 		l.event(r)
-	case stageJob:
+	case recordJob:
 		l.job(r)
-	case stageRestore:
+	case recordRestore:
 		l.restore(r)
-	case stagePending:
+	case recordPending:
 		l.stagedAccess(r)
-	case stageHidden:
+	case recordHidden:
 		l.stagedSecret(r)
-	case stageStaged:
+	case recordStaged:
 		l.stagedNode(r)
-	case stageEnd:
+	case recordEnd:
 		l.end(r)
 	}
 	if err := r.end(); err != nil {
 		return fmt.Errorf("record %q: %w", kind, err)
 	}
 	if l.info != nil {
-		l.info.add(stage, rec)
+		l.info.add(kind, rec)
 	}
-	if l.visit != nil && (stage == stageAccess || stage == stageSecret || stage == stageNode) {
+	if l.visit != nil && (kind == recordAccess || kind == recordSecret || kind == recordNode) {
 		return l.visit(rec)
 	}
 	return nil
@@ -178,12 +119,20 @@ func (l *loader) state(r *reader) {
 	s.clock.wall = r.varint()
 	size := r.uvarint()
 	s.cluster.lastUID = r.uvarint()
+	quota, level := r.uvarint(), r.uvarint()
+	r.read(s.lineage[:])
 	s.version = r.string(MaxNameBytes, true)
-	if size < MinHistoryEvents || size > MaxHistoryEvents {
+	switch {
+	case r.err == nil && level > BuildFeatureLevel:
+		r.err = newerFeatureLevel(level)
+	case (level == 0) != (s.lineage == Lineage{}):
+		r.fail("feature level or lineage")
+	case quota != 0 && (quota < MinQuotaBytes || quota > MaxQuotaBytes):
+		r.fail("quota")
+	case size < MinHistoryEvents || size > MaxHistoryEvents:
 		r.fail("capacity of the event history")
-		return
 	}
-	s.settings.HistoryEvents = int(size)
+	s.level, s.settings = int(level), Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
 }
 
@@ -236,7 +185,7 @@ func (l *loader) node(r *reader) {
 func (l *loader) event(r *reader) {
 	e := r.event()
 	history := l.s.eventHistory
-	if r.err == nil && (l.events >= uint64(history.size) || l.events > 0 && e.Index != history.next || e.Index > l.s.index) {
+	if r.err == nil && (l.events >= history.size || l.events > 0 && e.Index != history.next || e.Index > l.s.index) {
 		r.fail("order of events")
 	}
 	if r.err != nil {
@@ -252,20 +201,11 @@ func (l *loader) event(r *reader) {
 
 func (l *loader) end(r *reader) {
 	s := l.s
-	for _, n := range [...]uint64{uint64(len(s.cluster.members)), uint64(len(s.cluster.removed)), l.nodes, l.events} {
-		if r.uvarint() != n {
-			r.fail("counts differ")
-		}
-	}
-	if n := uint64(len(s.secrets)); (n != 0 || s.access.Revision != 0) && r.uvarint() != n {
+	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets), len(s.cluster.labels), s.access.Revision)
+	if !slices.Equal(r.b, want[1:]) {
 		r.fail("counts differ")
 	}
-	if n := s.access.Revision; n != 0 && r.uvarint() != n {
-		r.fail("users and roles missing")
-	}
-	if n := uint64(len(s.cluster.labels)); n != 0 && r.uvarint() != n {
-		r.fail("counts differ")
-	}
+	r.b = nil
 	if s.eventHistory.next != s.index+1 {
 		r.fail("events missing")
 	}

@@ -30,14 +30,6 @@ type RestoreStep struct {
 	Text        string
 }
 
-// RestoreJobLimit returns the maximum length in bytes of a job's text at a feature level.
-func RestoreJobLimit(level int) int {
-	if level < RecoveryLevel {
-		return maxRestoreStepBytes
-	}
-	return MaxRestoreJobBytes
-}
-
 // Job returns the last restore of several tables, nil without one.
 func (s *State) Job() *RestoreJob { return s.job }
 
@@ -124,8 +116,7 @@ func (a *AdvanceJob) apply(s *State) Result {
 	return Result{}
 }
 
-// appendJob appends the record of the job. Without one there is none, so that older builds can read the
-// snapshot.
+// appendJob appends the record of the job. A nil job has none.
 func (j *RestoreJob) appendJob(b []byte) []byte {
 	if j == nil {
 		return b

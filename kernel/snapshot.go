@@ -12,14 +12,11 @@ import (
 // A snapshot is a header followed by blocks. Each block has a length and a CRC-32C. It contains
 // as many records as fit into snapshotBlockBytes, or one larger record.
 //
-// The order of the records is: the state's own fields, feature level and lineage, the members
-// by id, the removed members from the oldest removal on, the labels, users and roles, the secrets by name, the nodes by
-// path, the events of the history by index, a job, a restore with its staged secrets and nodes, and an end record with
-// the counts. The bytes depend only on the state.
+// The records follow recordOrder, and end with their counts. The bytes depend only on the state.
 // docs/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
-	snapshotVersion    = 1
+	snapshotVersion    = 2 // 1 was used by development builds only
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer. Many snapshots are not
 	// larger.
@@ -31,7 +28,6 @@ const (
 
 const (
 	recordState   = 'S'
-	recordFeature = 'F'
 	recordMember  = 'M'
 	recordRemoved = 'R'
 	recordLabel   = 'L'
@@ -47,6 +43,12 @@ const (
 	recordEnd     = 'Z'
 )
 
+// recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
+const (
+	recordOrder   = "SMRLAKNEJTBHGZ"
+	singleRecords = "SAJTBZ"
+)
+
 // Snapshot is an immutable copy of a state that can be written while the state changes.
 type Snapshot struct {
 	tree         tree
@@ -57,7 +59,6 @@ type Snapshot struct {
 	secrets      []Secret
 	access       *Access
 	head         []byte   // the encoded state record
-	feature      []byte   // the encoded record of feature level and lineage; empty at level 0
 	job          []byte   // the encoded record of the last job; empty without one
 	restore      []byte   // the encoded record of a restore; empty without one
 	staged       tree     // its nodes
@@ -73,7 +74,7 @@ type Snapshot struct {
 func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
 		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
-		head: s.appendHead(nil), feature: s.appendFeature(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
+		head: s.appendHead(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
 		job: s.job.appendJob(nil), restore: s.appendRestore(nil),
 	}
 	if s.staging != nil {
@@ -123,7 +124,9 @@ func (s *State) appendHead(b []byte) []byte {
 	b = binary.AppendVarint(b, s.clock.wall)
 	b = binary.AppendUvarint(b, uint64(s.settings.HistoryEvents))
 	b = binary.AppendUvarint(b, s.cluster.lastUID)
-	return appendString(b, s.version)
+	b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
+	b = binary.AppendUvarint(b, uint64(s.level))
+	return appendString(append(b, s.lineage[:]...), s.version)
 }
 
 // WriteTo writes the snapshot to w. It needs memory for one block, whatever the size of the
@@ -187,9 +190,6 @@ func uvarintBytes(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 // snapshot. It skips the remaining nodes when node returns false.
 func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 	record(sn.head)
-	if len(sn.feature) > 0 {
-		record(sn.feature)
-	}
 	for i := range sn.members {
 		record(AppendMember([]byte{recordMember}, &sn.members[i]))
 	}
@@ -209,7 +209,7 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		b = appendSecret(append(b[:0], recordSecret), &sn.secrets[i])
 		record(b)
 	}
-	nodes := uint64(0)
+	nodes := 0
 	sn.tree.nodes.Scan(func(_ string, n *Node) bool {
 		nodes++
 		return node(n)
@@ -237,12 +237,16 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 			return true
 		})
 	}
-	b = append(b[:0], recordEnd)
-	b = binary.AppendUvarint(b, uint64(len(sn.members)))
-	b = binary.AppendUvarint(b, uint64(len(sn.removed)))
-	b = binary.AppendUvarint(b, nodes)
-	b = binary.AppendUvarint(b, uint64(len(sn.events)))
-	record(appendEnd(b, sn.secrets, sn.access, sn.labels))
+	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels), sn.access.Revision))
+}
+
+// appendEnd appends the end record, with which a reader detects missing blocks.
+func appendEnd(b []byte, members, removed, nodes, events, secrets, labels int, accessRevision uint64) []byte {
+	b = append(b, recordEnd)
+	for _, n := range []int{members, removed, nodes, events, secrets, labels} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return binary.AppendUvarint(b, accessRevision)
 }
 
 // StateHash is a hash of what clients can see: the nodes, the settings, the secrets, users and roles. It does

@@ -163,6 +163,12 @@ func TestRestoreFindsDamage(t *testing.T) {
 	_, err = Restore(bytes.NewReader(newer))
 	require.ErrorIs(t, err, ErrNewerVersion)
 	require.NotErrorIs(t, err, ErrMalformed)
+	_, err = Restore(strings.NewReader(snapshotMagic + "\x01"))
+	require.ErrorContains(t, err, "format version 1 is from a pre-release build")
+	s := settled(t).s
+	s.level++
+	_, err = Restore(bytes.NewReader(snapshotBytes(t, s)))
+	require.ErrorIs(t, err, ErrNewerVersion)
 }
 
 // TestRestoreFindsMissingBlocks: each block has its own checksum. So lost, repeated or swapped
@@ -256,9 +262,9 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		return AppendEvent([]byte{recordEvent}, &Event{Action: ActionInternal, Index: index})
 	}
 	secret := func(name, value string) []byte { return appendSecret([]byte{recordSecret}, &Secret{name, value}) }
-	endWith := func(secrets byte) []byte { return []byte{recordEnd, 0, 0, 0, 0, secrets} }
+	endWith := func(secrets byte) []byte { return []byte{recordEnd, 0, 0, 0, 0, secrets, 0, 0} }
 	end := func(members, removed, nodes, events byte) []byte {
-		return []byte{recordEnd, members, removed, nodes, events}
+		return []byte{recordEnd, members, removed, nodes, events, 0, 0, 0}
 	}
 	records := func(list ...[]byte) [][]byte { return list }
 	type tests []struct {
@@ -305,10 +311,13 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a secret without a value", records(state, secret("a", ""), endWith(1))},
 		{"a secret twice", records(state, secret("a", "v"), secret("a", "v"), endWith(2))},
 		{"secrets out of order", records(state, secret("b", "v"), secret("a", "v"), endWith(2))},
-		{"a secret after a node", records(state, key("/a"), secret("a", "v"), []byte{recordEnd, 0, 0, 1, 0, 1})},
+		{"a secret after a node", records(state, key("/a"), secret("a", "v"), []byte{recordEnd, 0, 0, 1, 0, 1, 0, 0})},
 		{"secrets counted wrong", records(state, secret("a", "v"), endWith(2))},
 		{"secrets not counted", records(state, secret("a", "v"), end(0, 0, 0, 0))},
-		{"no secrets, but counted", records(state, endWith(0))},
+		{"labels missing", records(state, appendEnd(nil, 0, 0, 0, 0, 0, 1, 0))},
+		{"users and roles missing", records(state, appendEnd(nil, 0, 0, 0, 0, 0, 0, 1))},
+		{"a level without a lineage", records(stateOf(func(s *State) { s.level = 1 }), end(0, 0, 0, 0))},
+		{"a quota out of range", records(stateOf(func(s *State) { s.settings.QuotaBytes = 1 }), end(0, 0, 0, 0))},
 		{"secrets missing", records(state, endWith(1))},
 		{"the root", records(state, node(Node{Path: "/", Dir: true, Created: 1, Modified: 1}), end(0, 0, 1, 0))},
 		{"a path not canonical", records(state, key("/a/"), end(0, 0, 1, 0))},

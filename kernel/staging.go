@@ -215,7 +215,7 @@ func (s *State) StagingIdle() Time {
 }
 
 // appendRestore appends the record of the staging area and of the last restore. A state without
-// either has none, so that older builds can read its snapshot.
+// either has none.
 func (s *State) appendRestore(b []byte) []byte {
 	if s.staging == nil && s.swapped.id == "" {
 		return b

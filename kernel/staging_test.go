@@ -151,7 +151,6 @@ func TestRestoreTheDirectoryRoot(t *testing.T) {
 // The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
 func TestStagingIdle(t *testing.T) {
 	l := newLeader(t)
-	l.must(&RaiseFeatureLevel{Level: RecoveryLevel, Lineage: Lineage{1}})
 	l.expire(5 * Second)
 	require.Zero(t, l.s.StagingIdle())
 	l.must(&StageChunk{RestoreID: "r", Number: 1})

@@ -107,3 +107,11 @@ func (s *State) Member(id uint64) (Member, bool) {
 	}
 	return s.cluster.members[i], true
 }
+
+// ClusterFeatureLevel returns the feature level of the cluster, which all members can apply. It can
+// be lower than that of this build.
+func (s *State) ClusterFeatureLevel() int { return s.level }
+
+// Lineage returns the cluster's lineage. It is zero as long as the cluster's feature
+// level is 0.
+func (s *State) Lineage() Lineage { return s.lineage }

@@ -13,7 +13,7 @@ type Token struct {
 	Role string
 	// Expires is a Unix time in seconds, 0 for never. It is compared with wall clocks, and not by the state machine.
 	Expires uint64
-	// Creator is the user who must keep the root role for the token to stay valid, or "" for none. It needs PrivilegedLevel.
+	// Creator is the user who must keep the root role for the token to stay valid, or "" for none.
 	Creator string
 }
 
@@ -54,23 +54,4 @@ func (a *Access) NextExpiry(now uint64) (at uint64) {
 		}
 	}
 	return at
-}
-
-func (a *Access) hasCreators() bool {
-	return slices.ContainsFunc(a.Tokens, func(t Token) bool { return t.Creator != "" })
-}
-
-func (r *reader) tokens(withCreators bool) (list []Token) {
-	for range r.count(MaxAccessBytes) {
-		t := Token{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.uvarint(), ""}
-		if withCreators {
-			t.Creator = r.string(MaxNameBytes, true)
-		}
-		if t.ID == "" || len(list) > 0 && t.ID <= list[len(list)-1].ID {
-			r.fail("order of tokens")
-			return nil
-		}
-		list = append(list, t)
-	}
-	return list
 }

@@ -45,11 +45,9 @@ func (w *world) notedStoring(p *process, text string) error {
 
 // checkMajority checks the first member that applies an entry: a majority of the voters must have stored
 // it before (section 5.3 of the Raft paper). If that is not so, a power cut or a new leader can take the
-// entry back. But this is so rare that checkers of the clients' history would hardly ever see it. Members
-// of an earlier version may not report what they store.
+// entry back. But this is so rare that checkers of the clients' history would hardly ever see it.
 func (w *world) checkMajority(p *process, e logEntry) {
 	switch ok, had := w.configurations.stored(w, w.holders[e]); {
-	case len(w.plan.Upgrades) > 0:
 	case !ok:
 		w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.name, e.index, e.term, had)
 	case !w.committedInSomeTerm(e):

@@ -116,9 +116,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		MinRingBytes: w.plan.limit(minHistoryBytes),
 		SmallLimits:  len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
-	if len(w.plan.Upgrades) == 0 { // an earlier version does not report them
-		run.Configurations, run.Tables = w.reported, w.tables
-	}
+	run.Configurations, run.Tables = w.reported, w.tables
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.clock.stepped }) {
 		run.Epoch = epochNanos
 	}

@@ -23,14 +23,10 @@
 //	4       1     protocol: 1 raft, 2 member (requests between members), 3 reserved, 4 gossip, 5 node;
 //	              in an answer 0 served, 1 refused because the peer belongs to
 //	              another cluster; docs/formats.md has the others
-//	5       1     version of the preamble, 2
+//	5       1     version of the preamble, 4
 //	6       2     feature level of the member's build, little-endian
 //	8       8     cluster id, little-endian
 //	16      16    lineage id; zero if none is committed
-//
-// Version 1 is the preamble of earlier builds. It ends after eight bytes, the last two of which are
-// zero, and gets no answer. A member without a lineage uses it for peers that do not know version 2
-// (see [ClusterIdentity] and [DialProto]).
 //
 // A connection is closed and counted if its preamble is invalid, late, or for a protocol without a
 // listener. What follows the preamble is defined by the protocol, its version included.

@@ -11,13 +11,12 @@ import (
 // higher term would overwrite the log of the other's members.
 type ClusterIdentity struct {
 	// Cluster is the cluster id that clients see. It is computed from the flags. It is 0 if the
-	// member does not know it yet, or if its build does not send it.
+	// member does not know it yet.
 	Cluster uint64
 	// Lineage is a random number, drawn when a cluster is created. It distinguishes clusters that
 	// were created with the same flags. It is zero while no lineage is committed on this member.
 	Lineage [16]byte
-	// FeatureLevel says which operations the member's build can apply (see kernel.BuildFeatureLevel). It
-	// is 0 if the build does not send it.
+	// FeatureLevel says which operations the member's build can apply (see kernel.BuildFeatureLevel).
 	FeatureLevel uint16
 }
 

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"errors"
-	"io"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -30,8 +29,8 @@ func TestIdentityCheck(t *testing.T) {
 		{"a new member to an old one", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{Cluster: c1}, false, true},
 		{"an old member to a new one", ClusterIdentity{Cluster: c1}, ClusterIdentity{c1, lineageA, 0}, true, true},
 		{"one lineage, two cluster ids", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{c2, lineageA, 0}, false, false},
-		{"an earlier build to a new member", ClusterIdentity{Cluster: c1}, ClusterIdentity{}, true, true},
-		{"an earlier build to an old member", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{}, false, true},
+		{"an unidentified peer to a new member", ClusterIdentity{Cluster: c1}, ClusterIdentity{}, true, true},
+		{"an unidentified peer to an old member", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{}, false, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for proto, served := range map[Proto]bool{ProtoRaft: tt.raft, ProtoMember: tt.notForRaft} {
@@ -81,38 +80,22 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 	})
 }
 
-// An earlier build closes a connection whose preamble it does not know. A member without a lineage
-// then dials again, with the preamble of earlier builds.
-func TestDialProtoToAnEarlierBuild(t *testing.T) {
+// A peer with another protocol version is rejected, and both ends can report why.
+func TestIncompatiblePeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := NewMemory()
-		l, err := m.Host("n1").Listen(":2380")
+		m, mux := newMux(t)
+		defer mux.Close()
+		mux.Listener(ProtoRaft)
+		reported := make(chan error, 1)
+		mux.OnRefusal(func(_ net.Addr, err error) { reported <- err })
+		old := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
+		old[5] = 2
+		c := dialRaw(t, m, old...)
+		response, err := readPreamble(c)
 		require.NoError(t, err)
-		defer l.Close()
-		heads := make(chan string, 4)
-		go func() {
-			for {
-				c, err := l.Accept()
-				if err != nil {
-					return
-				}
-				head := make([]byte, headBytes)
-				_, _ = io.ReadFull(c, head)
-				heads <- string(head)
-				if head[5] != preambleV1 {
-					c.Close()
-				}
-			}
-		}()
-		c, peer, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoMember, ClusterIdentity{Cluster: 7, FeatureLevel: 1})
-		require.NoError(t, err)
-		defer c.Close()
-		require.Zero(t, peer)
-		require.Equal(t, byte(preambleV2), (<-heads)[5])
-		require.Equal(t, string(appendPreambleV1(nil, ProtoMember)), <-heads)
-
-		_, _, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoMember, ClusterIdentity{7, lineageA, 1})
-		require.ErrorIs(t, err, io.EOF, "with a lineage there are no earlier builds in the cluster")
-		require.Len(t, heads, 1)
+		require.EqualValues(t, refused, response.proto)
+		require.NoError(t, c.Close())
+		require.ErrorContains(t, <-reported, "the peer uses protocol version 2, and this build uses 4")
+		require.Equal(t, MuxStats{Accepted: 1, ClosedBadPreamble: 1}, mux.Stats())
 	})
 }

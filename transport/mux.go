@@ -30,7 +30,7 @@ type Mux struct {
 // them.
 type MuxStats struct {
 	Accepted          uint64 // connections accepted from the listener
-	ClosedBadPreamble uint64 // closed: wrong magic, version or reserved bytes, or incomplete
+	ClosedBadPreamble uint64 // closed: wrong magic or version, or incomplete
 	ClosedTimeout     uint64 // closed: no preamble within PreambleTimeout
 	ClosedEvicted     uint64 // closed: more than MaxPending had no preamble yet
 	ClosedNoListener  uint64 // closed: no listener for the protocol
@@ -234,6 +234,9 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 		// Called after the lock is released: the function may wait for a goroutine that calls
 		// Identity.
 		defer func() { refusal(c.RemoteAddr(), err) }()
+	case errors.Is(err, errPeerVersion):
+		m.stats.ClosedBadPreamble++
+		defer func() { refusal(c.RemoteAddr(), err) }()
 	case err != nil:
 		var ne net.Error
 		if errors.As(err, &ne) && ne.Timeout() {
@@ -260,6 +263,9 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 		return preamble{}, err
 	}
 	p, err := readPreamble(c)
+	if errors.Is(err, errPeerVersion) {
+		answerLast(c, appendPreamble(nil, refused, ClusterIdentity{})) // so that the peer can report both versions
+	}
 	if err != nil {
 		return p, err
 	}
@@ -269,14 +275,12 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	}
 	self := m.Identity()
 	foreign := self.Check(p.peer, p.proto)
-	if p.withIdentity {
-		verdict := Proto(served)
-		if foreign != nil {
-			verdict = refused
-		}
-		if _, err := c.Write(appendPreamble(nil, verdict, self)); err != nil {
-			return p, errors.Join(foreign, err)
-		}
+	verdict := Proto(served)
+	if foreign != nil {
+		verdict = refused
+	}
+	if _, err := c.Write(appendPreamble(nil, verdict, self)); err != nil {
+		return p, errors.Join(foreign, err)
 	}
 	if foreign != nil {
 		return p, foreign

@@ -85,7 +85,7 @@ func TestMuxLiftsTheDeadline(t *testing.T) {
 }
 
 func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
-	good := appendPreambleV1(nil, ProtoRaft)
+	good := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
 	with := func(i int, b byte) []byte {
 		p := append([]byte(nil), good...)
 		p[i] = b
@@ -98,8 +98,6 @@ func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
 	}{
 		{"http", []byte("GET / HTTP/1.1\r\n\r\n"), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
 		{"magic", with(0, 'h'), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
-		{"version", with(5, 3), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
-		{"reserved", with(7, 1), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
 		{"protocol 0", with(4, 0), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"unknown protocol", with(4, byte(protoEnd)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"largest protocol", with(4, 255), MuxStats{Accepted: 1, ClosedNoListener: 1}},
@@ -107,7 +105,7 @@ func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
 		{"its listener is closed", with(4, byte(ProtoMember)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"silent", nil, MuxStats{Accepted: 1, ClosedTimeout: 1}},
 		{"half a preamble", good[:3], MuxStats{Accepted: 1, ClosedTimeout: 1}},
-		{"without its identity", with(5, preambleV2), MuxStats{Accepted: 1, ClosedTimeout: 1}},
+		{"without its identity", good[:headBytes], MuxStats{Accepted: 1, ClosedTimeout: 1}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -119,8 +117,9 @@ func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
 				c := dialRaw(t, m, tt.first...)
 				defer c.Close()
 				begin := time.Now()
-				_, err := c.Read(make([]byte, 1))
-				require.ErrorIs(t, err, io.EOF)
+				response, err := io.ReadAll(c)
+				require.NoError(t, err)
+				require.Len(t, response, int(tt.want.ClosedNoListener)*len(good), "only a valid preamble gets a response")
 				require.LessOrEqual(t, time.Since(begin), PreambleTimeout)
 				synctest.Wait()
 				require.Equal(t, tt.want, mux.Stats())
@@ -212,8 +211,10 @@ func TestMuxClose(t *testing.T) {
 		raft, reserved := mux.Listener(ProtoRaft), mux.Listener(protoReserved)
 		silent := dialRaw(t, m)
 		defer silent.Close()
-		queued := dialRaw(t, m, appendPreambleV1(nil, ProtoRaft)...)
+		queued := dialRaw(t, m, appendPreamble(nil, ProtoRaft, ClusterIdentity{})...)
 		defer queued.Close()
+		_, err := readPreamble(queued)
+		require.NoError(t, err)
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			_, err := reserved.Accept()
@@ -227,7 +228,7 @@ func TestMuxClose(t *testing.T) {
 			_, err := c.Read(make([]byte, 1))
 			require.ErrorIs(t, err, io.EOF)
 		}
-		_, err := raft.Accept()
+		_, err = raft.Accept()
 		require.ErrorIs(t, err, net.ErrClosed)
 		_, err = mux.Listener(ProtoMember).Accept()
 		require.ErrorIs(t, err, net.ErrClosed)
@@ -315,7 +316,6 @@ func (n stuckNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func FuzzReadPreamble(f *testing.F) {
-	f.Add(appendPreambleV1(nil, ProtoRaft))
 	f.Add(appendPreamble(nil, ProtoMember, ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}))
 	f.Add([]byte("GET / HT"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -325,10 +325,6 @@ func FuzzReadPreamble(f *testing.F) {
 			require.True(t, errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 			return
 		}
-		again := appendPreambleV1(nil, p.proto)
-		if p.withIdentity {
-			again = appendPreamble(nil, p.proto, p.peer)
-		}
-		require.Equal(t, b[:len(b)-r.Len()], again)
+		require.Equal(t, b[:len(b)-r.Len()], appendPreamble(nil, p.proto, p.peer))
 	})
 }

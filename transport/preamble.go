@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 	"time"
 )
 
@@ -47,10 +46,9 @@ const (
 	preambleMagic = "HFST"
 	// headBytes is the length of the part that all versions have.
 	headBytes = 8
-	// preambleV1 is the preamble of earlier builds. It has no identity and gets no answer.
-	preambleV1 = 1
-	// preambleV2 is the preamble with an identity. It gets an answer.
-	preambleV2 = 2
+	// preambleVersion covers the preamble and the formats of all protocols. Versions 1 and 2 were used by development
+	// builds only, and 3 is preambleSecret.
+	preambleVersion = 4
 
 	// These are in an answer in the place of the protocol.
 	served        = 0
@@ -82,20 +80,16 @@ func refusalOf(head []byte) error {
 // appendPreamble appends the preamble for protocol p. With p set to served or another constant above it
 // appends an answer.
 func appendPreamble(b []byte, p Proto, self ClusterIdentity) []byte {
-	b = append(append(b, preambleMagic...), byte(p), preambleV2)
+	b = append(append(b, preambleMagic...), byte(p), preambleVersion)
 	return self.append(binary.LittleEndian.AppendUint16(b, self.FeatureLevel))
 }
 
-// appendPreambleV1 appends the preamble that earlier builds understand.
-func appendPreambleV1(b []byte, p Proto) []byte {
-	return append(append(b, preambleMagic...), byte(p), preambleV1, 0, 0)
-}
+var errPeerVersion = errors.New("incompatible version")
 
 // preamble is a decoded preamble.
 type preamble struct {
-	proto        Proto
-	withIdentity bool // version 2: has an identity, and the dialer waits for an answer
-	peer         ClusterIdentity
+	proto Proto
+	peer  ClusterIdentity
 }
 
 // readPreamble reads the preamble and not a byte more, so that the connection can be passed on as
@@ -111,16 +105,14 @@ func readPreamble(r io.Reader) (preamble, error) {
 	switch {
 	case string(head[:4]) != preambleMagic:
 		return p, fmt.Errorf("preamble: invalid magic number % x: %w; check that the address is a peer port", head[:4], ErrPreamble)
-	case b[5] == preambleV1 && b[6] == 0 && b[7] == 0:
-		return p, nil
-	case b[5] != preambleV2:
-		return p, fmt.Errorf("preamble: unsupported version %d or reserved bytes % x: %w; this build supports versions %d and %d",
-			b[5], head[6:], ErrPreamble, preambleV1, preambleV2)
+	case b[5] != preambleVersion:
+		return p, fmt.Errorf("%w: %w: the peer uses protocol version %d, and this build uses %d; run the same release of holdfast on both nodes",
+			ErrPreamble, errPeerVersion, b[5], preambleVersion)
 	}
 	if _, err := io.ReadFull(r, rest); err != nil {
 		return p, err
 	}
-	p.withIdentity, p.peer = true, parseIdentity(binary.LittleEndian.Uint16(head[6:]), rest)
+	p.peer = parseIdentity(binary.LittleEndian.Uint16(head[6:]), rest)
 	return p, nil
 }
 
@@ -129,37 +121,20 @@ func readPreamble(r io.Reader) (preamble, error) {
 // wraps [ErrForeign]. If the peer does not serve proto it closes the connection: the first read then
 // returns io.EOF. A peer with an agent certificate may serve only gossip; for other protocols the error
 // wraps [ErrAgentCertificate].
-//
-// Peers of an earlier build close a connection whose preamble they do not know. A member with a
-// lineage has no such peers. A member without one dials again, with the preamble of earlier builds,
-// and then returns the zero ClusterIdentity.
 func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
-	greet := func(c net.Conn, preamble []byte) error {
+	c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) (err error) {
 		if proto != ProtoGossip && IsAgent(c) {
 			return ErrAgentCertificate
 		}
-		_, err := c.Write(preamble)
-		return err
-	}
-	c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) (err error) {
-		if err = greet(c, appendPreamble(nil, proto, self)); err == nil {
+		if _, err = c.Write(appendPreamble(nil, proto, self)); err == nil {
 			peer, err = readAnswer(c, self)
 		}
 		return err
 	})
-	if self.Lineage == ([16]byte{}) && closedByPeer(err) {
-		peer = ClusterIdentity{}
-		c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) error { return greet(c, appendPreambleV1(nil, proto)) })
-	}
 	if err != nil {
 		return nil, peer, fmt.Errorf("transport: dial %s for %v: %w", addr, proto, err)
 	}
 	return c, peer, nil
-}
-
-// closedByPeer reports whether an error means that the peer closed the connection.
-func closedByPeer(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // dialAndShake opens a connection and calls handshake, which has PreambleTimeout.
@@ -200,9 +175,9 @@ func readAnswer(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
 	switch {
 	case err != nil:
 		return ClusterIdentity{}, err
-	case answer.withIdentity && refusals[answer.proto] != nil:
+	case refusals[answer.proto] != nil:
 		return ClusterIdentity{}, refusals[answer.proto]
-	case !answer.withIdentity || answer.proto != served && answer.proto != refused:
+	case answer.proto != served && answer.proto != refused:
 		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", answer.proto, ErrPreamble)
 	case answer.proto == refused:
 		return answer.peer, self.foreignError(answer.peer)

@@ -26,8 +26,7 @@ func (l *Log) GetCommitIndex() (uint64, error) {
 
 // commitLag returns what the record of an entry stores about the commit index: the entry's index
 // minus the commit index, plus one. So 1 means that the entry itself was committed. 0 means that
-// nothing is known: there was no commit index, it was too far behind, or an earlier build wrote the
-// record.
+// nothing is known: there was no commit index, or it was too far behind.
 func commitLag(index, commit uint64) uint32 {
 	n := index - min(index, commit) + 1
 	if commit == 0 || n > math.MaxUint32 {

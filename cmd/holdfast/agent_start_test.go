@@ -65,7 +65,7 @@ func TestStartOnASlowDisk(t *testing.T) {
 	second.ListenClientURLs = []string{ops}
 	assert.ErrorContains(t, runAgent(t.Context(), second), "address already in use; stop the process that is using the port, or choose another port")
 
-	require.NoError(t, os.WriteFile(id, []byte(`{"version":1,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
+	require.NoError(t, os.WriteFile(id, []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
 	eventually(ops+"/readyz", 200, "ready\n")
 	eventually(client+"/v2/machines", 200, client)
 	stop()

@@ -145,11 +145,10 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 	return nil
 }
 
-// describeContents names what a restore would replace. It returns "" for an empty store. An older member does not
-// say what it has.
+// describeContents names what a restore would replace. It returns "" for an empty store.
 func describeContents(c *kernel.Contents) string {
 	if c == nil {
-		return "its contents are unknown because the node runs an older version"
+		return "its contents are unknown"
 	}
 	var parts []string
 	for _, part := range []struct {

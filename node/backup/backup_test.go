@@ -164,17 +164,6 @@ func TestFilesOfOneBackupDiffer(t *testing.T) {
 	}
 }
 
-// Earlier versions wrote the names of directories that are not UTF-8 without a slash.
-func TestEarlierTableName(t *testing.T) {
-	for _, name := range []string{"%FF", "%FF/"} {
-		table := Table{Name: name, Directory: []byte("\xff")}
-		assert.Equal(t, name, table.part().name)
-		assert.Equal(t, "\xff", table.part().swapName())
-	}
-	other := Table{Name: "%FE", Directory: []byte("\xff")}
-	assert.Equal(t, "%FF/", other.part().name)
-}
-
 // A backup may have some tables only. A table that does not exist does not keep the others from being saved.
 func TestNamedTables(t *testing.T) {
 	f := newFixture(t)

@@ -17,7 +17,7 @@ func (r *Restores) CarryOn(ctx context.Context, store Store) error {
 	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
 		return err
 	}
-	job := newRecorder(view, *view.Job)
+	job := newRecorder(*view.Job)
 	p, err := progressOf(view)
 	if err != nil {
 		r.Logf("restore: aborted: %v", err)
@@ -133,8 +133,8 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 			return nil, rejected
 		}
 		tried = view.Job.Revision
-		job, now := newRecorder(view, *view.Job), time.Now().UTC()
-		end := kernel.RestoreStep{Ended: true, AnyRevision: view.FeatureLevel >= kernel.RecoveryLevel}
+		job, now := newRecorder(*view.Job), time.Now().UTC()
+		end := kernel.RestoreStep{Ended: true, AnyRevision: true}
 		rejected = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
 		if errors.As(rejected, new(*kernel.Error)) {
 			continue

@@ -92,11 +92,8 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		attempt: attempt{BackupID: r.BackupID, Writer: writer, Member: member, Started: now},
 		manifest: Manifest{
 			BackupID: r.BackupID, Timestamp: now.Truncate(time.Second), AntflyVersion: antflyVersion, HoldfastVersion: b.Version,
-			Format: version, Index: v.Index, ClusterTime: v.Clock.Now, AuthEnabled: v.Access.Enabled,
+			Format: version, Index: v.Index, ClusterTime: v.Clock.Now, AuthEnabled: v.Access.Enabled, Lineage: v.Lineage.String(),
 		},
-	}
-	if v.FeatureLevel >= kernel.RecoveryLevel {
-		w.manifest.Lineage = v.Lineage.String()
 	}
 	w.shards, err = newShardWriter(now.Truncate(time.Second), func(keys, nodes uint64) {
 		b.update(func(p *Progress) { p.Keys, p.Nodes = p.Keys+keys, p.Nodes+nodes })

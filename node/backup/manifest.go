@@ -18,7 +18,7 @@ import (
 
 const (
 	// version is the format version that this build writes.
-	version = 1
+	version = 2
 	// antflyVersion is the version of Antfly whose files these are like.
 	antflyVersion = "v1.0.0"
 	// MaxIDBytes is the longest backup_id, percent-encoded.
@@ -46,12 +46,10 @@ type Manifest struct {
 	// live is the deadline of the node minus this.
 	Index       kernel.StoreIndex `json:"index"`
 	ClusterTime kernel.Time       `json:"cluster_time"`
-	// Lineage identifies the cluster in hexadecimal. It is omitted below kernel.RecoveryLevel, because older builds
-	// would compute another checksum.
-	Lineage string  `json:"lineage,omitempty"`
+	// Lineage identifies the cluster in hexadecimal.
+	Lineage string  `json:"lineage"`
 	Tables  []Table `json:"tables"`
-	// AuthEnabled records that authentication was on. It only causes a warning, and is not covered by the checksum, so that
-	// builds without this field can read the manifest.
+	// AuthEnabled records that authentication was on. It only causes a warning.
 	AuthEnabled bool `json:"auth_enabled,omitempty"`
 	// SHA256 is the checksum of the manifest without this field: see sum.
 	SHA256 string `json:"sha256"`
@@ -59,7 +57,7 @@ type Manifest struct {
 
 // sum returns the checksum of the manifest: that of its JSON with an empty SHA256.
 func (m Manifest) sum() (string, error) {
-	m.SHA256, m.AuthEnabled = "", false
+	m.SHA256 = ""
 	content, err := json.Marshal(&m)
 	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:]), err
@@ -163,6 +161,9 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	}
 	if m != nil && m.Format > version {
 		return nil, fmt.Errorf("format %d: %w", m.Format, kernel.ErrNewerVersion)
+	}
+	if m != nil && m.Format == 1 {
+		return nil, errors.New("format 1 is from a pre-release build and is not supported")
 	}
 	if m == nil || m.Format != version || m.BackupID == "" || m.ClusterTime < 0 {
 		return nil, fmt.Errorf("%w: a field is missing or invalid", errDamaged)

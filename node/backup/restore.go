@@ -99,8 +99,8 @@ type recorder struct {
 	free int // bytes that the text may still grow
 }
 
-func newRecorder(v *kernel.View, job kernel.RestoreJob) *recorder {
-	return &recorder{job, kernel.RestoreJobLimit(v.FeatureLevel) - len(job.Text)}
+func newRecorder(job kernel.RestoreJob) *recorder {
+	return &recorder{job, kernel.MaxRestoreJobBytes - len(job.Text)}
 }
 
 // record proposes the next step of the job on behalf of this member. At most later steps follow it. The first step fails with
@@ -117,12 +117,8 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
 		s.Error = message + "..."
 	}
-	switch need := len(next.Text) + later*minStepBytes; {
-	case need <= j.free:
-	case s.Begun != nil:
+	if need := len(next.Text) + later*minStepBytes; need > j.free && s.Begun != nil {
 		return fmt.Errorf("progress record of %d bytes is %w of %d", need, kernel.ErrLimit, j.free)
-	case next.Ended:
-		next.Text = "" // a job that an older build started may have no space left, and must still end
 	}
 	next.Member = store.ID()
 	if err := store.RestoreStep(ctx, j.Next(next)); err != nil {
@@ -148,7 +144,7 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	if err != nil {
 		return nil, err
 	}
-	*job = *newRecorder(view, kernel.RestoreJob{ID: rand.Text()})
+	*job = *newRecorder(kernel.RestoreJob{ID: rand.Text()})
 	if view.Job != nil {
 		job.Revision = view.Job.Revision
 	}

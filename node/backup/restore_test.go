@@ -361,7 +361,7 @@ func TestCancelFastJob(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
 	require.NoError(t, err)
-	s := newStore(t, &kernel.RaiseFeatureLevel{Level: kernel.RecoveryLevel, Lineage: kernel.Lineage{1}})
+	s := newStore(t, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
 	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
 	require.NoError(t, err)
@@ -375,28 +375,18 @@ func TestCancelFastJob(t *testing.T) {
 	assert.Equal(t, "partial: _root completed, a failed, a-b failed, users failed", states(p))
 }
 
-// A job that an older build started can be canceled although its text is full.
-func TestCancelFullJob(t *testing.T) {
-	text := `{"begun":{"status":"running","tables":[{"name":"a","state":"waiting"}]}}`
-	text += strings.Repeat(" ", kernel.RestoreJobLimit(0)-len(text))
-	s := newStore(t, (&kernel.RestoreJob{ID: "j"}).Next(kernel.RestoreStep{Member: 1, Text: text}))
-	p, err := Cancel(t.Context(), s)
-	require.NoError(t, err)
-	assert.Equal(t, "failed: a failed", states(p))
-}
-
 // A job is rejected at its first step, or has space for all of them, even if every table fails with a long message.
 func TestJobText(t *testing.T) {
 	for _, c := range []struct {
-		level, tables, nameBytes int
-		fits                     bool
-	}{{4, 100, 10_000, true}, {4, 100, 10_400, false}, {5, 100, 10_400, true}, {5, 100, 10_500, false}} {
-		s := newStore(t, &kernel.RaiseFeatureLevel{Level: c.level, Lineage: kernel.Lineage{1}})
+		tables, nameBytes int
+		fits              bool
+	}{{100, 10_400, true}, {100, 10_500, false}} {
+		s := newStore(t)
 		p := &RestoreProgress{Status: Running}
 		for i := range c.tables {
 			p.Tables = append(p.Tables, TableProgress{Name: fmt.Sprintf("%0*d", c.nameBytes, i), State: Waiting})
 		}
-		job := newRecorder(s.state.View(), kernel.RestoreJob{ID: "j"})
+		job := newRecorder(kernel.RestoreJob{ID: "j"})
 		err := job.record(t.Context(), s, kernel.RestoreStep{}, step{Begun: p}, c.tables+1)
 		if !c.fits {
 			require.ErrorIs(t, err, kernel.ErrLimit, c)
@@ -417,7 +407,7 @@ func TestJobText(t *testing.T) {
 // A restore passes on the lineage of the cluster that created the backup.
 func TestRestoreOrigin(t *testing.T) {
 	f := newFixture(t)
-	s := newStore(t, &kernel.RaiseFeatureLevel{Level: kernel.RecoveryLevel, Lineage: kernel.Lineage{1}})
+	s := newStore(t, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
 	_, err := f.create("n", s.state.View())
 	require.NoError(t, err)
 	_, err = f.restore(s, Overwrite)

@@ -64,11 +64,7 @@ func (t *Table) part() table {
 	if len(t.Directory) == 0 {
 		return table{name: kernel.RootTable}
 	}
-	part := tableOf("/" + string(t.Directory))
-	if !utf8.Valid(t.Directory) && part.name == t.Name+"/" {
-		part.name = t.Name // earlier versions wrote no slash
-	}
-	return part
+	return tableOf("/" + string(t.Directory))
 }
 
 // swapName returns the name by which the state machine knows the table.

@@ -129,9 +129,6 @@ func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) 
 	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never add an initial member that was removed
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
-	if m.replica.FeatureLevel() == 0 { // a leader of an earlier version would change the table alone
-		return errors.New("some members run an earlier version; upgrade all members before changing the membership")
-	}
 	result, err := m.replica.Propose(ctx, change)
 	if err == nil && result.Err != nil {
 		err = result.Err

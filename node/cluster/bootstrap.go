@@ -203,7 +203,7 @@ func (m *Member) labelCommand() kernel.Command {
 	m.mu.Lock()
 	labels := m.identity.Labels
 	m.mu.Unlock()
-	if len(labels) == 0 || m.replica.FeatureLevel() < labelLevel {
+	if len(labels) == 0 {
 		return nil
 	}
 	state := m.replica.Applied()
@@ -240,6 +240,3 @@ func (m *Member) forgetLabels() bool {
 	}
 	return true
 }
-
-// labelLevel is the first feature level with labels.
-const labelLevel = 3

@@ -207,14 +207,15 @@ func TestDamagedIdentity(t *testing.T) {
 		{name: "empty", content: "", message: "unexpected end of JSON input"},
 		{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
 		{name: "no JSON", content: "id", message: "invalid character"},
-		{name: "other JSON", content: `{"version":1,"member_id":7}`, message: "member_id"},
+		{name: "other JSON", content: `{"version":2,"member_id":7}`, message: "member_id"},
 		{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
-		{name: "newer", content: `{"version":2,"member_id":7}`, message: "unsupported version 2; run the version of holdfast that wrote the file", other: true},
-		{name: "no ids", content: `{"version":1}`, message: `member_id: invalid ID ""`},
-		{name: "zero", content: `{"version":1,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: invalid ID "0000000000000000"`},
-		{name: "zero cluster", content: `{"version":1,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
-		{name: "half an id", content: `{"version":1,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
-		{name: "zero voter", content: `{"version":1,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: invalid ID "0"`},
+		{name: "pre-release", content: `{"version":1}`, message: "unsupported version 1; run the version of holdfast that wrote the file", other: true},
+		{name: "newer", content: `{"version":3,"member_id":7}`, message: "unsupported version 3; run the version of holdfast that wrote the file", other: true},
+		{name: "no ids", content: `{"version":2}`, message: `member_id: invalid ID ""`},
+		{name: "zero", content: `{"version":2,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: invalid ID "0000000000000000"`},
+		{name: "zero cluster", content: `{"version":2,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
+		{name: "half an id", content: `{"version":2,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
+		{name: "zero voter", content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: invalid ID "0"`},
 		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -238,7 +239,7 @@ func TestDamagedIdentity(t *testing.T) {
 // FuzzIdentity: any content of raft/id is decoded or gives an error. A decoded identity is
 // valid.
 func FuzzIdentity(f *testing.F) {
-	f.Add([]byte(`{"version":1,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
+	f.Add([]byte(`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		id, err := decodeIdentity("id", b)
 		if err != nil {

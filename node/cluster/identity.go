@@ -70,7 +70,8 @@ type voterJSON struct {
 }
 
 const (
-	identityVersion = 1
+	// identityVersion stands for the formats of the whole data directory. Version 1 was used by development builds only.
+	identityVersion = 2
 	// maxIdentityBytes is the largest accepted size of raft/id.
 	maxIdentityBytes = 64 << 10
 	// remedyID and remedyLog say what to do. A copy of the id file is always good, because ids

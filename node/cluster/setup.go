@@ -23,7 +23,7 @@ const (
 // setUp runs in the background after the start of a member. It proposes the commands that the log
 // must contain before the cluster serves clients, in this order:
 //
-//  1. The leader raises the feature level, first to 1, which gives the cluster its lineage, and adds
+//  1. The leader raises the feature level to 1, which gives the cluster its lineage, and adds
 //     the members of the initial configuration.
 //  2. Every member publishes its own labels, name and client URLs.
 //  3. The leader sets the quota and the cluster version.
@@ -31,8 +31,7 @@ const (
 // In a new single-member cluster, three of these commands increment the store index, as in
 // etcd. So the first write of a client gets index 4.
 //
-// While some members run an earlier build, the feature level stays low, and setUp continues to run.
-// The leader checks from time to time whether all members have been upgraded.
+// After an upgrade, setUp keeps running until the leader has raised the feature level to that of this build.
 func (m *Member) setUp(ctx context.Context) {
 	defer m.wg.Done()
 	for named := false; ctx.Err() == nil; {
@@ -45,7 +44,7 @@ func (m *Member) setUp(ctx context.Context) {
 			switch {
 			case !m.isSetUp() || !m.forgetLabels():
 				pause(ctx, retryPause)
-			case m.replica.FeatureLevel() < kernel.BuildFeatureLevel || m.replica.Usage().Quota == 0:
+			case m.replica.FeatureLevel() < kernel.BuildFeatureLevel:
 				pause(ctx, featureLevelPause)
 			default:
 				return
@@ -97,9 +96,6 @@ func (m *Member) nextCommand(ctx context.Context) kernel.Command {
 	if !m.attributesPublished(&known[i]) {
 		return &kernel.PublishMember{ID: m.id, Name: m.cfg.Name, ClientURLs: m.cfg.ClientURLs}
 	}
-	if leads && level >= kernel.QuotaLevel && settings.QuotaBytes == 0 {
-		return m.quotaCommand()
-	}
 	if leads && version == "" {
 		return m.versionCommand(settings)
 	}
@@ -109,9 +105,8 @@ func (m *Member) nextCommand(ctx context.Context) kernel.Command {
 // membersCommand returns the command with which the leader raises the feature level or adds a
 // member of the initial configuration. It returns nil if there is nothing to raise or add.
 func (m *Member) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
-	if next := m.nextFeatureLevel(ctx, level, len(known) == 0, creating); next > 0 {
-		c := &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
-		return c
+	if next := m.nextFeatureLevel(ctx, level); next > level {
+		return &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
 	}
 	if !creating {
 		return nil // from now on the configuration follows the table
@@ -125,20 +120,15 @@ func (m *Member) membersCommand(ctx context.Context, level int, known []kernel.M
 }
 
 // versionCommand returns the command that completes a new cluster: it sets the cluster version.
-// Before that, the capacity of the event history is set if --history-events asks for another one.
+// The quota and the capacity of the event history are set before that.
 func (m *Member) versionCommand(settings kernel.Settings) kernel.Command {
+	if settings.QuotaBytes == 0 {
+		return &kernel.SetQuota{Bytes: cmp.Or(m.cfg.QuotaBytes, m.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), IfUnset: true}
+	}
 	if n := m.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
 		return &kernel.SetHistoryEvents{Events: n}
 	}
 	return &kernel.SetClusterVersion{Version: apiVersion}
-}
-
-// quotaCommand returns the command that gives the cluster its first quota. Unless the operator has specified one, it
-// leaves room for the existing data to grow by half, so that an upgrade does not make a cluster reject writes.
-func (m *Member) quotaCommand() kernel.Command {
-	size := m.replica.Usage().Size
-	c := &kernel.SetQuota{Bytes: cmp.Or(m.cfg.QuotaBytes, max(cmp.Or(m.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), size+size/2)), IfUnset: true}
-	return c
 }
 
 // attributesPublished reports whether the log has this member's current name and client URLs.
@@ -146,30 +136,13 @@ func (m *Member) attributesPublished(own *kernel.Member) bool {
 	return own.Name == m.cfg.Name && slices.Equal(own.ClientURLs, m.cfg.ClientURLs)
 }
 
-// nextFeatureLevel returns the level to which the feature level of the cluster can be raised, because all
-// members can apply its operations, or 0.
-//
-// Level 1 comes first and alone: it gives the cluster its lineage. Further levels say that the members know
-// it: without it, one that has published its client URLs counts as one that has lost its log. That is certain
-// if no member was in the table before the lineage. Otherwise all must answer and show it.
-//
-// While the cluster is being created, members that do not answer are ignored: the cluster must
-// not wait for them to serve. A member of an earlier build that is added later logs that it
-// must be upgraded.
-func (m *Member) nextFeatureLevel(ctx context.Context, level int, noMembers, creating bool) int {
-	if level >= kernel.BuildFeatureLevel {
-		return 0
+// nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
+// gets its lineage without waiting for any member.
+func (m *Member) nextFeatureLevel(ctx context.Context, level int) int {
+	if level == 0 || level >= kernel.BuildFeatureLevel {
+		return max(level, 1)
 	}
-	peers := m.replica.PeerBuilds(ctx)
-	switch {
-	case peers.Lowest <= level || peers.Silent > 0 && !creating:
-		return 0
-	case level == 0:
-		return 1
-	case !noMembers && peers.Silent+peers.NoLineage > 0:
-		return 0
-	}
-	return peers.Lowest
+	return m.replica.SupportedFeatureLevel(ctx)
 }
 
 // newLineage returns a random lineage for a new cluster.

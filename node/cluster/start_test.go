@@ -101,16 +101,12 @@ func TestRestart(t *testing.T) {
 	put(t, m.Member, "/c", "3")
 }
 
-// The first quota of a cluster that already has data leaves room for it, unless the operator has specified one.
+// A new cluster has the default quota before it serves clients.
 func TestFirstQuota(t *testing.T) {
 	cfg, _ := single(t, transport.NewMemory().Host("n1"), t.TempDir())
 	m := start(t, cfg)
 	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))
 	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
-	upgraded := &Member{replica: m.Replica(), cfg: Config{DefaultQuotaBytes: 2000}}
-	require.Equal(t, &kernel.SetQuota{Bytes: 6000, IfUnset: true}, upgraded.quotaCommand())
-	upgraded.cfg.QuotaBytes = 3000
-	require.Equal(t, &kernel.SetQuota{Bytes: 3000, IfUnset: true}, upgraded.quotaCommand())
 }
 
 // --history-events sets the capacity of the event history when the cluster is created. Later it

@@ -10,9 +10,6 @@ import (
 	"holdfast/node/replica"
 )
 
-// featureLevel is the cluster's level from which on it can store secrets.
-const featureLevel = 2
-
 // Set stores a secret or replaces it. The cluster must have one voter, and this member must be it: the other
 // members would not have the key.
 //
@@ -162,9 +159,6 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 	c.keys, c.view, err = k.state(func() (replica.View, error) { return r.Linearizable(ctx) })
 	if err != nil {
 		return nil, err
-	}
-	if r.FeatureLevel() < featureLevel {
-		return nil, refuse(Unavailable, "some members run an earlier version that does not support secrets; upgrade all members")
 	}
 	return c, nil
 }

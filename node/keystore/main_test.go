@@ -38,7 +38,7 @@ func start(t *testing.T, members int) []*Keystore {
 		list[i].SetReplica(running.Replica())
 	}
 	for _, k := range list {
-		require.Eventually(t, func() bool { return k.replica.Load().Ready() && k.replica.Load().FeatureLevel() >= featureLevel }, 20*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return k.replica.Load().Ready() }, 20*time.Second, time.Millisecond)
 	}
 	return list
 }

@@ -28,7 +28,7 @@ func (r *Replica) audit() {
 	var last kernel.LogIndex
 	for r.pause(auditInterval) {
 		mine, known := r.HistoryHashAt(0)
-		// Members of earlier builds cannot answer frameHash.
+		// Until the cluster has a lineage, a peer may belong to another cluster with the same ID.
 		if !known || mine.Index == last || r.FeatureLevel() == 0 {
 			continue
 		}

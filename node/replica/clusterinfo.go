@@ -122,7 +122,7 @@ func AskClusterInfo(ctx context.Context, nw transport.Network, addr string) (Clu
 // requestOnNewConn opens a connection to the member at addr, sends one request, and returns the
 // answer and the member's identity.
 func requestOnNewConn(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, kind byte, body []byte) (frame, transport.ClusterIdentity, error) {
-	nc, peer, err := dialMember(ctx, nw, addr, self)
+	nc, peer, err := transport.DialProto(ctx, nw, addr, transport.ProtoMember, self)
 	if err != nil {
 		return frame{}, peer, fmt.Errorf("query %s: %w", addr, err)
 	}

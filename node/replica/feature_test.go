@@ -1,45 +1,27 @@
 package replica
 
 import (
-	"net"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/transport"
 )
 
-// busyListener closes its first connection at once, as a member does that has too many.
-type busyListener struct {
-	net.Listener
-	once sync.Once
-}
-
-func (l *busyListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	l.once.Do(func() {
-		if err == nil {
-			if err = c.Close(); err == nil {
-				c, err = l.Listener.Accept()
-			}
+func TestSupportedFeatureLevel(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		report := func(r *Replica, level uint16) {
+			id := r.Identity()
+			id.FeatureLevel = level
+			r.cfg.Mux.SetIdentity(id)
 		}
+		report(c.live[1], kernel.BuildFeatureLevel+1)
+		report(c.live[2], kernel.BuildFeatureLevel-1)
+		require.Equal(t, kernel.BuildFeatureLevel-1, c.live[0].SupportedFeatureLevel(t.Context()))
+		report(c.live[2], kernel.BuildFeatureLevel+1)
+		require.Equal(t, kernel.BuildFeatureLevel, c.live[0].SupportedFeatureLevel(t.Context()))
+		c.memory.Cut("n0", "n2")
+		require.Zero(t, c.live[0].SupportedFeatureLevel(t.Context()))
 	})
-	return c, err
-}
-
-// A member that closes a connection because it is busy is not taken for one of the first builds, which cannot
-// read what newer ones write.
-func TestBusyMemberIsNotOfTheFirstBuilds(t *testing.T) {
-	memory := transport.NewMemory()
-	ln, err := memory.Host("busy").Listen("busy:2380")
-	require.NoError(t, err)
-	mux := transport.NewMux(&busyListener{Listener: ln}, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
-	defer func() { require.NoError(t, mux.Close()) }()
-
-	c, peer, err := dialMember(t.Context(), memory.Host("asks"), "busy:2380", transport.ClusterIdentity{})
-	require.NoError(t, err)
-	require.NoError(t, c.Close())
-	require.EqualValues(t, kernel.BuildFeatureLevel, peer.FeatureLevel)
 }

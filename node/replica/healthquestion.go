@@ -46,7 +46,7 @@ func (r *Replica) answerHealth(f frame) frame {
 	}
 	r.recordWarnings(f.body)
 	var q healthRequest
-	fresh := json.Unmarshal(f.body, &q) == nil && q.Fresh // earlier versions send no body
+	fresh := json.Unmarshal(f.body, &q) == nil && q.Fresh
 	body, err := json.Marshal(r.healthAsLeader(fresh))
 	if err != nil {
 		return frame{frameRefused, f.id, []byte(err.Error())}
@@ -73,7 +73,7 @@ func (r *Replica) healthOfLeader(leader uint64, fresh bool) Health {
 	switch {
 	case err == nil:
 		return answer
-	case answered: // it is of an earlier build, or has just lost its leadership
+	case answered: // it has just lost its leadership
 		h.Members[i].Leader = true
 		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].label())
 	default:

@@ -61,11 +61,9 @@ func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) 
 	return c, nil
 }
 
-// isMember reports whether the peer of an accepted connection has sent this cluster's ID. Until a cluster has a
-// lineage, it may have members of an earlier build, which send none.
+// isMember reports whether the peer of an accepted connection has sent this cluster's ID.
 func (r *Replica) isMember(c net.Conn) bool {
-	self := r.cfg.Mux.Identity()
-	return r.cfg.Mux.Peer(c).Cluster == self.Cluster || self.Lineage == kernel.Lineage{}
+	return r.cfg.Mux.Peer(c).Cluster == r.cfg.Mux.Identity().Cluster
 }
 
 // logRefusedPeer logs that a peer was refused.

@@ -109,11 +109,9 @@ func TestNoPartWithoutTheLog(t *testing.T) {
 			apply(&kernel.PublishMember{ID: p.ID, Name: "n", ClientURLs: []string{"http://c"}})
 		}
 	}
-	require.Empty(t, saved, "they may be older than the lineage")
-	apply(&kernel.RaiseFeatureLevel{Level: lineageKnownLevel, Lineage: kernel.Lineage{1}})
 	require.Equal(t, []uint64{c.peers[0].ID, c.peers[1].ID}, saved)
 	k = kernel.New()
-	apply(&kernel.RaiseFeatureLevel{Level: lineageKnownLevel, Lineage: kernel.Lineage{1}}) // a log that is read again
+	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}}) // a log that is read again
 	require.Len(t, saved, 2)
 
 	r, lineage := c.live[0], kernel.Lineage{1}

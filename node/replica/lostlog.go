@@ -26,13 +26,7 @@ type hadLog struct {
 // noteMembers remembers which members have had a log, also for the next start. A member publishes its
 // client URLs, and that through its own log. While a log is read again, the table lacks members that
 // the list has already.
-//
-// In a cluster that is older than its lineage, a member may have published them and not know the lineage yet.
-// The feature level says when all know it.
 func (r *Replica) noteMembers(k *kernel.State) error {
-	if k.ClusterFeatureLevel() < lineageKnownLevel {
-		return nil
-	}
 	h, table := &r.hadLog, k.Members()
 	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // changes copy the table
 		return nil
@@ -54,10 +48,6 @@ func (r *Replica) noteMembers(k *kernel.State) error {
 	h.members.Store(&ids)
 	return nil
 }
-
-// lineageKnownLevel is the feature level from which on every member that has published its client URLs knows
-// the lineage.
-const lineageKnownLevel = 2
 
 // checkPeerLog returns an error if the member at addr, which has sent its identity, has lost its log.
 func (r *Replica) checkPeerLog(addr string, peer transport.ClusterIdentity) error {

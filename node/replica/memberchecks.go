@@ -73,8 +73,7 @@ func (r *Replica) refuseMemberChange(code kernel.Code, cause string) (*ProposeRe
 }
 
 // urlInUse returns the peer URL of another member that has the address of one of m's, or "". raft
-// refuses a configuration in which two servers have one address. The state machine does not check this,
-// since members of an earlier build would apply the same entry differently.
+// refuses a configuration in which two servers have one address.
 func urlInUse(m *kernel.Member, table []kernel.Member) string {
 	addrs := peerAddrs(m)
 	for i := range table {

@@ -146,7 +146,7 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 }
 
 // notifyCommitted tells the connected members that an entry is committed, unless an answer has
-// told them already. Members of earlier builds ignore this kind of frame.
+// told them already.
 func (s *peerServer) notifyCommitted(index kernel.LogIndex, term uint64) {
 	f := frame{kind: frameCommitNotice, body: appendIndex(nil, index, term)}
 	s.mu.Lock()

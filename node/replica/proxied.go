@@ -31,8 +31,7 @@ func (r *Replica) Ready() bool { return r.serving.Load() || r.checkServing() == 
 
 // NeedsProxy reports whether other members should answer the clients of this one: it has not caught
 // up, and as far as it knows the others belong to its cluster and agree on its log. Without a
-// lineage some of them may be of an earlier build, which returns the past events of a watch without
-// asking the leader.
+// lineage it cannot tell them from the members of another cluster with the same ID.
 func (r *Replica) NeedsProxy() bool {
 	return !r.Ready() && r.conflict.Load() == nil && r.Identity().Lineage != [16]byte{}
 }

@@ -33,7 +33,6 @@ func (r *Replica) CheckVoter(h *Health) error {
 	case !current.votes(r.cfg.ID):
 		r.voteReplicated.Store(false)
 		return errors.New("this member is not a voter yet")
-	case h.Replicated == 0: // the leader runs an earlier version
 	case h.Replicated >= current.index:
 		r.voteReplicated.Store(true) // later changes concern other members
 	case !r.voteReplicated.Load():

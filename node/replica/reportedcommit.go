@@ -56,8 +56,7 @@ func (c *reportedCommit) note(at logPosition) {
 }
 
 // exchangeCommitted tells every other member which entry is committed, and asks it the same. A
-// member without a lineage skips this: its peers may be of an earlier build, which does not know
-// the question.
+// member without a lineage skips this: its peers may belong to another cluster with the same ID.
 func (r *Replica) exchangeCommitted() {
 	self := r.cfg.Mux.Identity()
 	if self.Lineage == (kernel.Lineage{}) {

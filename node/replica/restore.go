@@ -10,12 +10,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// ErrOldMembers says that a member runs a version that cannot read the commands of a restore.
-var ErrOldMembers = errors.New("some members run a version that does not support restores; upgrade all members, then restart any one of them")
-
 const (
-	// restoreLevel is the first feature level with the operations of a restore.
-	restoreLevel = 2
 	// restoreStepTime is how long one command of a restore is tried, through changes of the leader.
 	restoreStepTime = time.Minute
 	// restoreRetryPause is the pause between two tries.
@@ -34,12 +29,9 @@ const (
 // returns when this member has the new state.
 //
 // Errors: those of Linearizable if there is no quorum at the beginning; those of stage; a [kernel.Error] if the state
-// machine refuses; ErrOldMembers; ErrForbidden unless the caller in ctx is [Permitted] at every step; and ErrUnknown if the outcome of the last command is unknown. After all others the store
+// machine refuses; ErrForbidden unless the caller in ctx is [Permitted] at every step; and ErrUnknown if the outcome of the last command is unknown. After all others the store
 // is as before.
 func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
-	if r.FeatureLevel() < restoreLevel {
-		return ErrOldMembers
-	}
 	// Each command is tried through changes of the leader, which takes long if there is none at all.
 	view, err := r.Linearizable(ctx)
 	if err != nil {
@@ -48,12 +40,8 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, c) })
 	w, err := stage(s)
 	if err == nil {
-		switch {
-		case w.Origin == view.Lineage: // this cluster knows every index that was issued
-		case view.FeatureLevel >= kernel.RecoveryLevel:
+		if w.Origin != view.Lineage { // this cluster does not know which indices the source has issued
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
-		default:
-			r.warnf("restore: the data may be from another cluster, so clients may observe duplicate indexes; to prevent this, upgrade all members and restore again")
 		}
 		err = s.Swap(w)
 	}
@@ -72,9 +60,6 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 // RestoreStep makes a step of a [kernel.RestoreJob]. Its error is a [kernel.Error] if the state machine refuses
 // the step. After another error it may have been made.
 func (r *Replica) RestoreStep(ctx context.Context, step kernel.Command) error {
-	if r.FeatureLevel() < restoreLevel {
-		return ErrOldMembers
-	}
 	return r.proposeStep(ctx, step)
 }
 

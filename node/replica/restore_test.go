@@ -94,7 +94,6 @@ func TestRestoreThatFails(t *testing.T) {
 	c.put(c.live[0], "/k", "v")
 	saved := archiveOf(t, c.live[0])
 	whole := func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(bytes.NewReader(saved)) }
-	require.ErrorIs(t, c.live[0].Restore(context.Background(), rand.Text(), whole), ErrOldMembers)
 	c.raiseLevel()
 	hash, _ := c.live[0].StateHash()
 

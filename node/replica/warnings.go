@@ -39,7 +39,7 @@ func (r *Replica) ownWarnings() []string {
 	return r.cfg.Warnings()
 }
 
-// recordWarnings stores a follower's report. Older builds send none.
+// recordWarnings stores a follower's report.
 func (r *Replica) recordWarnings(body []byte) {
 	report := warningReport{received: time.Now()}
 	if len(body) > maxWarningBytes || json.Unmarshal(body, &report) != nil {

@@ -26,7 +26,7 @@ const (
 	plain    = iota // events
 	restored        // nothing
 	swapped         // a kernel.Swapped, and events
-	limited         // the quota, and one of the above; earlier versions do not write it
+	limited         // the quota, and one of the above
 )
 
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.

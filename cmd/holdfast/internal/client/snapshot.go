@@ -29,7 +29,7 @@ type Snapshot struct {
 	io.Reader
 	// Endpoint is the member that sends it.
 	Endpoint string
-	// Contents counts what is in the archive. It is nil if the member runs a version that does not say so.
+	// Contents counts what is in the archive. It is nil if the response lacks the counts.
 	Contents *kernel.Contents
 
 	body   io.Closer
