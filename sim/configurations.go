@@ -38,7 +38,7 @@ func (w *world) notedConfiguration(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &c); err != nil {
 		return err
 	}
-	c.Member, c.Life, c.At = p.m.name, p.m.incarnation, p.local
+	c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
 	w.reported = append(w.reported, c)
 	own, all := &p.m.configurations, &w.configurations
 	switch c.Stage {
@@ -113,10 +113,10 @@ func (w *world) checkSingleChange(p *process, c *jepsen.Configuration) {
 		return
 	}
 	if !w.configurations.terms[c.Term] {
-		w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.name, c.Term, c.Index)
+		w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.Name, c.Term, c.Index)
 	}
 	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 && !w.configurations.applied[logEntry{own.stored[n-1].Index, own.stored[n-1].Term}] {
-		w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.name, c.Term, c.Index, own.stored[n-1].Index)
+		w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
 	}
 }
 
@@ -136,7 +136,7 @@ func (w *world) checkUndone(p *process, first uint64) {
 	w.reached(probeUndone)
 	if kept > 0 && own.stored[kept-1].Index > 0 && !slices.Equal(own.used, own.stored[kept-1].Servers) {
 		w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
-			p.m.name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index, serversText(own.stored[kept-1].Servers))
+			p.m.Name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index, serversText(own.stored[kept-1].Servers))
 	}
 }
 
@@ -161,7 +161,7 @@ func (c *configurations) stored(w *world, holders uint64) (ok bool, text string)
 			switch m := w.machineOfPeer(s.Addr); {
 			case m == nil || m.isForeign(): // the copy of a member's disk, which does not report what it stores
 				return true, ""
-			case holders>>m.index&1 == 1:
+			case holders>>m.Index&1 == 1:
 				have++
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -20,9 +21,9 @@ type reporting struct {
 }
 
 func newReporting(t *testing.T, n int) *reporting {
-	r := &reporting{world: &world{timeline: &timeline{}, plan: Plan{Nodes: n}, membersStep: func(memberStep, *jepsen.Configuration) {}}, t: t}
+	r := &reporting{world: testWorld(t, Plan{Nodes: n}), t: t}
 	for i := range n {
-		r.members = append(r.members, &process{m: r.add(&machine{name: memberName(i), ip: memberIP(i)})})
+		r.members = append(r.members, reporter(r.add(&machine{Machine: engine.Machine{Name: memberName(i), IP: memberIP(i)}})))
 	}
 	return r
 }
@@ -118,8 +119,8 @@ func TestChangeIsUndoneAfterAStart(t *testing.T) {
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
 	r.configured(0, jepsen.Applied, 1, 1, 0, 1, 2)
 	r.configured(0, jepsen.Stored, 7, 2, 0, 1)
-	own.incarnation++
-	own.configurations.restored(5, own.incarnation)
+	own.Incarnation++
+	own.configurations.restored(5, own.Incarnation)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
 	require.NoError(t, r.notedStoring(r.members[0], "7 7 3"))

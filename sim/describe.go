@@ -12,28 +12,30 @@ import (
 // the host sees, and what the member reported about itself and sent to others.
 func (w *world) logState() {
 	for _, m := range w.machines {
-		w.log(m.name, "state", m.status())
-		if text := m.cond.problems(w.now); text != "" {
-			w.log(m.name, "condition", text)
+		w.log(m.Name, "state", m.status())
+		if text := m.problems(); text != "" {
+			w.log(m.Name, "condition", text)
 		}
 		if m.endsItself {
 			continue // the machine of the clients, not a member
 		}
-		if r := w.lastRole(m.name); r != nil {
-			w.log(m.name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.ofAnotherLife(r.Life)))
+		if r := w.lastRole(m.Name); r != nil {
+			w.log(m.Name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.ofAnotherLife(r.Life)))
 		}
-		if c := w.lastCommit(m.name); c != nil {
-			w.log(m.name, "applied", fmt.Sprintf("log index %d in term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
+		if c := w.lastCommit(m.Name); c != nil {
+			w.log(m.Name, "applied", fmt.Sprintf("log index %d in term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
 				c.LogIndex, c.Term, c.StoreIndex, c.Hash, moment(c.At), m.ofAnotherLife(c.Life)))
 		}
-		if h := w.recording.logStatusOf(m.index); h.At > 0 {
-			w.log(m.name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
+		if h := w.recording.logStatusOf(m.Index); h.At > 0 {
+			w.log(m.Name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
 		}
-		if v := w.lastVote(m.name); v != nil {
-			w.log(m.name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.ofAnotherLife(v.Life)))
+		if v := w.lastVote(m.Name); v != nil {
+			w.log(m.Name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.ofAnotherLife(v.Life)))
 		}
-		for _, line := range w.net.problems(m) {
-			w.log(m.name, "link", line)
+		for _, to := range w.machines {
+			if text := w.net.Condition(m.Index, to.Index).String(); text != "" {
+				w.log(m.Name, "link", "to "+to.Name+": "+text)
+			}
 		}
 	}
 }
@@ -43,34 +45,26 @@ func moment(nanos int64) string { return fmt.Sprintf("%.6f s", float64(nanos)/1e
 // status describes the process, its clock and its sockets.
 func (m *machine) status() string {
 	if m.proc == nil {
-		text := fmt.Sprintf("down, after incarnation %d", m.incarnation)
-		if until := m.cond.downUntil; until > m.w.now && until < 1<<62 {
+		text := fmt.Sprintf("down, after incarnation %d", m.Incarnation)
+		if until := m.cond.downUntil; until > m.w.Now() && until < 1<<62 {
 			text += ", until " + moment(until)
 		}
 		return text
 	}
-	p, is, unread := m.proc, [dead + 1]int{}, 0
-	for _, s := range p.sockets.byID {
-		if s != nil {
-			is[s.state]++
-			unread += len(s.inbox)
-		}
-	}
-	return fmt.Sprintf("incarnation %d, local time %.9f s, wall clock offset %v, %d sockets: %d listening, %d connecting, %d established, %d broken; %d bytes unread",
-		m.incarnation, float64(p.local)/1e9, time.Duration(m.clock.wall(p.local)-epochNanos-p.local).Round(time.Microsecond),
-		p.sockets.open, is[listening], is[connecting], is[established], is[dead], unread)
+	return fmt.Sprintf("incarnation %d, %v", m.Incarnation, m.proc)
 }
 
 // ofAnotherLife marks a report that came from an earlier process of the machine.
 func (m *machine) ofAnotherLife(life int) string {
-	if m.proc != nil && life == m.incarnation {
+	if m.proc != nil && life == m.Incarnation {
 		return ""
 	}
 	return fmt.Sprintf(", in incarnation %d", life)
 }
 
 // problems lists the faults on the machine that are in force; empty: none.
-func (c *health) problems(now int64) string {
+func (m *machine) problems() string {
+	c, now := &m.cond, m.w.Now()
 	var parts []string
 	add := func(applies bool, format string, args ...any) {
 		if applies {
@@ -79,8 +73,8 @@ func (c *health) problems(now int64) string {
 	}
 	add(c.poweredOff, "powered off")
 	add(c.destroyed != "", "lost: %s", c.destroyed)
-	add(c.pausedUntil > now, "paused until %s", moment(c.pausedUntil))
-	add(c.lagNanos > 0, "each turn delayed by %v", time.Duration(c.lagNanos))
+	add(m.PausedUntil > now, "paused until %s", moment(m.PausedUntil))
+	add(m.LagNanos > 0, "each turn delayed by %v", time.Duration(m.LagNanos))
 	add(c.syncFactor > 0, "fsync takes %d times longer", c.syncFactor)
 	add(c.hungUntil > now, "disk hung until %s", moment(c.hungUntil))
 	add(c.failing, "disk fails after %d more operations", c.failAfter)
@@ -90,29 +84,6 @@ func (c *health) problems(now int64) string {
 	}
 	add(c.excuse != "" && c.excuseUntil >= now, "allowed to exit until %s: %s", moment(c.excuseUntil), c.excuse)
 	return strings.Join(parts, "; ")
-}
-
-// problems lists what is wrong with the links from a machine.
-func (n *network) problems(m *machine) []string {
-	var out []string
-	for _, to := range n.w.machines {
-		c := n.conditions[m.index][to.index]
-		var parts []string
-		add := func(applies bool, text string) {
-			if applies {
-				parts = append(parts, text)
-			}
-		}
-		add(c.Cut, "cut")
-		add(c.Clogged, "clogged")
-		add(c.slow(), "slow")
-		add(c.LossPerMille > 0, "lossy")
-		add(c.BreakPerMillion > 0, "flaky")
-		if len(parts) > 0 {
-			out = append(out, fmt.Sprintf("to %s: %s", to.name, strings.Join(parts, ", ")))
-		}
-	}
-	return out
 }
 
 // lastRole, lastCommit and lastVote return the last such report of a member; nil: none.
@@ -147,7 +118,7 @@ func (w *world) lastVote(name string) *jepsen.Vote {
 func (w *world) nameOf(addr string) string {
 	for _, m := range w.machines {
 		if peerAddr(m) == addr {
-			return m.name
+			return m.Name
 		}
 	}
 	return addr

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -17,22 +18,19 @@ import (
 func TestDescribe(t *testing.T) {
 	var out bytes.Buffer
 	rec := &Recording{}
-	w := &world{now: 2e9, timeline: &timeline{w: &out}, trace: plain(), recording: rec}
-	members := []*machine{w.add(&machine{name: "m1", ip: "10.0.0.1"}), w.add(&machine{name: "m2", ip: "10.0.0.2"})}
-	rec.begin(members)
-	client := w.add(&machine{name: "c1", ip: "10.0.1.1", endsItself: true})
-	w.net = newNetwork(w, 3)
-	m1, m2 := members[0], members[1]
-
-	m1.incarnation, m1.clock = 2, clock{wallNanos: 5_000_000}
-	m1.proc = &process{m: m1, local: 1_999_999_000}
-	m1.proc.sockets.init()
-	m1.proc.sockets.add(m1.proc, &socket{state: listening, port: 2380})
-	m1.proc.sockets.add(m1.proc, &socket{state: established, inbox: []byte("unread")})
-	m1.cond = health{syncFactor: 7, pausedUntil: 3e9, trigger: &trigger{path: stableFiles, calls: 4}}
-	w.net.conditions[0][1] = condition{Cut: true, ExtraNanos: 5}
-	m2.incarnation, m2.cond = 1, health{destroyed: wiped, poweredOff: true, downUntil: 4e9}
-	client.incarnation = 1
+	w := testWorld(t, Plan{})
+	w.timeline.w, w.recording = &out, rec
+	m1, m2 := w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}}), w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}})
+	rec.begin(w.machines)
+	client := w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1"}, endsItself: true})
+	advance(t, w, 1_999_999_000)
+	m1.Incarnation, m2.Incarnation, client.Incarnation = 1, 1, 1
+	m1.start()
+	m1.StepClock(5_000_000)
+	advance(t, w, 2e9)
+	m1.PausedUntil, m1.cond = 3e9, health{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
+	w.net.SetCondition(0, 1, engine.Condition{Cut: true, ExtraNanos: 5})
+	m2.cond = health{destroyed: wiped, poweredOff: true, downUntil: 4e9}
 
 	w.roles = []jepsen.Role{{Member: "m1", Life: 2, At: 1_500_000_000, State: "leader", Term: 3}, {Member: "m2", Life: 1, At: 1e9, State: "follower", Term: 2}}
 	w.commits = []jepsen.Commit{{Member: "m1", Life: 1, At: 1_200_000_000, LogIndex: 41, Term: 2, StoreIndex: 30, Hash: 0xbeef}}
@@ -41,7 +39,7 @@ func TestDescribe(t *testing.T) {
 	rec.logStatus[1].received(&Frame{Kind: FrameAppend, Term: 3, Index: 41, Entries: 2, Commit: 40}, 1_950_000_000)
 	w.logState()
 	assert.Equal(t, strings.TrimPrefix(`
-    2.000000  m1    state       incarnation 2, local time 1.999999000 s, wall clock offset 5ms, 2 sockets: 1 listening, 0 connecting, 1 established, 0 broken; 6 bytes unread
+    2.000000  m1    state       incarnation 2, local time 1.999999000 s, wall clock offset 5ms, 0 sockets: 0 listening, 0 connecting, 0 established, 0 broken; 0 bytes unread
     2.000000  m1    condition   paused until 3.000000 s; fsync takes 7 times longer; crashes 4 host calls after accessing /stable/
     2.000000  m1    role        leader in term 3 since 1.500000 s
     2.000000  m1    applied     log index 41 in term 2, X-Etcd-Index 30, history hash 000000000000beef, at 1.200000 s, in incarnation 1

@@ -22,10 +22,10 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
 	case p.logFailure != "":
-		p.m.w.violate("%s: kept using its log after %s failed", p.m.name, p.logFailure)
+		p.m.w.violate("%s: kept using its log after %s failed", p.m.Name, p.logFailure)
 		p.logFailure = ""
 	default:
-		p.logFailure = (opDisk + opcode(op)).String() + " of " + file
+		p.logFailure = "disk " + op.String() + " of " + file
 	}
 }
 
@@ -61,7 +61,7 @@ func (n *nemesis) fullDisk(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.cond.full = true
-	on := m.disk // the machine may have another disk when this ends
+	on := m.Disk // the machine may have another disk when this ends
 	on.SetCapacity(on.Used() + f.N)
 	return fmt.Sprintf("%d bytes free", f.N), func() {
 		m.cond.full = false

@@ -5,10 +5,11 @@ package sim
 import (
 	"testing"
 
+	"holdfast/sim/disk"
+	"holdfast/sim/engine"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/tetratelabs/wazero/experimental/sys"
-
-	"holdfast/sim/disk"
 )
 
 // After a failed write or sync of a segment a process may still read its log, and write other files.
@@ -30,8 +31,8 @@ func TestLogFailureIsFatal(t *testing.T) {
 		"another file afterwards":   {call{disk.OpSync, segment, sys.EIO}, call{disk.OpWrite, other, 0}, 0},
 		"another file has failed":   {call{disk.OpSync, other, sys.EIO}, call{disk.OpWrite, segment, 0}, 0},
 	} {
-		w := &world{timeline: &timeline{}}
-		p := &process{m: &machine{w: w, name: "m1"}}
+		w := testWorld(t, Plan{})
+		p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 		p.checkLogFailure(c.first.op, c.first.file, c.first.errno)
 		p.checkLogFailure(c.second.op, c.second.file, c.second.errno)
 		assert.Len(t, w.violations, c.violations, name)
@@ -40,7 +41,7 @@ func TestLogFailureIsFatal(t *testing.T) {
 
 // A write-error waits for a write, also beyond the end of an earlier disk-error.
 func TestWriteError(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	f := &Fault{ID: 2, Kind: "write-error", Member: "m1", N: 1}
 	_, undo := n.diskError(&Fault{ID: 1, Kind: "disk-error", Member: "m1"})
 	n.writeError(f)

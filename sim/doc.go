@@ -1,11 +1,8 @@
 // Package sim runs a whole Holdfast cluster deterministically from one seed.
 //
-// Every member is the production replica behind its production HTTP server, compiled to WebAssembly
-// (sim/guest). Each runs in a wazero instance of its own. One more instance runs the clients
-// (sim/client). The instances run one at a time, each in a coroutine. Everything that they can
-// learn about the outside comes from this package: clocks, random bytes, files and the network. A
-// process waits in two host calls, poll_oneoff and fsync. There it yields, and the event loop takes
-// the next event of virtual time.
+// Every member is the production node behind its production HTTP server, compiled to WebAssembly
+// (sim/guest). One more instance runs the clients (sim/client). Package sim/engine provides the
+// machines, clocks, network and disks. This package adds the scenario: a plan, the faults, and the verdict.
 //
 // docs/simulator.md is the user guide. It also explains how to add a workload, a checker, a fault
 // or a mutant.
@@ -17,29 +14,8 @@
 // covers all of them. A run can be compared with the Trace of another, and the first step that
 // differs is reported. A Recording observes a run for package sim/report and does not change it.
 //
-// Every random decision is a function of the seed, its purpose, the machine or link that it
-// concerns and a counter (see draws). No two decisions share a random stream. Real time decides one
-// thing only: whether a run, or a checker that searches, finishes. If not, the verdict is
-// VerdictTimeout.
-//
-// # The simulated world
-//
-// A machine has an address, clocks, a disk and at most one process. Virtual time is in nanoseconds
-// since the start of the run and never goes back. Each clock reading costs a process some time, so
-// until it waits again its own time runs ahead of the world's. A machine's clocks have an offset
-// and a rate error, can be set, and can stop (see clock).
-//
-// The network carries reliable, ordered streams with bounded buffers. Each segment has a latency
-// drawn for it. A link can be cut in one direction. Segments that meet a cut are sent again after
-// it ends, if the sender still exists. A reset that meets a cut is not sent again and leaves the
-// other end half open. See condition for all that can be wrong with a link. When a process is
-// killed, the kernel of its machine closes its sockets: peers read what was sent and then the end
-// of the stream, or get a reset if data was left unread. A machine without power sends nothing.
-//
-// A disk (sim/disk) outlives the processes that use it and knows what has been synced. An fsync
-// takes virtual time, and the whole process waits for it. A kill is a panic in the host function in
-// which the process is: its memory is lost, its files stay as they were written. A power cut also
-// loses a random part of what was not synced.
+// Real time decides one thing only: whether a run, or a checker that searches, finishes. If not, the
+// verdict is VerdictTimeout.
 //
 // # Phases and verdict
 //

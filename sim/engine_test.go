@@ -5,6 +5,8 @@ package sim
 import (
 	"testing"
 
+	"holdfast/sim/engine"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -16,9 +18,9 @@ func TestEngineKeepsNothing(t *testing.T) {
 	alone, err := Run(t.Context(), o)
 	require.NoError(t, err)
 
-	o.Engine, err = NewEngine(t.Context(), &o)
+	o.Runtime, err = engine.NewRuntime(t.Context(), o.CacheDir, o.Modules()...)
 	require.NoError(t, err)
-	defer func() { require.NoError(t, o.Engine.Close(t.Context())) }()
+	defer func() { require.NoError(t, o.Runtime.Close(t.Context())) }()
 	for range 2 {
 		half := o
 		half.UntilStep = alone.Counts.Steps / 2
@@ -29,17 +31,18 @@ func TestEngineKeepsNothing(t *testing.T) {
 		assert.Equal(t, alone.Hash, again.Hash)
 		assert.Equal(t, alone.Counts.Steps, again.Counts.Steps)
 	}
-	assert.False(t, o.Engine.Lost())
+	assert.False(t, o.Runtime.Lost())
 }
 
-// An engine for another module, or one that lost a process, is refused.
-func TestEngineOfAnotherModule(t *testing.T) {
-	o := Options{Seed: 3, Nodes: 3, Duration: MinDuration, Module: []byte("another"), Engine: &Engine{module: readyModule{hash: ModuleHash(toy)}}}
-	_, err := Run(t.Context(), o)
-	require.ErrorIs(t, err, ErrOptions)
-	o.Module, o.Engine.lost = toy, true
+// A runtime for another module is rejected, and so is an invalid module.
+func TestRuntimeOfAnotherModule(t *testing.T) {
+	runtime, err := engine.NewRuntime(t.Context(), "", []byte(idleGuest))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, runtime.Close(t.Context())) }()
+	o := Options{Seed: 3, Nodes: 3, Duration: MinDuration, Module: []byte("another"), Runtime: runtime}
 	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrOptions)
-	_, err = NewEngine(t.Context(), &Options{Module: []byte("no module")})
+	o.Runtime = nil
+	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrModule)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"holdfast/sim/engine"
 )
 
 // Fault is one decision of the nemesis: which member it strikes, how, when and for how long. A
@@ -101,7 +103,7 @@ var kinds = []kind{
 	{name: "hung-disk", weight: 3, shortest: 500 * time.Millisecond, longest: 12 * time.Second, strike: (*nemesis).hungDisk},
 	{name: "disk-error", about: "disk operations until the failure", weight: 2, shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 60, strike: (*nemesis).diskError, downs: true, armed: true, exclusive: perMember},
 	{name: "full-disk", about: "free bytes", weight: 1, shortest: 500 * time.Millisecond, longest: 4 * time.Second, hi: 20_000, strike: (*nemesis).fullDisk, downs: true, exclusive: perMember},
-	{name: "clock-rate", about: "parts per million", weight: 2, shortest: time.Second, longest: 10 * time.Second, lo: -rhoPPM, hi: rhoPPM + 1, strike: (*nemesis).clockRate, exclusive: perMember},
+	{name: "clock-rate", about: "parts per 1_000_000", weight: 2, shortest: time.Second, longest: 10 * time.Second, lo: -engine.MaxDriftPPM, hi: engine.MaxDriftPPM + 1, strike: (*nemesis).clockRate, exclusive: perMember},
 	{name: "clock-stall", weight: 2, shortest: 50 * time.Millisecond, longest: 2 * time.Second, strike: (*nemesis).clockStall},
 	{name: "clock-step", about: "size of the wall clock jump, in nanoseconds", weight: 6, lo: -3_600_000_000_000, hi: 3_600_000_000_000, strike: (*nemesis).clockStep},
 	{name: "aimed-kill", about: "low byte: the file that triggers the fault; remaining bits: host calls after the trigger", weight: 6, shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 48 << 8, strike: (*nemesis).aimedKill, downs: true, armed: true, share: oftenShare},

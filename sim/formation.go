@@ -6,10 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tetratelabs/wazero/api"
-
 	"holdfast/jepsen"
 	"holdfast/node/replica"
+	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )
@@ -71,7 +70,7 @@ func newFormation(s *scenario) *formation {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
 		}
 		n := &node{joins: true, flags: note.NodeFlags{
-			Name: m.name, Expect: plan.Expect, GossipInterval: time.Duration(plan.GossipNanos), FailAfter: time.Duration(plan.FailAfterNanos),
+			Name: m.Name, Expect: plan.Expect, GossipInterval: time.Duration(plan.GossipNanos), FailAfter: time.Duration(plan.FailAfterNanos),
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {
@@ -90,10 +89,10 @@ func newFormation(s *scenario) *formation {
 		case plan.Mode == formGrow && i >= plan.Expect:
 			m.cond.downUntil += w.draws.between(forFormation, 7, 0, firstFault, w.plan.QuietAtNanos/2)
 		}
-		w.at(m.cond.downUntil, func() { s.startIfDown(m) })
+		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 	}
 	if plan.Mode == formJoin || plan.Mode == formHTTP {
-		w.at(clientStart/2, f.introduce)
+		w.At(clientStart/2, f.introduce)
 	}
 	return f
 }
@@ -107,12 +106,12 @@ func (f *formation) servers() []*machine {
 func (f *formation) starting(m *machine) {
 	n, plan := m.node, &f.w.plan.Formation
 	flags := n.flags
-	flags.IP, flags.Advertise = m.ip, m.ip
+	flags.IP, flags.Advertise = m.IP, m.IP
 	switch {
 	case n.flags.Advertise != "":
 		flags.Advertise = n.flags.Advertise
 	case plan.AdvertiseNames && n.meant == "":
-		flags.Advertise = m.name + domain
+		flags.Advertise = m.Name + domain
 	}
 	switch {
 	case !n.joins:
@@ -121,58 +120,52 @@ func (f *formation) starting(m *machine) {
 	default:
 		for _, one := range f.servers() {
 			// The first servers of a cluster that grows are not configured with the later ones.
-			if plan.Mode != formGrow || one.index < plan.Expect || one.incarnation > 0 || m.index >= plan.Expect {
+			if plan.Mode != formGrow || one.Index < plan.Expect || one.Incarnation > 0 || m.Index >= plan.Expect {
 				flags.RetryJoin = append(flags.RetryJoin, peerAddr(one))
 			}
 		}
-		i := int(f.w.draws.at(forFormation, 100+uint64(m.index), 2) % uint64(len(flags.RetryJoin)))
+		i := int(f.w.draws.at(forFormation, 100+uint64(m.Index), 2) % uint64(len(flags.RetryJoin)))
 		flags.RetryJoin = slices.Concat(flags.RetryJoin[i:], flags.RetryJoin[:i])
 	}
 	if n.listedAt == 0 {
-		n.listedAt = f.w.now + f.w.draws.between(forFormation, 100+uint64(m.index), 3, 1, 1e9)
+		n.listedAt = f.w.Now() + f.w.draws.between(forFormation, 100+uint64(m.Index), 3, 1, 1e9)
 	}
-	m.args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
+	m.Args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
 	n.life = &nodeLife{
-		number: m.incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
-		NodeLife: jepsen.NodeLife{Name: m.name, Meant: n.meant, Agent: flags.Client, From: f.w.now},
+		number: m.Incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
+		NodeLife: jepsen.NodeLife{Name: m.Name, Meant: n.meant, Agent: flags.Client, From: f.w.Now()},
 	}
 	f.lives = append(f.lives, n.life)
 }
 
 // ended restarts a node whose process has ended for a reason that only runs with a formation have, and reports whether it has.
-func (f *formation) ended(m *machine, e end) bool {
-	m.node.life.To = f.w.now
+func (f *formation) ended(m *machine, e engine.Exit) bool {
+	m.node.life.To = f.w.Now()
 	last := ""
-	if n := len(m.output.last); n > 0 {
-		last = m.output.last[n-1]
+	if n := len(m.Output()); n > 0 {
+		last = m.Output()[n-1]
 	}
-	if m.output.panicked || !e.exited || e.code != 1 || !strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
+	if m.Panicked() || !e.Exited || e.Code != 1 || !strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
-	m.cond.downUntil = f.w.now + restartPause
-	f.w.at(m.cond.downUntil, func() { f.s.startIfDown(m) })
+	m.cond.downUntil = f.w.Now() + restartPause
+	f.w.At(m.cond.downUntil, func() { f.s.startIfDown(m) })
 	return true
 }
 
 // lookupHost is the simulated DNS. It returns the addresses of a name in a new order each time.
-func lookupHost(p *process, mem api.Memory, a []uint64) int32 {
-	name, _ := mem.Read(uint32(a[0]), uint32(a[1]))
-	var ips []string
-	if f := p.m.w.formation; f != nil && f.dnsOutages == 0 {
-		for _, m := range f.s.members {
-			n := m.node
-			if n.listedAt != 0 && n.listedAt <= f.w.now && (string(name) == m.name+domain || string(name) == serviceName && !n.flags.Client && n.meant == "") {
-				f.lookups++
-				ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.ip)
-			}
+func (f *formation) lookupHost(name string) (ips []string) {
+	if f == nil || f.dnsOutages > 0 {
+		return nil
+	}
+	for _, m := range f.s.members {
+		n := m.node
+		if n.listedAt != 0 && n.listedAt <= f.w.Now() && (name == m.Name+domain || name == serviceName && !n.flags.Client && n.meant == "") {
+			f.lookups++
+			ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.IP)
 		}
 	}
-	text := strings.Join(ips, " ")
-	if len(text) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), text) {
-		return -errInvalid
-	}
-	p.step(opAddr, 0, 0, uint64(len(text)), []byte(text))
-	return int32(len(text))
+	return ips
 }
 
 // request lets an operator repeat an HTTP request until it succeeds or its patience ends. Operator 0 runs the procedures.
@@ -182,13 +175,13 @@ func (f *formation) request(who int, to []*machine, c operator.Change, patience 
 	for _, m := range to {
 		url := clientURL(m)
 		if c.Path == "/readyz" {
-			url = fmt.Sprint("http://", m.name, ":", note.OpsPort)
+			url = fmt.Sprint("http://", m.Name, ":", note.OpsPort)
 		}
 		task.Endpoints = append(task.Endpoints, url)
 	}
 	o := f.s.operators[who]
 	f.await(func() bool { return o.proc == nil }, func() {
-		f.then[who], o.args = then, []string{"operator", task.Arg()}
+		f.then[who], o.Args = then, []string{"operator", task.Arg()}
 		f.s.start(o)
 	})
 }
@@ -202,7 +195,7 @@ func (f *formation) await(holds func() bool, then func()) {
 	f.after(10*time.Millisecond, func() { f.await(holds, then) })
 }
 
-func (f *formation) after(d time.Duration, do func()) { f.w.at(f.w.now+int64(d), do) }
+func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d), do) }
 
 // introduce sends the next request that servers without a join list need, until they have all been voters.
 func (f *formation) introduce() {
@@ -222,13 +215,13 @@ func (f *formation) introduce() {
 	case viaHTTP && idle[0] == first:
 		f.request(1, idle[:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/create_cluster", Body: `{"cluster":{"name":"sim"},` + credentials + `}`}, 0, again)
 	case viaHTTP:
-		body := fmt.Sprintf(`{"cluster":{"nodes":[%q]},%s}`, first.ip, credentials)
+		body := fmt.Sprintf(`{"cluster":{"nodes":[%q]},%s}`, first.IP, credentials)
 		f.lookups++
 		f.request(1, idle[f.lookups%uint64(len(idle)):][:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0, again)
 	default:
 		f.lookups++
 		m := idle[f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(idle))]
-		other := servers[(m.index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
+		other := servers[(m.Index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
 		f.request(1, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/join/" + peerAddr(other)}, 0, again)
 	}
 }
@@ -237,7 +230,7 @@ func (f *formation) introduce() {
 func (f *formation) allVote() bool {
 	servers := f.servers()
 	return !slices.ContainsFunc(servers, func(m *machine) bool {
-		if m.proc == nil || m.proc.killPending || m.cond.stopAsked > 0 {
+		if m.proc == nil || m.proc.KillPending() || m.cond.stopAsked > 0 {
 			return true
 		}
 		l := m.node.life

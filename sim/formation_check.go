@@ -21,10 +21,10 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 		known := n.life.Cluster != ""
 		n.life.Cluster, n.life.member, _ = strings.Cut(string(b), " ")
 		if !known {
-			f.w.timeline.line(p.local, p.m.name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
+			f.w.timeline.line(p.Now(), p.m.Name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
 		}
 		if n.member != "" && n.member != n.life.member {
-			f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.name, At: n.life.From})
+			f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.Name, At: n.life.From})
 		}
 		n.member = n.life.member
 		n.life.updateVotes()
@@ -33,7 +33,7 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 	case note.Configuration:
 		var c jepsen.Configuration
 		if err = json.Unmarshal(b, &c); c.Stage == jepsen.Applied { // a response may state the index of this entry
-			c.Member, c.Life, c.At = p.m.name, p.m.incarnation, p.local
+			c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
 			f.w.reported = append(f.w.reported, c)
 		} else if err == nil {
 			n.life.used = c.Servers
@@ -42,9 +42,9 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 	case note.Operator:
 		var r operator.Report
 		err = json.Unmarshal(b, &r)
-		f.w.timeline.line(p.local, p.m.name, "operator", fmt.Sprintf("%s %s: %s %s", r.Method, r.Path, r.Outcome, r.Detail))
+		f.w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s", r.Method, r.Path, r.Outcome, r.Detail))
 		then := f.then[slices.Index(f.s.operators, p.m)]
-		f.w.at(p.local, func() { then(r.Outcome == operator.Done) })
+		f.w.At(p.Now(), func() { then(r.Outcome == operator.Done) })
 	case note.Role:
 		f.checkOldData(p.m)
 		return false, nil
@@ -63,8 +63,8 @@ func (l *nodeLife) updateVotes() {
 func (f *formation) rememberData(m *machine) {
 	n := m.node
 	n.old, n.applied = nil, f.lastApplied(m)
-	for _, path := range m.disk.Files(m.name + ".data/raft") {
-		if content, _ := m.disk.ReadFile(path); len(content) > len(n.old) {
+	for _, path := range m.Disk.Files(m.Name + ".data/raft") {
+		if content, _ := m.Disk.ReadFile(path); len(content) > len(n.old) {
 			n.old = bytes.Clone(content)
 		}
 	}
@@ -73,7 +73,7 @@ func (f *formation) rememberData(m *machine) {
 // lastApplied returns the last log index that the latest process of a machine has applied.
 func (f *formation) lastApplied(m *machine) uint64 {
 	for _, c := range slices.Backward(f.w.commits) {
-		if c.Member == m.name && c.Life == m.incarnation {
+		if c.Member == m.Name && c.Life == m.Incarnation {
 			return c.LogIndex
 		}
 	}
@@ -87,11 +87,11 @@ func (f *formation) checkOldData(m *machine) {
 	if n.old = nil; len(old) == 0 || f.lastApplied(m) >= n.applied {
 		return
 	}
-	if !slices.ContainsFunc(m.disk.Files(m.name+".data"), func(path string) bool {
-		content, _ := m.disk.ReadFile(path)
+	if !slices.ContainsFunc(m.Disk.Files(m.Name+".data"), func(path string) bool {
+		content, _ := m.Disk.ReadFile(path)
 		return bytes.HasPrefix(content, old)
 	}) {
-		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy", m.name, n.applied)
+		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy", m.Name, n.applied)
 	}
 }
 
@@ -105,7 +105,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
 	}
 	for _, m := range f.s.members {
-		run.Absent[m.name] = m.node.lost
+		run.Absent[m.Name] = m.node.lost
 	}
 	for _, c := range jepsen.FormationCheckers() {
 		out = append(out, c.Check(run, jepsen.Limits{}))

@@ -5,24 +5,22 @@ import (
 	"time"
 
 	"holdfast/sim/disk"
+	"holdfast/sim/engine"
 
-	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
 // health is the effect of faults on a machine, except those on its network and clocks. The zero
 // value is a healthy machine.
 type health struct {
-	pausedUntil int64   // its process gets no turn before this time
-	lagNanos    int64   // delay of each turn
-	syncFactor  int64   // factor for the duration of an fsync; 0: 1
-	hungUntil   int64   // an fsync that begins before this time ends then
-	failAfter   int64   // disk operations until one fails; meaningful if failing
-	failOp      disk.Op // only these count; anyOp: all
-	failing     bool
-	chance      disk.Chance // decides which part of the failing operation is done
-	failure     *Fault      // the fault that caused it
-	full        bool        // writes that make files longer fail
+	syncFactor int64   // factor for the duration of an fsync; 0: 1
+	hungUntil  int64   // an fsync that begins before this time ends then
+	failAfter  int64   // disk operations until one fails; meaningful if failing
+	failOp     disk.Op // only these count; anyOp: all
+	failing    bool
+	chance     disk.Chance // decides which part of the failing operation is done
+	failure    *Fault      // the fault that caused it
+	full       bool        // writes that make files longer fail
 	// trigger, if set, kills the process once it works on a certain file.
 	trigger *trigger
 	// excuse is the reason for which its process may exit by itself until excuseUntil; empty: none.
@@ -44,7 +42,9 @@ type health struct {
 }
 
 // heal undoes all faults that can be undone.
-func (c *health) heal() {
+func (m *machine) heal() {
+	c := &m.cond
+	m.PausedUntil, m.LagNanos = 0, 0
 	*c = health{excuse: c.excuse, excuseUntil: c.excuseUntil, destroyed: c.destroyed, poweredOff: c.poweredOff, stopAsked: c.stopAsked, downUntil: c.downUntil}
 }
 
@@ -53,27 +53,24 @@ func (c *health) heal() {
 const excuseNanos = 10_000_000_000
 
 // excuseFor allows the process to exit by itself because of a fault that it met at a moment.
-func (c *health) excuseFor(why string, at int64) {
-	c.excuse, c.excuseUntil = why, max(at, c.pausedUntil)+excuseNanos
+func (m *machine) excuseFor(why string, at int64) {
+	m.cond.excuse, m.cond.excuseUntil = why, max(at, m.PausedUntil)+excuseNanos
 }
 
 // excuses reports whether the process was allowed to end like that.
-func (c *health) excuses(e end, at int64) bool {
-	return e.exited && e.code == 1 && (c.destroyed != "" || c.excuse != "" && at <= c.excuseUntil)
+func (c *health) excuses(e engine.Exit, at int64) bool {
+	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.excuse != "" && at <= c.excuseUntil)
 }
 
-// delayed returns when a turn planned for a moment can really begin.
-func (c *health) delayed(at int64) int64 { return max(at, c.pausedUntil) }
-
-// syncNanos returns the duration of an fsync that begins now.
-func (m *machine) syncNanos(now int64) int64 {
-	m.syncs++
-	took := m.w.draws.between(forSync, uint64(m.index), m.syncs, m.w.plan.SyncMinNanos, m.w.plan.SyncMaxNanos)
-	if m.cond.syncFactor > 0 {
-		took *= m.cond.syncFactor
+// SyncNanos applies the faults of the disk to the duration of an fsync.
+func (p *process) SyncNanos(took int64) int64 {
+	c := &p.m.cond
+	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
+		p.watchHang()
 	}
-	if hung := m.cond.hungUntil - now; hung > took {
-		m.cond.excuseFor("a hung disk", m.cond.hungUntil)
+	took *= max(c.syncFactor, 1)
+	if hung := c.hungUntil - p.Now(); hung > took {
+		p.m.excuseFor("a hung disk", c.hungUntil)
 		return hung
 	}
 	return took
@@ -92,14 +89,14 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 		return disk.Fault{}
 	}
 	c.failing = false
-	c.excuseFor("a disk error", m.w.now)
+	m.excuseFor("a disk error", m.w.Now())
 	m.w.counts.DiskErrors++
 	m.w.hit(c.failure)
 	errno, name := sys.EIO, "EIO"
 	if c.failOp == disk.OpWrite {
 		errno, name = disk.NoSpace, "ENOSPC"
 	}
-	m.w.log(m.name, name, (opDisk + opcode(op)).String())
+	m.w.log(m.Name, name, "disk "+op.String())
 	return disk.Fault{Errno: errno, Chance: c.chance}
 }
 
@@ -162,7 +159,7 @@ const (
 // checkTrigger plans the kill if the operation is the one that the trigger waits for.
 func (m *machine) checkTrigger(op disk.Op, path string) {
 	a := m.cond.trigger
-	if a == nil || !strings.Contains(path, a.path) || a.op != anyOp && op != a.op || a.tears && !m.disk.Tears() {
+	if a == nil || !strings.Contains(path, a.path) || a.op != anyOp && op != a.op || a.tears && !m.Disk.Tears() {
 		return
 	}
 	if a.skip--; a.skip >= 0 {
@@ -170,25 +167,14 @@ func (m *machine) checkTrigger(op disk.Op, path string) {
 	}
 	m.cond.trigger = nil
 	switch {
-	case m.proc.killPending:
+	case m.proc.KillPending():
 	case a.instead != nil:
 		a.instead()
 	default:
 		m.w.hit(a.fault)
-		m.cond.downUntil = m.w.now + a.down
-		m.killAfter(a.calls, a.die)
+		m.cond.downUntil = m.w.Now() + a.down
+		m.KillAfter(a.calls, a.die)
 	}
-}
-
-// syncMicros returns how long the next fsync of the process lasts, in microseconds.
-func syncMicros(p *process, _ api.Memory, _ []uint64) int32 {
-	p.slept++
-	if p.m.cond.hungUntil > p.local && p.local-p.storing < int64(time.Millisecond) {
-		p.watchHang()
-	}
-	took := (p.m.syncNanos(p.local) + int64(time.Microsecond) - 1) / int64(time.Microsecond)
-	p.step(opSyncTime, uint64(took), 0, 0, nil)
-	return int32(took)
 }
 
 // replacedWithin is how long a cluster may keep a leader whose disk hangs while it stores entries. It is some election
@@ -198,10 +184,10 @@ const replacedWithin = 3 * time.Second
 // watchHang looks, after a while, whether another member leads instead of this one, whose disk hangs. Other faults may
 // prevent an election.
 func (p *process) watchHang() {
-	m, w, since, storing := p.m, p.m.w, p.m.w.now, p.storing
-	w.at(since+int64(replacedWithin), func() {
-		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.now && w.onlyHung(m, since) {
-			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.name, replacedWithin)
+	m, w, since, storing := p.m, p.m.w, p.m.w.Now(), p.storing
+	w.At(since+int64(replacedWithin), func() {
+		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && w.onlyHung(m, since) {
+			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.Name, replacedWithin)
 		}
 	})
 }

@@ -25,19 +25,19 @@ func (w *world) notedStoring(p *process, text string) error {
 		return err
 	}
 	w.checkUndone(p, first)
-	p.storing = p.local
+	p.storing = p.Now()
 	if w.holders == nil {
 		w.holders = map[logEntry]uint64{}
 	}
 	for index := first; index <= last; index++ {
-		w.holders[logEntry{index, term}] |= 1 << p.m.index
+		w.holders[logEntry{index, term}] |= 1 << p.m.Index
 	}
 	if p.term <= term {
 		at, found := slices.BinarySearchFunc(w.matches, term, termMatch.compare)
 		if !found {
 			w.matches = slices.Insert(w.matches, at, termMatch{term: term})
 		}
-		known := &w.matches[at].last[p.m.index]
+		known := &w.matches[at].last[p.m.Index]
 		*known = max(*known, last)
 	}
 	return nil
@@ -49,9 +49,9 @@ func (w *world) notedStoring(p *process, text string) error {
 func (w *world) checkMajority(p *process, e logEntry) {
 	switch ok, had := w.configurations.stored(w, w.holders[e]); {
 	case !ok:
-		w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.name, e.index, e.term, had)
+		w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.Name, e.index, e.term, had)
 	case !w.committedInSomeTerm(e):
-		w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority", p.m.name, e.index, e.term)
+		w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority", p.m.Name, e.index, e.term)
 	}
 	delete(w.holders, e)
 }

@@ -5,6 +5,8 @@ package sim
 import (
 	"testing"
 
+	"holdfast/sim/engine"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -12,10 +14,10 @@ import (
 // An entry must be stored by a majority before anybody applies it. One with the same index of another
 // term does not count.
 func TestMajority(t *testing.T) {
-	w := &world{timeline: &timeline{}, plan: Plan{Nodes: 5}}
+	w := testWorld(t, Plan{Nodes: 5})
 	var members []*process
 	for range 5 {
-		members = append(members, &process{m: w.add(&machine{name: "m"})})
+		members = append(members, reporter(w.add(&machine{Machine: engine.Machine{Name: "m"}})))
 	}
 	for i, text := range []string{"1 9 2", "1 9 2", "1 3 2", "4 9 3"} {
 		require.NoError(t, w.notedStoring(members[i], text))

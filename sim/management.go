@@ -28,11 +28,11 @@ func (n *nemesis) revokeKill(f *Fault) (string, func()) {
 		}
 		m.cond.onRevoke = nil
 		w.hit(f)
-		w.log(m.name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
-		m.cond.downUntil = w.now + revokeDown
-		m.killAfter(f.N, nil)
+		w.log(m.Name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		m.cond.downUntil = w.Now() + revokeDown
+		m.KillAfter(f.N, nil)
 		_, undo = n.isolate(f)
-		w.at(w.now+revokeAlone, func() { n.end(f) })
+		w.At(w.Now()+revokeAlone, func() { n.end(f) })
 	}
 	return "after it enables authentication or revokes a token with the root role", func() { undo() }
 }

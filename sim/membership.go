@@ -40,7 +40,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &t); err != nil {
 		return err
 	}
-	t.Member, t.Life, t.At = p.m.name, p.m.incarnation, p.local
+	t.Member, t.Life, t.At = p.m.Name, p.m.Incarnation, p.Now()
 	w.tables = append(w.tables, t)
 	if t.LogIndex > w.table.LogIndex {
 		w.table = t
@@ -55,7 +55,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 // itself.
 func (s *scenario) followTable() {
 	for _, m := range s.members {
-		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.index), peerPort) })
+		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort) })
 		own := &m.membership
 		switch {
 		case i < 0 && slices.ContainsFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.ID == own.id }):
@@ -71,7 +71,7 @@ func (s *scenario) followTable() {
 	}
 	for _, m := range s.members {
 		if own := m.membership; own.joins > 0 && !own.ran && !own.waits && !own.outside {
-			m.args = s.joinArgs(m) // those that it was to ask for its cluster may be gone
+			m.Args = s.joinArgs(m) // those that it was to ask for its cluster may be gone
 		}
 	}
 }
@@ -82,11 +82,11 @@ func (s *scenario) joinArgs(m *machine) []string {
 }
 
 func (s *scenario) removed(m *machine) {
-	s.w.log(m.name, "removed", "from the member table, ID "+m.membership.id)
+	s.w.log(m.Name, "removed", "from the member table, ID "+m.membership.id)
 	if m == s.w.leader {
 		s.w.reached(probeLeaderRemoved)
 	}
-	m.membership.id, m.membership.outside, m.membership.left = "", true, s.w.now
+	m.membership.id, m.membership.outside, m.membership.left = "", true, s.w.Now()
 }
 
 // The time from a change of the table to the start of the new member's process.
@@ -99,16 +99,16 @@ func (s *scenario) added(m *machine, id string) {
 	own := &m.membership
 	own.id, own.outside, own.waits = id, false, true
 	own.joins++
-	after := s.w.draws.between(forMembers, uint64(m.index), uint64(own.joins), joinShortest, joinLongest)
-	s.w.log(m.name, "added", fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
-	at, waited := s.w.now, m.blank()
-	s.w.at(at+after, func() {
+	after := s.w.draws.between(forMembers, uint64(m.Index), uint64(own.joins), joinShortest, joinLongest)
+	s.w.log(m.Name, "added", fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
+	at, waited := s.w.Now(), m.blank()
+	s.w.At(at+after, func() {
 		switch {
 		case own.id != id:
 		case waited && own.ran:
 			// Its process waited to be added since an earlier change, and has become the new member by itself.
 			own.waits = false
-			s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.name, At: at})
+			s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.Name, At: at})
 		default:
 			s.join(m)
 		}
@@ -117,7 +117,7 @@ func (s *scenario) added(m *machine, id string) {
 
 // blank reports whether a machine can still become any member. One that died while it started may have stored its id.
 func (m *machine) blank() bool {
-	return !m.membership.ran && len(m.disk.Files(m.name+".data/raft/id")) == 0
+	return !m.membership.ran && len(m.Disk.Files(m.Name+".data/raft/id")) == 0
 }
 
 // join starts the process of a new member of the running cluster with an empty disk.
@@ -127,18 +127,19 @@ func (s *scenario) join(m *machine) {
 		end()
 	}
 	if m.proc != nil { // that of the removed member
-		m.proc.kill()
+		m.proc.Kill()
 	}
 	if m.cond.destroyed != "" {
 		s.w.reached(probeReplaced)
 	}
-	m.disk, m.cond, m.configurations = disk.New(), health{poweredOff: m.cond.poweredOff, pausedUntil: m.cond.pausedUntil}, ownConfigurations{}
+	m.Disk, m.cond, m.configurations = disk.New(), health{poweredOff: m.cond.poweredOff}, ownConfigurations{}
+	m.LagNanos = 0
 	for e := range s.w.holders { // each on its own: no order matters
-		s.w.holders[e] &^= 1 << m.index
+		s.w.holders[e] &^= 1 << m.Index
 	}
-	s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.name, At: s.w.now})
-	m.args = s.joinArgs(m)
-	if stray := m.membership.strays; stray > 0 && s.w.now < s.w.plan.QuietAtNanos {
+	s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.Name, At: s.w.Now()})
+	m.Args = s.joinArgs(m)
+	if stray := m.membership.strays; stray > 0 && s.w.Now() < s.w.plan.QuietAtNanos {
 		m.membership.strays = 0
 		s.stray(m, stray)
 		return
@@ -151,8 +152,8 @@ func (s *scenario) stray(m *machine, wait int64) {
 	m.runForeign(disk.New(), s.memberArgs(m, []*machine{m}))
 	others := append([]*machine{s.client}, s.operators...)
 	s.nemesis.cutFrom(others, m, true)
-	heard := s.w.outage(m, s.w.now)
-	s.w.log(m.name, "foreign", "starts as a member of another cluster")
+	heard := s.w.outage(m, s.w.Now())
+	s.w.log(m.Name, "foreign", "starts as a member of another cluster")
 	s.w.reached(probeStray)
 	s.startIfDown(m)
 	m.membership.endStray = func() {
@@ -162,7 +163,7 @@ func (s *scenario) stray(m *machine, wait int64) {
 		m.endForeign()
 	}
 	joins := m.membership.joins
-	s.w.at(min(s.w.now+wait, s.w.plan.QuietAtNanos), func() {
+	s.w.At(min(s.w.Now()+wait, s.w.plan.QuietAtNanos), func() {
 		if end := m.membership.endStray; end != nil && m.membership.joins == joins {
 			end()
 			s.startIfDown(m)
@@ -194,7 +195,7 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &r); err != nil {
 		return err
 	}
-	w.timeline.line(p.local, p.m.name, "operator", fmt.Sprintf("%s %s: %s %s %s", r.Op, r.Addr, r.Outcome, r.ID, r.Detail))
+	w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s %s", r.Op, r.Addr, r.Outcome, r.ID, r.Detail))
 	if r.Refusals > 0 {
 		w.reached(probeRefusedChange)
 		if p.m.membership.together {
@@ -208,9 +209,9 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	switch {
 	case r.Outcome != operator.Done || r.ID == "":
 	case r.Op == operator.Remove && known:
-		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table", p.m.name, r.ID, r.Addr)
+		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table", p.m.Name, r.ID, r.Addr)
 	case r.Op == operator.Add && !ever:
-		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table", p.m.name, r.Addr, r.ID)
+		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table", p.m.Name, r.Addr, r.ID)
 	}
 	return nil
 }

@@ -21,8 +21,8 @@ func changing(t *testing.T) *nemesis {
 	w.plan.Spares = 1
 	w.membersStep, w.onTable = n.membersStep, n.s.followTable
 	n.s.members[2].membership.outside = true
-	n.s.members[2].proc.coroutine.stop()
-	n.s.members[2].proc = nil
+	n.s.members[2].proc.Kill()
+	n.s.members[2].Incarnation = 0
 	return n
 }
 
@@ -37,7 +37,7 @@ func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 	table.LogIndex = index
 	b, err := json.Marshal(table)
 	require.NoError(t, err)
-	require.NoError(t, n.s.w.notedTable(&process{m: n.s.members[0]}, b))
+	require.NoError(t, n.s.w.notedTable(reporter(n.s.members[0]), b))
 }
 
 // The machines follow the table: a new member gets a process and an empty disk. A removed one keeps both
@@ -54,19 +54,19 @@ func TestMachinesFollowTheTable(t *testing.T) {
 	n.table(t, 9, map[int]string{0: "a", 1: "b", 2: "c"})
 	n.table(t, 8, map[int]string{0: "a"})
 	assert.Equal(t, "b", m[1].membership.id, "an older table says nothing")
-	n.pass(1e9)
+	advance(t, n.s.w, 1e9)
 	assert.NotNil(t, m[2].proc)
 	assert.Equal(t, []jepsen.Joined{{Member: "m3", At: w.joined[0].At}}, w.joined)
-	assert.Equal(t, "existing", m[2].args[len(m[2].args)-1])
+	assert.Equal(t, "existing", m[2].Args[len(m[2].Args)-1])
 	assert.False(t, m[2].absent())
 
-	old := m[1].disk
+	old := m[1].Disk
 	n.table(t, 12, map[int]string{0: "a", 2: "c"})
 	assert.True(t, m[1].absent())
 	assert.NotNil(t, m[1].proc, "it finds out by itself")
 	n.table(t, 14, map[int]string{0: "a", 1: "d", 2: "c"})
-	n.pass(2e9)
-	assert.NotSame(t, old, m[1].disk)
+	advance(t, n.s.w, 2e9)
+	assert.NotSame(t, old, m[1].Disk)
 	assert.Equal(t, "d", m[1].membership.id)
 }
 
@@ -76,7 +76,7 @@ func TestConfirmedChangesAreInTheTable(t *testing.T) {
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})
 	told := func(op, id string) int {
 		r := operator.Report{Change: operator.Change{Op: op}, Outcome: operator.Done, ID: id}
-		require.NoError(t, n.s.w.notedOperator(&process{m: n.s.members[0]}, []byte(r.String())))
+		require.NoError(t, n.s.w.notedOperator(reporter(n.s.members[0]), []byte(r.String())))
 		return len(n.s.w.violations)
 	}
 	assert.Equal(t, 0, told(operator.Add, "b"))

@@ -93,22 +93,14 @@ func (p *Plan) Upgraded() string {
 // Mixed reports whether the plan has members of an earlier version.
 func (d *Decisions) Mixed() bool { return len(d.Plan.Upgrades) > 0 }
 
-// moduleOf returns the module of the earlier or the present version.
-func (e *Engine) moduleOf(earlier bool) *readyModule {
-	if earlier {
-		return &e.before
-	}
-	return &e.module
-}
-
 // earlier reports whether a process that starts now on the machine is of the earlier version.
 func (m *machine) earlier() bool {
 	all := m.w.plan.Upgrades
-	if m.index >= len(all) { // there is no earlier version, or this is the machine of the clients
+	if m.Index >= len(all) { // there is no earlier version, or this is the machine of the clients
 		return false
 	}
-	at := all[m.index]
-	return at == Never || m.w.now < at
+	at := all[m.Index]
+	return at == Never || m.w.Now() < at
 }
 
 // versionText describes the next process of the machine for the timeline: its version in a run that
@@ -117,35 +109,27 @@ func (m *machine) versionText() string {
 	switch all := m.w.plan.Upgrades; {
 	case m.isForeign():
 		return ", in another cluster"
-	case m.index >= len(all):
+	case m.Index >= len(all):
 		return ""
 	case m.earlier():
 		return ", earlier version"
-	case m.earlierLives > 0 && m.earlierLives == m.incarnation:
+	case m.earlierLives > 0 && m.earlierLives == m.Incarnation:
 		return ", upgraded"
 	}
 	return ", current version"
 }
 
-// version returns the version of the process as its first step records it.
-func (p *process) version() uint64 {
-	if p.earlier {
-		return 1
-	}
-	return 0
-}
-
 // upgraded reports whether a process is the first one of the present version on a disk of the
 // earlier one.
 func (p *process) upgraded() bool {
-	return !p.earlier && p.m.earlierLives > 0 && p.m.earlierLives == p.m.incarnation-1
+	return !p.earlier && p.m.earlierLives > 0 && p.m.earlierLives == p.m.Incarnation-1
 }
 
 // planUpgrades plans when each member's last process of the earlier version ends.
 func (n *nemesis) planUpgrades() {
 	for i, at := range n.s.w.plan.Upgrades {
 		if at > 0 {
-			n.s.w.at(at, func() { n.upgrade(n.s.members[i]) })
+			n.s.w.At(at, func() { n.upgrade(n.s.members[i]) })
 		}
 	}
 }
@@ -155,15 +139,15 @@ func (n *nemesis) planUpgrades() {
 func (n *nemesis) upgrade(m *machine) {
 	w := n.s.w
 	switch {
-	case w.now >= w.plan.QuietAtNanos: // the quiet period has no restarts
-	case w.now < n.noFaultsUntil:
-		w.at(n.noFaultsUntil, func() { n.upgrade(m) })
-	case n.member(&Fault{Member: m.name}) != nil && m.proc.earlier:
-		down := w.draws.between(forUpgrades, uint64(m.index), drawUpgradePause, upgradeShortest, upgradeLongest)
-		down = min(down, w.plan.QuietAtNanos-w.now)
-		m.cond.downUntil = w.now + down
-		m.killAfter(0, nil)
-		w.log(m.name, "upgrade", fmt.Sprintf("the earlier version stops, and the current version starts %v later", time.Duration(down).Round(time.Microsecond)))
+	case w.Now() >= w.plan.QuietAtNanos: // the quiet period has no restarts
+	case w.Now() < n.noFaultsUntil:
+		w.At(n.noFaultsUntil, func() { n.upgrade(m) })
+	case n.member(&Fault{Member: m.Name}) != nil && m.proc.earlier:
+		down := w.draws.between(forUpgrades, uint64(m.Index), drawUpgradePause, upgradeShortest, upgradeLongest)
+		down = min(down, w.plan.QuietAtNanos-w.Now())
+		m.cond.downUntil = w.Now() + down
+		m.KillAfter(0, nil)
+		w.log(m.Name, "upgrade", fmt.Sprintf("the earlier version stops, and the current version starts %v later", time.Duration(down).Round(time.Microsecond)))
 	}
 }
 
@@ -248,7 +232,7 @@ func (p *process) mixedStart() {
 		p.m.earlierOver = nil
 	}
 	if p.earlier {
-		p.m.earlierOver = p.m.w.outage(p.m, p.m.w.now)
+		p.m.earlierOver = p.m.w.outage(p.m, p.m.w.Now())
 		p.m.earlierLives++
 		p.m.w.reached(probeEarlierStart)
 	}

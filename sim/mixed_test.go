@@ -9,10 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen"
+	"holdfast/sim/engine"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen"
 )
 
 // toyBefore returns the toy with an additional empty section: another module with the same
@@ -84,16 +85,16 @@ func TestMixedRun(t *testing.T) {
 	assert.Equal(t, 2, first.Probes[probeEarlierStart])
 	assert.Equal(t, 1, first.Probes[probeUpgrade])
 	assert.Equal(t, 2, first.Probes[probeUpgradedLeader], "it leads again after the kill")
-	assert.Contains(t, first.Line(), " before="+ModuleHash(o.Before)+" ")
+	assert.Contains(t, first.Line(), " before="+engine.ModuleHash(o.Before)+" ")
 
 	d, err := ReadDecisions(&log)
 	require.NoError(t, err)
-	assert.Equal(t, ModuleHash(o.Before), d.Before)
+	assert.Equal(t, engine.ModuleHash(o.Before), d.Before)
 	assert.True(t, d.Untouched)
 	o.Timeline, o.Log, o.Decisions = nil, nil, d
-	o.Engine, err = NewEngine(t.Context(), &o)
+	o.Runtime, err = engine.NewRuntime(t.Context(), o.CacheDir, o.Modules()...)
 	require.NoError(t, err)
-	defer func() { require.NoError(t, o.Engine.Close(t.Context())) }()
+	defer func() { require.NoError(t, o.Runtime.Close(t.Context())) }()
 	again, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, first.Line(), again.Line())
@@ -127,8 +128,10 @@ func TestBadUpgrades(t *testing.T) {
 	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrModule)
 	o = mixedOptions(endsAtOnce)
-	o.Engine = &Engine{module: readyModule{hash: ModuleHash(toy)}, before: readyModule{hash: ModuleHash([]byte("another"))}}
+	o.Runtime, err = engine.NewRuntime(t.Context(), o.CacheDir, toy, []byte(idleGuest))
+	require.NoError(t, err)
 	_, err = Run(t.Context(), o)
+	require.NoError(t, o.Runtime.Close(t.Context()))
 	require.ErrorIs(t, err, ErrOptions)
 	for want, upgrades := range map[string][]int64{
 		"got 2 upgrades; expected none or one per member (3)": {0, 0}, "upgrades: -2 is out of range for m2": {0, -2, 0}, "upgrades: 86400000000001 is out of range for m3": {0, 0, int64(MaxDuration) + 1},
@@ -144,7 +147,7 @@ func TestBadUpgrades(t *testing.T) {
 // An upgrade only ends a process of the earlier version. It waits while a wiped member asks the
 // others who it is, and does not happen in the quiet period.
 func TestUpgradeWaits(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	w := n.s.w
 	w.plan.Upgrades = []int64{2e9, 1, Never}
 	for _, m := range n.s.members[:2] {
@@ -152,36 +155,35 @@ func TestUpgradeWaits(t *testing.T) {
 	}
 	n.planUpgrades()
 	n.noFaultsUntil = 1e9
-	n.pass(9e8)
-	assert.False(t, n.s.members[1].proc.killPending)
-	n.pass(1_000_000_001)
-	assert.True(t, n.s.members[1].proc.killPending)
-	assert.False(t, n.s.members[0].proc.killPending)
-	n.s.members[1].proc.done = true
+	advance(t, n.s.w, 9e8)
+	assert.False(t, n.s.members[1].proc.KillPending())
+	advance(t, n.s.w, 1_000_000_001)
+	assert.True(t, n.s.members[1].proc.KillPending())
+	assert.False(t, n.s.members[0].proc.KillPending())
 	n.s.members[0].proc.earlier = false // it died meanwhile
-	n.pass(3e9)
-	assert.False(t, n.s.members[0].proc.killPending)
+	advance(t, n.s.w, 3e9)
+	assert.False(t, n.s.members[0].proc.KillPending())
 
-	n = testNemesis()
+	n = testNemesis(t)
 	n.s.w.plan.Upgrades = []int64{10e9, 0, 0}
 	n.s.members[0].proc.earlier = true
 	n.planUpgrades()
-	n.pass(11e9)
-	assert.False(t, n.s.members[0].proc.killPending)
+	advance(t, n.s.w, 11e9)
+	assert.False(t, n.s.members[0].proc.KillPending())
 }
 
 // The probes of runs with mixed versions are counted.
 func TestMixedProbes(t *testing.T) {
 	begin := func(m *machine, at int64) *process {
-		m.w.now = at
-		m.incarnation++
-		m.proc = &process{m: m, earlier: m.earlier()}
-		m.proc.mixedStart()
+		advance(t, m.w, at)
+		m.proc.Kill()
+		m.start()
 		return m.proc
 	}
-	n := testNemesis()
+	n := testNemesis(t)
 	w, m := n.s.w, n.s.members
 	w.plan.Upgrades = []int64{10, Never, 0}
+	m[0].Incarnation, m[1].Incarnation = 0, 0
 	old, kept, fresh := begin(m[0], 0), begin(m[1], 0), begin(m[2], 0)
 	w.mixedCommit(old, true) // its own snapshot: of its own version
 	w.mixedVote(old, true)

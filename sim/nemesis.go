@@ -45,7 +45,7 @@ type nemesis struct {
 func newNemesis(s *scenario, faults []Fault) *nemesis {
 	n := &nemesis{s: s, undo: map[int]func(){}, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}, lastSetter: map[setting]int{}}
 	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
-		s.w.at(f.At, func() { n.strike(f) })
+		s.w.At(f.At, func() { n.strike(f) })
 	}
 	return n
 }
@@ -58,7 +58,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		!slices.ContainsFunc(n.struck, func(f Fault) bool {
 			hangs := f.Kind == "hung-disk" || f.Kind == "hung-leader" // a hanging fsync outlasts the end of its fault
 			switch {
-			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.name, f.Kind == "hung-leader" && f.At == n.healedAt:
+			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name, f.Kind == "hung-leader" && f.At == n.healedAt:
 				return false
 			default:
 				return hangs || f.At > n.healedAt || since < n.healedAt
@@ -81,9 +81,9 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	w := n.s.w
 	k := faultKind(f.Kind)
 	if f.Leader && w.leader != nil {
-		f.Member = w.leader.name
+		f.Member = w.leader.Name
 		if f.Other == f.Member {
-			f.Other = memberName((w.leader.index + 1) % w.plan.machines())
+			f.Other = memberName((w.leader.Index + 1) % w.plan.machines())
 		}
 	}
 	if k.destroys && !n.mayDestroy() {
@@ -91,7 +91,7 @@ func (n *nemesis) attempt(f Fault, first int64) {
 			n.s.mend() // the quiet period is near, and without this no disk would be destroyed any more
 		}
 		if f.At += destroyAgain; f.At+f.For < w.plan.QuietAtNanos {
-			w.at(f.At, func() { n.attempt(f, first) }) // again, until the cluster can do without one more member
+			w.At(f.At, func() { n.attempt(f, first) }) // again, until the cluster can do without one more member
 		} else {
 			n.record(f, first) // given up, but others may have been mended for it
 		}
@@ -99,7 +99,7 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	}
 	f.Leader = false
 	n.record(f, first)
-	if w.now < n.noFaultsUntil {
+	if w.Now() < n.noFaultsUntil {
 		return
 	}
 	detail, undo := k.strike(n, &f)
@@ -118,7 +118,7 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	if k.exclusive != notExclusive {
 		n.undo[f.ID] = n.undoUnlessReplaced(&f, k.exclusive, undo)
 	}
-	w.at(f.At+f.For, func() { n.end(&f) })
+	w.At(f.At+f.For, func() { n.end(&f) })
 }
 
 // end ends a fault that is in force.
@@ -126,7 +126,7 @@ func (n *nemesis) end(f *Fault) {
 	if undo, w := n.undo[f.ID], n.s.w; undo != nil {
 		delete(n.undo, f.ID)
 		w.log(f.Member, "heal", fmt.Sprintf("%s #%d", f.Kind, f.ID))
-		w.recording.mended(f.ID, w.now)
+		w.recording.mended(f.ID, w.Now())
 		undo()
 	}
 }
@@ -158,7 +158,7 @@ func (n *nemesis) healAll() {
 		id := n.struck[i].ID
 		if undo := n.undo[id]; undo != nil {
 			delete(n.undo, id)
-			n.s.w.recording.mended(id, n.s.w.now)
+			n.s.w.recording.mended(id, n.s.w.Now())
 			undo()
 		}
 	}
@@ -167,13 +167,13 @@ func (n *nemesis) healAll() {
 // hit counts a fault that takes effect.
 func (w *world) hit(f *Fault) {
 	w.counts.fault(f.Kind)
-	w.recording.hit(f.ID, w.now)
+	w.recording.hit(f.ID, w.Now())
 }
 
 // member returns the machine that a fault strikes; nil if it runs no process that can be struck.
 func (n *nemesis) member(f *Fault) *machine {
 	m := n.machine(f.Member)
-	if m == nil || m.proc == nil || m.proc.killPending || m.cond.destroyed != "" {
+	if m == nil || m.proc == nil || m.proc.KillPending() || m.cond.destroyed != "" {
 		return nil
 	}
 	return m
@@ -181,7 +181,7 @@ func (n *nemesis) member(f *Fault) *machine {
 
 func (n *nemesis) machine(name string) *machine {
 	for _, m := range n.s.members {
-		if m.name == name {
+		if m.Name == name {
 			return m
 		}
 	}
@@ -200,8 +200,8 @@ func (n *nemesis) kill(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.downUntil = n.s.w.now + f.For
-	m.killAfter(f.N, nil)
+	m.cond.downUntil = n.s.w.Now() + f.For
+	m.KillAfter(f.N, nil)
 	return fmt.Sprintf("after %d more host calls", f.N), nil
 }
 
@@ -216,9 +216,9 @@ func (n *nemesis) powerCut(f *Fault) (string, func()) {
 }
 
 func (n *nemesis) cutPower(m *machine, f *Fault, down int64) {
-	m.cond.downUntil = n.s.w.now + down
+	m.cond.downUntil = n.s.w.Now() + down
 	chance := n.chance(f)
-	m.killAfter(f.N, func() { m.powerCut(chance) })
+	m.KillAfter(f.N, func() { m.powerCut(chance) })
 }
 
 // aimedKill kills a process when it works on a certain kind of file. Chance alone rarely hits the
@@ -241,7 +241,7 @@ func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string
 	if at.path == logFiles && m == n.s.w.leader {
 		// Entries that a follower has torn may still be committed by the others. So it matters how
 		// it repairs them.
-		if other := n.machine(f.Other); other.proc != nil && !other.proc.killPending && other.cond.destroyed == "" {
+		if other := n.machine(f.Other); other.proc != nil && !other.proc.KillPending() && other.cond.destroyed == "" {
 			m, f.Member, f.Other = other, f.Other, f.Member
 		}
 	}
@@ -267,16 +267,16 @@ func (n *nemesis) voteKill(f *Fault) (string, func()) {
 	}
 	voter.cond.trigger = a
 	_, mend := n.isolate(f)
-	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.name, a.calls), mend
+	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.Name, a.calls), mend
 }
 
 // blackout cuts the power of all members. Each comes back at its own time.
 func (n *nemesis) blackout(f *Fault) (string, func()) {
 	d := n.s.w.draws
 	for i, m := range n.s.members {
-		if m.proc == nil || m.proc.killPending {
+		if m.proc == nil || m.proc.KillPending() {
 			if m.cond.destroyed == "" { // a member that is down stays down
-				m.cond.downUntil = max(m.cond.downUntil, n.s.w.now+1)
+				m.cond.downUntil = max(m.cond.downUntil, n.s.w.Now()+1)
 			}
 			continue
 		}
@@ -297,7 +297,7 @@ func (n *nemesis) pause(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.pausedUntil = max(m.cond.pausedUntil, n.s.w.now+f.For)
+	m.PausedUntil = max(m.PausedUntil, n.s.w.Now()+f.For)
 	return "process paused", nil
 }
 
@@ -306,8 +306,8 @@ func (n *nemesis) slowProcess(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.lagNanos = f.N * 1000
-	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
+	m.LagNanos = f.N * 1000
+	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
 // slowStart kills a process and starts it again before the leader notices, but makes it slow, like
@@ -323,9 +323,9 @@ func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.downUntil, m.cond.lagNanos = n.s.w.now+slowStartDown, f.N*1000
-	m.killAfter(0, nil)
-	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.cond.lagNanos)), func() { m.cond.lagNanos = 0 }
+	m.cond.downUntil, m.LagNanos = n.s.w.Now()+slowStartDown, f.N*1000
+	m.KillAfter(0, nil)
+	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
 // absence kills a process and keeps it down for longer than any other fault does, until its leader
@@ -357,7 +357,7 @@ func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.hungUntil = n.s.w.now + f.For
+	m.cond.hungUntil = n.s.w.Now() + f.For
 	return "fsync blocks", nil
 }
 
@@ -366,12 +366,12 @@ func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 	w := n.s.w
 	n.s.mend()
-	n.healedAt = w.now
-	ends, over := w.now+f.For, false
-	w.at(w.now+healedBefore, func() {
+	n.healedAt = w.Now()
+	ends, over := w.Now()+f.For, false
+	w.At(w.Now()+healedBefore, func() {
 		if w.leader != nil && !over {
 			w.leader.cond.hungUntil = ends
-			w.log(w.leader.name, "hung", "fsync blocks")
+			w.log(w.leader.Name, "hung", "fsync blocks")
 		}
 	})
 	return "all other faults are healed, and the leader's disk hangs shortly afterward", func() { over = true }

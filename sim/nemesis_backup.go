@@ -22,7 +22,7 @@ func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
 	after := f.N / troublesOfBackups
 	a := &trigger{path: backupFiles, op: anyOp, calls: after, down: f.For, fault: f}
 	m.cond.trigger = a
-	disk := Fault{ID: f.ID, Kind: f.Kind, Member: m.name, N: after}
+	disk := Fault{ID: f.ID, Kind: f.Kind, Member: m.Name, N: after}
 	switch f.N % troublesOfBackups {
 	case 0:
 		return fmt.Sprintf("killed %d host calls after accessing a backup", after), nil
@@ -43,7 +43,7 @@ func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
 		w := n.s.w
 		w.hit(f)
 		n.undo[f.ID] = undo // for the start of the quiet period
-		w.at(w.now+f.For, func() {
+		w.At(w.Now()+f.For, func() {
 			if n.undo[f.ID] != nil {
 				delete(n.undo, f.ID)
 				undo()

@@ -1,6 +1,10 @@
 package sim
 
-import "holdfast/sim/disk"
+import (
+	"fmt"
+
+	"holdfast/sim/disk"
+)
 
 // Reasons for a destroyed disk.
 const (
@@ -19,7 +23,7 @@ func (n *nemesis) mayDestroy() bool {
 // clocksRun reports whether the clocks of all members run.
 func (n *nemesis) clocksRun() bool {
 	for _, m := range n.s.members {
-		if m.clock.stalled && m.clock.limit.from > n.s.w.now {
+		if m.ClockStalled() {
 			return false
 		}
 	}
@@ -46,9 +50,9 @@ func (f *Fault) ofLast() bool { return f.Kind == "rot" && f.N%2 == 1 }
 
 // rotDown kills a member and flips bits before it starts again.
 func (n *nemesis) rotDown(m *machine, f *Fault, down int64, flip func(*machine, disk.Chance) bool) {
-	m.cond.downUntil = n.s.w.now + down
+	m.cond.downUntil = n.s.w.Now() + down
 	chance := n.chance(f)
-	m.killAfter(0, func() {
+	m.KillAfter(0, func() {
 		if !flip(m, chance) {
 			n.destroyed-- // there was no data yet: its disk is still whole
 			return
@@ -67,27 +71,27 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 	m := n.machine(f.Member)
 	if m == leader {
 		_, m = n.link(f)
-		f.Member, f.Other = m.name, leader.name
+		f.Member, f.Other = m.Name, leader.Name
 	}
 	down, struck := f.For, false
 	behind := map[int]bool{} // by index of the member
 	for i := 1; len(behind) < (len(n.s.members)-1)/2; i++ {
-		if v := (m.index + i) % len(n.s.members); v != leader.index {
+		if v := (m.Index + i) % len(n.s.members); v != leader.Index {
 			behind[v] = true
 		}
 	}
-	at := w.now + lastGathers
+	at := w.Now() + lastGathers
 	mend, free := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] })), func() {}
-	w.at(at, func() {
+	w.At(at, func() {
 		if struck {
 			return
 		}
-		if struck = true; m.proc == nil || m.proc.killPending {
+		if struck = true; m.proc == nil || m.proc.KillPending() {
 			n.destroyed-- // another fault has already stopped it
 			return
 		}
 		n.rotDown(m, f, min(down, lastGathers), (*machine).rotTail)
-		free = n.cutAll(func(from, to int) bool { return from == leader.index || to == leader.index })
+		free = n.cutAll(func(from, to int) bool { return from == leader.Index || to == leader.Index })
 	})
 	f.For = lastGathers + lastAlone
 	return "while it is down, bits flip in its last entries, which only a bare majority has stored; then the leader is isolated", func() {
@@ -115,14 +119,14 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 		return "", nil
 	}
 	n.destroyed++
-	n.noFaultsUntil = n.s.w.now + f.For + noFaultsAfterWipe
+	n.noFaultsUntil = n.s.w.Now() + f.For + noFaultsAfterWipe
 	for _, other := range n.s.members {
 		other.cond.trigger = nil // earlier triggers must not kill anyone in the time without faults
 	}
-	m.cond.downUntil = n.s.w.now + f.For
-	m.killAfter(0, func() {
+	m.cond.downUntil = n.s.w.Now() + f.For
+	m.KillAfter(0, func() {
 		m.cond.destroyed = wiped
-		m.disk.Wipe(m.name + ".data")
+		m.Disk.Wipe(m.Name + ".data")
 	})
 	return "its disk is replaced with an empty disk", nil
 }
@@ -135,3 +139,34 @@ const destroyAgain = 300_000_000
 // tell the wiped member that they know it (see docs/troubleshooting.md on members that cannot be told from
 // new ones).
 const noFaultsAfterWipe = 4_000_000_000
+
+// rot flips bits at up to three places of the member's data, most likely in its log. It reports
+// whether there was any data.
+func (m *machine) rot(chance disk.Chance) bool {
+	flipped := false
+	for i := range 1 + chance(0)%3 {
+		first := (i + 1) << 16 // first draw for this place
+		under := []string{"log", "log", "log", "log", "snapshots", "stable"}[chance(first)%6]
+		r, ok := m.Disk.Rot(func(n uint64) uint64 { return chance(first + 1 + n) }, m.Name+".data/raft/"+under)
+		if ok {
+			flipped = true
+			m.w.log(m.Name, "rot", fmt.Sprintf("%+v", r))
+		}
+	}
+	return flipped
+}
+
+// rotTail flips bits at one place of the newest log segment. It reports whether there was one.
+func (m *machine) rotTail(chance disk.Chance) bool {
+	last := ""
+	for _, path := range m.Disk.Files(m.Name + ".data/raft/log") { // sorted
+		if isSegment(path) {
+			last = path
+		}
+	}
+	r, ok := m.Disk.Rot(chance, last)
+	if ok {
+		m.w.log(m.Name, "rot", fmt.Sprintf("%+v", r))
+	}
+	return ok
+}

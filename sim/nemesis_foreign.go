@@ -29,23 +29,23 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	if m == nil || !n.mayMeetForeign(m) {
 		return "", nil
 	}
-	m.cond.downUntil = w.now + f.For
-	m.proc.kill()
+	m.cond.downUntil = w.Now() + f.For
+	m.proc.Kill()
 	others := slices.DeleteFunc(slices.Clone(n.s.members), func(one *machine) bool { return one == m })
 	for _, one := range others {
-		one.runForeign(disk.New(), one.args)
+		one.runForeign(disk.New(), one.Args)
 	}
-	clients, over, latest := n.cutClients((*machine).isForeign), false, w.now+f.N*int64(time.Millisecond)
+	clients, over, latest := n.cutClients((*machine).isForeign), false, w.Now()+f.N*int64(time.Millisecond)
 	var look func()
 	look = func() {
 		switch {
 		case over:
-		case w.now < latest && slices.ContainsFunc(others, func(one *machine) bool { return !one.foreignProcess.applied }):
-			w.at(w.now+lookEvery, look)
+		case w.Now() < latest && slices.ContainsFunc(others, func(one *machine) bool { return !one.foreignProcess.applied }):
+			w.At(w.Now()+lookEvery, look)
 		default:
 			w.hit(f)
 			w.reached(probeForeign)
-			m.cond.downUntil = w.now
+			m.cond.downUntil = w.Now()
 			n.s.startIfDown(m)
 		}
 	}
@@ -56,7 +56,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		for _, one := range others {
 			one.endForeign()
 		}
-		m.cond.downUntil = w.now
+		m.cond.downUntil = w.Now()
 		n.s.startIfDown(m)
 	}
 }
@@ -71,15 +71,15 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 func (n *nemesis) clone(f *Fault) (string, func()) {
 	_, place := n.link(f)
 	m := n.member(f)
-	if m == nil || n.member(&Fault{Member: place.name}) == nil || !n.mayMeetForeign(m) {
+	if m == nil || n.member(&Fault{Member: place.Name}) == nil || !n.mayMeetForeign(m) {
 		return "", nil
 	}
-	args := slices.Clone(place.args)
-	args[1], args[2] = m.name, f.cloneIP()
-	place.runForeign(m.disk.Copy(), args)
+	args := slices.Clone(place.Args)
+	args[1], args[2] = m.Name, f.cloneIP()
+	place.runForeign(m.Disk.Copy(), args)
 	clients := n.cutClients((*machine).isForeign)
-	members := n.cutAll(func(from, to int) bool { return from == m.index || to == m.index })
-	return "isolated while a copy of its disk runs on the machine of " + place.name, func() {
+	members := n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
+	return "isolated while a copy of its disk runs on the machine of " + place.Name, func() {
 		clients()
 		place.endForeign()
 		members()
@@ -96,7 +96,7 @@ func (n *nemesis) endBelievedClone(c *jepsen.Configuration) {
 	for _, f := range n.struck {
 		believed := func(s jepsen.Server) bool { return strings.HasPrefix(s.Addr, f.cloneIP()+":") }
 		if f.Kind == "clone" && n.undo[f.ID] != nil && slices.ContainsFunc(c.Servers, believed) {
-			n.s.w.at(n.s.w.now, func() { n.end(&f) })
+			n.s.w.At(n.s.w.Now(), func() { n.end(&f) })
 		}
 	}
 }
@@ -118,7 +118,7 @@ const (
 func (n *nemesis) mayMeetForeign(m *machine) bool {
 	w := n.s.w
 	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 && !slices.ContainsFunc(n.s.members, (*machine).isForeign) &&
-		slices.ContainsFunc(w.commits, func(c jepsen.Commit) bool { return c.Member == m.name })
+		slices.ContainsFunc(w.commits, func(c jepsen.Commit) bool { return c.Member == m.Name })
 }
 
 func (m *machine) isForeign() bool { return m.foreignProcess != nil }
@@ -127,18 +127,18 @@ func (m *machine) isForeign() bool { return m.foreignProcess != nil }
 // include its name and address.
 func (m *machine) runForeign(on *disk.Disk, args []string) {
 	if m.proc != nil {
-		m.proc.kill()
+		m.proc.Kill()
 	}
-	m.foreignProcess = &foreignProcess{disk: m.disk, args: m.args}
-	m.disk, m.args, m.ip = on, args, args[2]
+	m.foreignProcess = &foreignProcess{disk: m.Disk, args: m.Args}
+	m.Disk, m.Args, m.IP = on, args, args[2]
 }
 
 // endForeign ends the foreign process and starts the machine's own member again.
 func (m *machine) endForeign() {
 	if m.proc != nil {
-		m.proc.kill()
+		m.proc.Kill()
 	}
-	m.disk, m.args, m.ip, m.foreignProcess = m.foreignProcess.disk, m.foreignProcess.args, m.foreignProcess.args[2], nil
+	m.Disk, m.Args, m.IP, m.foreignProcess = m.foreignProcess.disk, m.foreignProcess.args, m.foreignProcess.args[2], nil
 }
 
 // notedByForeign handles a report of a foreign process. The checkers must not see it.
@@ -146,8 +146,8 @@ func (p *process) notedByForeign(kind note.Kind, text string) {
 	w := p.m.w
 	switch kind {
 	case note.Role:
-		w.timeline.line(p.local, p.m.name, "foreign", text)
-		if p.m.args[1] != p.m.name && strings.HasPrefix(text, "candidate ") {
+		w.timeline.line(p.Now(), p.m.Name, "foreign", text)
+		if p.m.Args[1] != p.m.Name && strings.HasPrefix(text, "candidate ") {
 			w.reached(probeClone)
 		}
 	case note.Commit:

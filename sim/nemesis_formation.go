@@ -27,18 +27,18 @@ const (
 func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine, done func())) func(*nemesis, *Fault) (string, func()) {
 	return func(n *nemesis, fault *Fault) (string, func()) {
 		f, w := n.s.w.formation, n.s.w
-		f.await(func() bool { return f.settled() || w.now >= w.plan.QuietAtNanos }, func() {
-			if w.now >= w.plan.QuietAtNanos {
+		f.await(func() bool { return f.settled() || w.Now() >= w.plan.QuietAtNanos }, func() {
+			if w.Now() >= w.plan.QuietAtNanos {
 				return
 			}
 			servers := f.servers()
 			for _, m := range servers { // the flags of the first start would create a cluster on an empty disk
 				m.node.flags.Bootstrap, m.node.flags.Join, m.node.joins = false, nil, true
 			}
-			m := servers[n.machine(fault.Member).index%len(servers)]
+			m := servers[n.machine(fault.Member).Index%len(servers)]
 			f.busy = true
 			w.hit(fault)
-			w.log(m.name, "procedure", what)
+			w.log(m.Name, "procedure", what)
 			steps(f, fault, m, func() { f.busy = false })
 		})
 		return "after the cluster has formed, " + what, nil
@@ -48,7 +48,7 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 // halt kills the process of a machine and keeps it down until resume.
 func (f *formation) halt(m *machine) {
 	if m.node.held = true; m.proc != nil {
-		m.proc.kill()
+		m.proc.Kill()
 	}
 }
 
@@ -59,14 +59,14 @@ func (f *formation) resume(m *machine) {
 
 // wipe gives a machine an empty disk. Its operator knows that the cluster exists.
 func (f *formation) wipe(m *machine) {
-	m.disk, m.node.old, m.node.flags.Expect = disk.New(), nil, 0
+	m.Disk, m.node.old, m.node.flags.Expect = disk.New(), nil, 0
 }
 
 // readdress gives a machine a new address, which DNS lists a little later.
 func (f *formation) readdress(m *machine) {
 	f.addresses++
-	m.ip, m.node.listedAt = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250), 0
-	f.w.log(m.name, "address", m.ip)
+	m.IP, m.node.listedAt = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250), 0
+	f.w.log(m.Name, "address", m.IP)
 }
 
 func (f *formation) othersThan(m *machine) []*machine {
@@ -80,17 +80,17 @@ func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 		then()
 		return
 	}
-	m.cond.stopAsked = f.w.now
+	m.cond.stopAsked = f.w.Now()
 	wait := func() {
 		f.await(func() bool { return m.proc != p }, func() {
-			if !p.killed && slices.ContainsFunc(m.output.last, func(line string) bool { return strings.Contains(line, "has left its cluster") }) {
+			if !p.Killed() && slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, "has left its cluster") }) {
 				f.rememberData(m)
 			}
 			then()
 		})
 	}
 	signal := func(bool) {
-		f.await(func() bool { return m.proc != p || m.signalAt(note.LeavePort) }, wait)
+		f.await(func() bool { return m.proc != p || m.Signal(note.LeavePort) }, wait)
 	}
 	if byRequest {
 		f.request(0, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/leave"}, 0, signal)
@@ -163,7 +163,7 @@ func (f *formation) replaceAll(_ *Fault, m *machine, done func()) {
 	list := append(f.othersThan(m)[:2], m)
 	var next func(ready bool)
 	next = func(ready bool) {
-		if !ready || len(list) == 0 || f.w.now >= f.w.plan.QuietAtNanos {
+		if !ready || len(list) == 0 || f.w.Now() >= f.w.plan.QuietAtNanos {
 			done()
 			return
 		}
@@ -188,7 +188,7 @@ func (f *formation) updateMember(fault *Fault, m *machine, _ func()) {
 		f.request(0, f.othersThan(nil), operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second, func(accepted bool) {
 			if accepted {
 				f.halt(m)
-				m.ip, m.node.flags.Advertise = ip, ip
+				m.IP, m.node.flags.Advertise = ip, ip
 				f.resume(m)
 			}
 		})
@@ -270,8 +270,8 @@ func (n *nemesis) creatorKill(f *Fault) (string, func()) {
 				one.cond.trigger = nil
 			}
 			n.s.w.hit(f)
-			m.cond.downUntil = min(n.s.w.now+f.For, n.s.w.plan.QuietAtNanos)
-			m.killAfter(f.N, nil)
+			m.cond.downUntil = min(n.s.w.Now()+f.For, n.s.w.plan.QuietAtNanos)
+			m.KillAfter(f.N, nil)
 		}}
 	}
 	return fmt.Sprintf("the first server to write a log crashes %d host calls later", f.N), nil
@@ -283,10 +283,10 @@ func (n *nemesis) slowCluster(f *Fault) (string, func()) {
 	if plan := &w.plan.Formation; plan.Mode == formGrow {
 		servers := w.formation.servers()
 		first := slices.MinFunc(servers[plan.Expect:], func(a, b *machine) int { return cmp.Compare(a.cond.downUntil, b.cond.downUntil) })
-		w.at(max(first.cond.downUntil, w.now), func() {
+		w.At(max(first.cond.downUntil, w.Now()), func() {
 			w.hit(f)
 			for _, m := range servers[:plan.Expect] {
-				m.cond.pausedUntil = max(m.cond.pausedUntil, min(w.now+f.For, w.plan.QuietAtNanos))
+				m.PausedUntil = max(m.PausedUntil, min(w.Now()+f.For, w.plan.QuietAtNanos))
 			}
 		})
 	}

@@ -41,8 +41,8 @@ func (n *nemesis) shortLeaderships(f *Fault) (string, func()) {
 			return
 		}
 		mend()
-		w.timeline.line(w.now, m.name, "short-leaderships", fmt.Sprintf("isolated #%d", f.ID))
-		mend = n.cutAll(func(from, to int) bool { return from == m.index || to == m.index })
+		w.timeline.line(w.Now(), m.Name, "short-leaderships", fmt.Sprintf("isolated #%d", f.ID))
+		mend = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
 	}
 	var look func()
 	look = func() {
@@ -61,11 +61,11 @@ func (n *nemesis) shortLeaderships(f *Fault) (string, func()) {
 					limit /= earlyFactor
 					fallthrough
 				case deposeTimed:
-					w.at(w.now+w.draws.between(forFault, uint64(f.ID), leaderships, 0, limit), func() { depose(m) })
+					w.At(w.Now()+w.draws.between(forFault, uint64(f.ID), leaderships, 0, limit), func() { depose(m) })
 				}
 			}
 		}
-		w.at(w.now+lookEvery, look)
+		w.At(w.Now()+lookEvery, look)
 	}
 	w.applying = append(w.applying, applyWatch{f.ID, func() {
 		if m := fallsAtCommit; m != nil {

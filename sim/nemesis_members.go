@@ -11,7 +11,7 @@ import (
 // from returns the first machine for which is returns true, from the one that the fault names on, but not
 // one of others.
 func (n *nemesis) from(f *Fault, is func(*machine) bool, others ...*machine) *machine {
-	first := slices.IndexFunc(n.s.members, func(m *machine) bool { return m.name == f.Member })
+	first := slices.IndexFunc(n.s.members, func(m *machine) bool { return m.Name == f.Member })
 	for i := range n.s.members {
 		if m := n.s.members[(first+i)%len(n.s.members)]; is(m) && !slices.Contains(others, m) {
 			return m
@@ -45,7 +45,7 @@ func (n *nemesis) mayRemove(count int) bool {
 
 // begin watches a change for the step at which something goes wrong.
 func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
-	f.Member = m.name
+	f.Member = m.Name
 	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], mend: func() {}}
 	n.changes = append(n.changes, c)
 	text += c.String()
@@ -111,7 +111,7 @@ func (n *nemesis) unsafeRemoval(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	f.Member = m.name
+	f.Member = m.Name
 	return text + ", but tries to remove another member first", nil
 }
 
@@ -132,11 +132,11 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 	if m == nil || inside < MinNodes || len(n.voters) != inside || !n.mayRemove(1) || !n.idle(operators) || n.s.up() < inside || len(n.undo) > 0 || !n.clocksRun() {
 		return nil, ""
 	}
-	if n.member(&Fault{Member: m.name}) == nil || !begin(m) {
+	if n.member(&Fault{Member: m.Name}) == nil || !begin(m) {
 		return nil, ""
 	}
 	m.cond.destroyed, m.cond.downUntil = wiped, 1<<62
-	m.killAfter(0, nil)
+	m.KillAfter(0, nil)
 	return m, "the disk is lost; an operator removes the member and adds it back with an empty disk"
 }
 

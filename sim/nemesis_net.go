@@ -3,19 +3,21 @@ package sim
 import (
 	"fmt"
 	"time"
+
+	"holdfast/sim/engine"
 )
 
 // cut cuts one direction, or mends it if no other fault keeps it cut.
 func (n *nemesis) cut(from, to *machine, on bool) {
-	key, net := [2]int{from.index, to.index}, n.s.w.net
+	key, net := [2]int{from.Index, to.Index}, n.s.w.net
 	if on {
 		if n.cuts[key]++; n.cuts[key] == 1 {
-			net.setCut(from.index, to.index, true)
+			net.SetCut(from.Index, to.Index, true)
 		}
 		return
 	}
 	if n.cuts[key]--; n.cuts[key] == 0 {
-		net.setCut(from.index, to.index, false)
+		net.SetCut(from.Index, to.Index, false)
 	}
 }
 
@@ -41,12 +43,12 @@ func (n *nemesis) cutAll(want func(from, to int) bool) func() {
 // isolate cuts a member off from the other members, but not from the clients, which continue to use
 // it.
 func (n *nemesis) isolate(f *Fault) (string, func()) {
-	v := n.machine(f.Member).index
+	v := n.machine(f.Member).Index
 	return "from all other members, in both directions", n.cutAll(func(from, to int) bool { return from == v || to == v })
 }
 
 func (n *nemesis) oneWay(f *Fault) (string, func()) {
-	v := n.machine(f.Member).index
+	v := n.machine(f.Member).Index
 	if f.N == 0 {
 		return "incoming traffic is dropped", n.cutAll(func(_, to int) bool { return to == v })
 	}
@@ -86,7 +88,7 @@ func (n *nemesis) ring(f *Fault) (string, func()) {
 
 // bridge divides the members into two halves with one member in common.
 func (n *nemesis) bridge(f *Fault) (string, func()) {
-	v, nodes := n.machine(f.Member).index, len(n.s.members)
+	v, nodes := n.machine(f.Member).Index, len(n.s.members)
 	side := func(i int) int { return 2 * ((i - v + nodes) % nodes) / (nodes + 1) }
 	return "only this member can reach both halves", n.cutAll(func(from, to int) bool { return from != v && to != v && side(from) != side(to) })
 }
@@ -95,19 +97,19 @@ func (n *nemesis) bridge(f *Fault) (string, func()) {
 func (n *nemesis) link(f *Fault) (from, to *machine) {
 	from, to = n.machine(f.Member), n.machine(f.Other)
 	if from == to || to == nil {
-		to = n.s.members[(from.index+1)%len(n.s.members)]
-		f.Other = to.name
+		to = n.s.members[(from.Index+1)%len(n.s.members)]
+		f.Other = to.Name
 	}
 	return from, to
 }
 
 // change changes the condition of a link and returns a function that undoes it.
-func (n *nemesis) change(from, to *machine, set, unset func(c *condition)) func() {
+func (n *nemesis) change(from, to *machine, set, unset func(c *engine.Condition)) func() {
 	net := n.s.w.net
-	with := func(f func(*condition)) {
-		c := net.condition(from.index, to.index)
+	with := func(f func(*engine.Condition)) {
+		c := net.Condition(from.Index, to.Index)
 		f(&c)
-		net.set(from.index, to.index, c)
+		net.SetCondition(from.Index, to.Index, c)
 	}
 	with(set)
 	return func() { with(unset) }
@@ -116,20 +118,20 @@ func (n *nemesis) change(from, to *machine, set, unset func(c *condition)) func(
 // clog delays everything that is sent on one link.
 func (n *nemesis) clog(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("traffic to %s is held back", to.name),
+	return fmt.Sprintf("traffic to %s is held back", to.Name),
 		n.clogged(from, to)
 }
 
 // clogged clogs one direction and returns a function that frees it, unless another fault keeps it
 // clogged.
 func (n *nemesis) clogged(from, to *machine) func() {
-	key := [2]int{from.index, to.index}
+	key := [2]int{from.Index, to.Index}
 	set := func(by int) {
 		n.clogs[key] += by
 		net := n.s.w.net
-		c := net.condition(from.index, to.index)
+		c := net.Condition(from.Index, to.Index)
 		c.Clogged = n.clogs[key] > 0
-		net.set(from.index, to.index, c)
+		net.SetCondition(from.Index, to.Index, c)
 	}
 	set(1)
 	return func() { set(-1) }
@@ -138,25 +140,25 @@ func (n *nemesis) clogged(from, to *machine) func() {
 // slowLink adds to the latency of one link, sometimes ten times as much.
 func (n *nemesis) slowLink(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("to %s by %v", to.name, time.Duration(f.N)*time.Microsecond),
-		n.change(from, to, func(c *condition) { c.ExtraNanos, c.TailNanos = f.N*1000, f.N*10_000 },
-			func(c *condition) { c.ExtraNanos, c.TailNanos = 0, 0 })
+	return fmt.Sprintf("to %s by %v", to.Name, time.Duration(f.N)*time.Microsecond),
+		n.change(from, to, func(c *engine.Condition) { c.ExtraNanos, c.TailNanos = f.N*1000, f.N*10_000 },
+			func(c *engine.Condition) { c.ExtraNanos, c.TailNanos = 0, 0 })
 }
 
 func (n *nemesis) flaky(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("to %s: %d of 1000 segments reset their connection", to.name, f.N),
-		n.change(from, to, func(c *condition) { c.BreakPerMillion = int(f.N) * 1000 }, func(c *condition) { c.BreakPerMillion = 0 })
+	return fmt.Sprintf("to %s: %d of 1000 segments reset their connection", to.Name, f.N),
+		n.change(from, to, func(c *engine.Condition) { c.BreakPerMillion = int(f.N) * 1000 }, func(c *engine.Condition) { c.BreakPerMillion = 0 })
 }
 
 func (n *nemesis) lossy(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	return fmt.Sprintf("to %s: %d of 1000 segments are retransmitted", to.name, f.N),
-		n.change(from, to, func(c *condition) { c.LossPerMille = int(f.N) }, func(c *condition) { c.LossPerMille = 0 })
+	return fmt.Sprintf("to %s: %d of 1000 segments are retransmitted", to.Name, f.N),
+		n.change(from, to, func(c *engine.Condition) { c.LossPerMille = int(f.N) }, func(c *engine.Condition) { c.LossPerMille = 0 })
 }
 
 func (n *nemesis) reset(f *Fault) (string, func()) {
 	from, to := n.link(f)
-	broken := n.s.w.net.resetConns(from.index, to.index, f.N == 1)
-	return fmt.Sprintf("%d connections with %s", broken, to.name), nil
+	broken := n.s.w.net.ResetConns(from.Index, to.Index, f.N == 1)
+	return fmt.Sprintf("%d connections with %s", broken, to.Name), nil
 }

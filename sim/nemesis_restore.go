@@ -41,18 +41,18 @@ func (n *nemesis) restoreKill(f *Fault) (string, func()) {
 	}
 	w.onRestore = func(step restoreStep, m *machine) {
 		leader := w.leader
-		if step != at || leader == nil || step == restoreApplied && m != leader || n.member(&Fault{Member: leader.name}) == nil || leader.isForeign() {
+		if step != at || leader == nil || step == restoreApplied && m != leader || n.member(&Fault{Member: leader.Name}) == nil || leader.isForeign() {
 			return
 		}
 		done()
 		w.hit(f)
-		w.log(leader.name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
-		leader.cond.downUntil = w.now + f.For/8
+		w.log(leader.Name, "fault", fmt.Sprintf("%s #%d", f.Kind, f.ID))
+		leader.cond.downUntil = w.Now() + f.For/8
 		calls := f.N / 2
 		if step == restoreApplied {
 			calls %= 8
 		}
-		leader.killAfter(calls, nil)
+		leader.KillAfter(calls, nil)
 	}
 	return [...]string{"when a member receives a restore request", "after it applies a restore"}[at], done
 }

@@ -8,7 +8,7 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	v, halfway := m.index, w.now+f.For*6/10
+	v, halfway := m.Index, w.Now()+f.For*6/10
 	switch f.N {
 	case 1, 4:
 		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.lateAnswers(m, halfway, f.For)
@@ -24,7 +24,7 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	case 2:
 		return "clock stopped; briefly isolated", n.until(halfway, n.cutAll(both))
 	case metFresh, 10, 11:
-		late := w.now + f.For*78/100
+		late := w.Now() + f.For*78/100
 		mend, clients := n.cutAll(both), n.withoutClients(m, late+successorFirst)
 		members := n.until(late, func() {
 			mend()
@@ -58,7 +58,7 @@ func (n *nemesis) until(at int64, undo func()) func() {
 			undo()
 		}
 	}
-	n.s.w.at(at, once)
+	n.s.w.At(at, once)
 	return once
 }
 
@@ -78,10 +78,10 @@ func (n *nemesis) lateAnswers(m *machine, at, lasts int64) func() {
 		}
 	})
 	mend, over := func() {}, false
-	w.at(w.now+lastWords, func() {
+	w.At(w.Now()+lastWords, func() {
 		if !over {
 			n.stall(m, lasts-lastWords) // not before: while its clock runs the member goes on sending the requests that are answered late
-			mend = n.cutAll(func(from, _ int) bool { return from == m.index })
+			mend = n.cutAll(func(from, _ int) bool { return from == m.Index })
 		}
 	})
 	return func() { over = true; free(); mend() }
@@ -99,7 +99,7 @@ const (
 func (n *nemesis) delayConns(m *machine, nanos int64) {
 	for _, other := range n.s.members {
 		if other != m {
-			n.s.w.net.delayConns(other.index, m.index, nanos)
+			n.s.w.net.DelayConns(other.Index, m.Index, nanos)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (n *nemesis) delayConns(m *machine, nanos int64) {
 func (n *nemesis) withoutClients(m *machine, until int64) func() {
 	mend := n.cutClients(func(other *machine) bool { return other == m })
 	return n.until(until, func() {
-		n.s.w.net.resetConns(n.s.client.index, m.index, false)
+		n.s.w.net.ResetConns(n.s.client.Index, m.Index, false)
 		mend()
 	})
 }
@@ -119,7 +119,7 @@ func (n *nemesis) withoutClients(m *machine, until int64) func() {
 // first clients are still waiting.
 func (n *nemesis) lateQuestions(m *machine, f *Fault) func() {
 	w := n.s.w
-	come := w.now + f.For*7/10 // enough for an election and a write
+	come := w.Now() + f.For*7/10 // enough for an election and a write
 	clients := n.withoutClients(m, come)
 	members := n.lateAnswers(m, come+min(f.For*2/10, w.plan.TimeoutNanos*6/10), f.For)
 	return func() { clients(); members() }
@@ -138,7 +138,7 @@ func (n *nemesis) cutClients(whom func(*machine) bool) func() {
 				n.cut(n.s.client, m, on)
 				n.cut(m, n.s.client, on)
 				if on {
-					over = append(over, n.s.w.outage(m, n.s.w.now))
+					over = append(over, n.s.w.outage(m, n.s.w.Now()))
 				}
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // a change to arrive, so that the member has something to finish.
 func (n *nemesis) stop(f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
-	if m == nil || m.foreignProcess != nil || m.cond.stopAsked > 0 || m.cond.onChange != nil || m.proc.sockets.listener(note.SignalPort) == nil {
+	if m == nil || m.foreignProcess != nil || m.cond.stopAsked > 0 || m.cond.onChange != nil || !m.Listens(note.SignalPort) {
 		return "", nil
 	}
 	p := m.proc
@@ -23,14 +23,14 @@ func (n *nemesis) stop(f *Fault) (string, func()) {
 		if !waits || m.proc != p || !m.signal() {
 			return
 		}
-		m.cond.stopAsked, m.cond.downUntil = w.now, w.now+f.For
-		w.stopsAsked = append(w.stopsAsked, stopAsked{m.name, w.now})
+		m.cond.stopAsked, m.cond.downUntil = w.Now(), w.Now()+f.For
+		w.stopsAsked = append(w.stopsAsked, stopAsked{m.Name, w.Now()})
 		if m == w.leader {
 			w.reached(probeLeaderStops)
 		}
 	}
 	m.cond.onChange = ask
-	w.at(w.now+longestAim, ask)
+	w.At(w.Now()+longestAim, ask)
 	return fmt.Sprintf("told to shut down during its next write, and restarted after %v", time.Duration(f.For).Round(time.Millisecond)), nil
 }
 
@@ -50,23 +50,7 @@ func (m *machine) changeArrives(data []byte) {
 // signal asks the process of the machine to stop. A guest has no signals, so it waits for a
 // connection to a port of its own instead. It returns false if the process does not listen there
 // yet, or is of a version that does not know the port.
-func (m *machine) signal() bool { return m.signalAt(note.SignalPort) }
-
-func (m *machine) signalAt(port int) bool {
-	p := m.proc
-	l := p.sockets.listener(port)
-	if l == nil {
-		return false
-	}
-	s := &socket{state: established, window: receiveWindow, port: port, remotePort: 1}
-	s.peer = &socket{m: m, state: dead, port: 1, remotePort: port, peer: s}
-	if !p.sockets.add(p, s) {
-		return false
-	}
-	l.waiting = append(l.waiting, s)
-	l.ring(m.w.now)
-	return true
-}
+func (m *machine) signal() bool { return m.Signal(note.SignalPort) }
 
 // stopWithin is the time after the end of all faults within which a member must have stopped that
 // was asked to.
@@ -77,10 +61,10 @@ const stopWithin = 8_000_000_000
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
 		if m.proc != nil && m.cond.stopAsked > 0 && (m.node == nil || !m.node.held) { // a node that leaves may take longer
-			s.w.violate("%s: did not exit after being told to shut down", m.name)
+			s.w.violate("%s: did not exit after being told to shut down", m.Name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos {
-			s.w.violate("%s: did not exit after being removed from the cluster", m.name)
+			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)
 		}
 	}
 }

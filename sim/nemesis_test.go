@@ -6,28 +6,29 @@ import (
 	"testing"
 
 	"holdfast/sim/disk"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// testNemesis returns the nemesis of three members without processes.
-func testNemesis() *nemesis {
-	w := &world{timeline: &timeline{}, plan: Plan{Nodes: 3, QuietAtNanos: 1e10}, trace: plain()}
+// testNemesis returns the nemesis of three members with idle processes.
+func testNemesis(t *testing.T) *nemesis {
+	w := testWorld(t, Plan{Nodes: 3, QuietAtNanos: 1e10})
 	s := &scenario{w: w}
 	for i := range 3 {
-		m := w.add(&machine{name: memberName(i), disk: disk.New()})
-		m.proc = &process{m: m}
+		m := w.add(&machine{Machine: engine.Machine{Name: memberName(i)}})
+		m.start()
 		s.members = append(s.members, m)
 	}
-	s.client = w.add(&machine{name: "c1", disk: disk.New(), endsItself: true})
-	w.net = newNetwork(w, len(w.machines))
+	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1"}, endsItself: true})
+	advance(t, w, 0)
 	return newNemesis(s, nil)
 }
 
 // Of two faults that change the same setting the later one applies until its own end.
 func TestLaterFaultHolds(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[0]
 	n.strike(Fault{ID: 1, Kind: "slow-disk", Member: "m1", N: 10, For: 100})
 	n.strike(Fault{ID: 2, Kind: "slow-disk", Member: "m1", N: 20, For: 200})
@@ -42,29 +43,29 @@ func TestLaterFaultHolds(t *testing.T) {
 	n.strike(Fault{ID: 4, Kind: "flaky", Member: "m1", Other: "m2", N: 10, For: 100})
 	n.strike(Fault{ID: 5, Kind: "flaky", Member: "m1", Other: "m3", N: 20, For: 200})
 	n.undo[4]()
-	assert.Zero(t, n.s.w.net.condition(0, 1).BreakPerMillion, "another link's fault holds nothing here")
-	assert.Equal(t, 20_000, n.s.w.net.condition(0, 2).BreakPerMillion)
+	assert.Zero(t, n.s.w.net.Condition(0, 1).BreakPerMillion, "another link's fault holds nothing here")
+	assert.Equal(t, 20_000, n.s.w.net.Condition(0, 2).BreakPerMillion)
 }
 
 // A link is clogged as long as any fault wants it to be.
 func TestClogsAreCounted(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	n.strike(Fault{ID: 1, Kind: "clog", Member: "m1", Other: "m2", For: 100})
 	n.strike(Fault{ID: 2, Kind: "clog", Member: "m1", Other: "m2", For: 200})
 	n.undo[2]()
-	assert.True(t, n.s.w.net.condition(0, 1).Clogged)
+	assert.True(t, n.s.w.net.Condition(0, 1).Clogged)
 	n.undo[1]()
-	assert.False(t, n.s.w.net.condition(0, 1).Clogged)
+	assert.False(t, n.s.w.net.Condition(0, 1).Clogged)
 }
 
 // A disk is only destroyed while all other members work, and earlier triggers do not kill anyone
 // afterwards.
 func TestDestructionNeedsAWholeCluster(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	assert.True(t, n.mayDestroy())
-	n.s.members[1].stallClock(1e9)
+	n.s.members[1].StallClock(1e9)
 	assert.False(t, n.mayDestroy(), "a clock stands still")
-	n.s.w.now = 2e9
+	advance(t, n.s.w, 2e9)
 	assert.True(t, n.mayDestroy())
 	n.s.members[2].cond.trigger = &trigger{}
 	n.strike(Fault{ID: 1, Kind: "wipe", Member: "m1", For: 100})
@@ -75,33 +76,20 @@ func TestDestructionNeedsAWholeCluster(t *testing.T) {
 
 // Rot without data to damage destroys nothing and does not count.
 func TestRotOfNothing(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[0]
 	n.strike(Fault{ID: 1, Kind: "rot", Member: "m1", For: 100})
-	m.proc.die()
+	m.proc.Kill()
 	assert.Empty(t, m.cond.destroyed)
 	assert.Zero(t, n.destroyed)
 	assert.Empty(t, n.s.w.counts.Faults)
-}
-
-// pass advances virtual time.
-func (n *nemesis) pass(until int64) {
-	for {
-		e, more := n.s.w.queue.pop(until)
-		if !more {
-			n.s.w.now = until
-			return
-		}
-		n.s.w.now = e.at
-		e.do()
-	}
 }
 
 // Rot of the last entries strikes a follower that a majority needs, after the third member has been
 // cut off for a while. Then the leader is cut off. If it ends before that nothing is destroyed.
 func TestRotOfLast(t *testing.T) {
 	strike := func() *nemesis {
-		n := testNemesis()
+		n := testNemesis(t)
 		n.s.w.leader = n.s.members[0]
 		n.strike(Fault{ID: 1, Kind: "rot", Member: "m1", Other: "m2", N: 1, For: 100})
 		return n
@@ -109,9 +97,9 @@ func TestRotOfLast(t *testing.T) {
 	cut := func(n *nemesis, a, b int) bool { return n.cuts[[2]int{a, b}] > 0 && n.cuts[[2]int{b, a}] > 0 }
 	n := strike()
 	assert.True(t, cut(n, 2, 0) && cut(n, 2, 1) && !cut(n, 0, 1), "m3 is behind")
-	assert.False(t, n.s.members[1].proc.killPending)
-	n.pass(lastGathers)
-	assert.True(t, n.s.members[1].proc.killPending)
+	assert.False(t, n.s.members[1].proc.KillPending())
+	advance(t, n.s.w, lastGathers)
+	assert.True(t, n.s.members[1].proc.KillPending())
 	assert.True(t, cut(n, 0, 1) && cut(n, 0, 2) && !cut(n, 1, 2), "the leader is away")
 	assert.Equal(t, 1, n.destroyed)
 	n.healAll()
@@ -119,8 +107,8 @@ func TestRotOfLast(t *testing.T) {
 
 	n = strike()
 	n.healAll()
-	n.pass(lastGathers)
-	assert.False(t, n.s.members[1].proc.killPending)
+	advance(t, n.s.w, lastGathers)
+	assert.False(t, n.s.members[1].proc.KillPending())
 	assert.Zero(t, n.destroyed)
 	assert.False(t, cut(n, 0, 1) || cut(n, 0, 2) || cut(n, 1, 2))
 }
@@ -130,12 +118,12 @@ func TestRotOfLast(t *testing.T) {
 func TestShortLeaderships(t *testing.T) {
 	atCommit := map[bool]int{}
 	for id := range 20 {
-		n := testNemesis()
+		n := testNemesis(t)
 		alone := func(m int) bool { return n.cuts[[2]int{m, (m + 1) % 3}] > 0 && n.cuts[[2]int{(m + 2) % 3, m}] > 0 }
 		w := n.s.w
 		falls := func(m int) {
 			w.leader = n.s.members[m]
-			n.pass(w.now + 4e6)
+			advance(t, n.s.w, w.Now()+4e6)
 			atCommit[!alone(m)]++
 			if !alone(m) {
 				require.Len(t, w.applying, 1)
@@ -149,15 +137,17 @@ func TestShortLeaderships(t *testing.T) {
 		falls(2)
 		assert.False(t, alone(0))
 		w.leader = nil
-		n.pass(w.now + 4e6)
+		advance(t, n.s.w, w.Now()+4e6)
 		assert.True(t, alone(2), "nobody has taken its place")
 		falls(1)
 		assert.False(t, alone(2))
 		n.healAll()
 		w.leader = n.s.members[0]
-		n.pass(w.now + 2e9)
+		advance(t, n.s.w, w.Now()+2e9)
 		assert.False(t, alone(0) || alone(1) || alone(2))
-		assert.Empty(t, w.queue.events, "it looks no further")
+		events := -1
+		require.NoError(t, w.Run(1<<60, func() bool { events++; return events > 0 }))
+		assert.Zero(t, events, "it looks no further")
 		assert.Empty(t, w.applying)
 	}
 	assert.Equal(t, map[bool]int{false: 40, true: 20}, atCommit, "the third reign in a row is the one that ends at a commit")
@@ -166,61 +156,62 @@ func TestShortLeaderships(t *testing.T) {
 // The process dies, is down for less time than an election takes, and then runs slowly until the
 // fault ends.
 func TestSlowStart(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[1]
 	n.strike(Fault{ID: 1, Kind: "slow-start", Member: "m2", N: 2000, For: 1e9})
-	assert.True(t, m.proc.killPending)
+	assert.True(t, m.proc.KillPending())
 	assert.Equal(t, int64(50e6), m.cond.downUntil)
-	assert.Equal(t, int64(2e6), m.cond.lagNanos)
+	assert.Equal(t, int64(2e6), m.LagNanos)
 	n.undo[1]()
-	assert.Zero(t, m.cond.lagNanos)
+	assert.Zero(t, m.LagNanos)
 }
 
 // A fault that waits for an event counts when that has occurred.
 func TestArmedFaultsCountWhenTheyGoOff(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any work on a vote
 	n.strike(Fault{ID: 2, Kind: "disk-error", Member: "m2", N: 0, For: 100})
 	assert.Empty(t, n.s.w.counts.Faults)
 	n.s.members[0].checkTrigger(disk.OpSync, "/m1.data/raft/stable/x")
 	assert.NotZero(t, n.s.members[1].diskFault(disk.OpWrite, "/m.data/f").Errno)
 	assert.Equal(t, map[string]int{"aimed-kill": 1, "disk-error": 1}, n.s.w.counts.Faults)
-	assert.True(t, n.s.members[1].cond.excuses(end{exited: true, code: 1}, 1))
+	assert.True(t, n.s.members[1].cond.excuses(engine.Exit{Exited: true, Code: 1}, 1))
 }
 
 // A trigger that should tear a write ignores writes that cannot be torn.
 func TestTriggerTears(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[0]
-	m.disk = disk.New()
+	m.Disk = disk.New()
 	n.s.w.leader = m
 	n.strike(Fault{ID: 1, Kind: "aimed-cut", Member: "m2", Other: "m1", N: 0, For: 100})
-	n.s.members[1].disk = m.disk
+	n.s.members[1].Disk = m.Disk
 	n.s.members[1].checkTrigger(disk.OpWrite, "/m2.data/raft/log/00000000000000000001")
-	assert.False(t, n.s.members[1].proc.killPending, "no write goes over the end of a sector")
+	assert.False(t, n.s.members[1].proc.KillPending(), "no write goes over the end of a sector")
 }
 
 // A disk error never strikes what wazero opens for itself, because that would cause a panic in
 // wazero. It waits for the first operation of the process.
 func TestDiskErrorIsForTheProcess(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[0]
-	n.strike(Fault{ID: 1, Kind: "disk-error", Member: m.name, N: 0, For: 100})
+	n.strike(Fault{ID: 1, Kind: "disk-error", Member: m.Name, N: 0, For: 100})
 	assert.Zero(t, m.diskFault(disk.OpOpen, rootPath).Errno)
 	assert.NotZero(t, m.diskFault(disk.OpOpen, "m1.data/raft/log/header").Errno)
 }
 
 // A trigger may ignore some of the matching operations.
 func TestTriggerSkips(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	m := n.s.members[0]
 	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 12<<8 | 1, For: 100}) // the second record of a vote
+	armed := m.cond.trigger
 	m.checkTrigger(disk.OpWrite, "/m1.data/raft/stable/stable.tmp")
 	m.checkTrigger(disk.OpRename, "/m1.data/raft/stable/stable.tmp\x00/m1.data/raft/stable/stable")
-	assert.False(t, m.proc.killPending)
+	assert.False(t, m.proc.KillPending())
 	m.checkTrigger(disk.OpRename, "/m1.data/raft/snapshots/x.tmp\x00/m1.data/raft/snapshots/x")
-	assert.False(t, m.proc.killPending)
+	assert.False(t, m.proc.KillPending())
 	m.checkTrigger(disk.OpRename, "/m1.data/raft/stable/stable.tmp\x00/m1.data/raft/stable/stable")
-	assert.True(t, m.proc.killPending)
-	assert.EqualValues(t, 0, m.proc.callsLeft)
+	assert.True(t, m.proc.KillPending())
+	assert.Zero(t, armed.calls)
 }

@@ -85,10 +85,10 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 		if change.leader {
 			m = n.s.w.leader
 		}
-		if change.at != step || m == nil || n.member(&Fault{Member: m.name}) == nil || m.isForeign() {
+		if change.at != step || m == nil || n.member(&Fault{Member: m.Name}) == nil || m.isForeign() {
 			continue
 		}
-		n.s.w.log(m.name, "fault", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
+		n.s.w.log(m.Name, "fault", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
 		n.goWrong(change, m)
 		change.at = 0
 	}
@@ -96,10 +96,10 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 
 func (n *nemesis) goWrong(c *memberChange, m *machine) {
 	if c.way == cutOff {
-		c.mend = n.cutAll(func(from, to int) bool { return from == m.index || to == m.index })
+		c.mend = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
 		return
 	}
-	m.cond.downUntil = n.s.w.now + c.fault.For/2
+	m.cond.downUntil = n.s.w.Now() + c.fault.For/2
 	chance, calls := n.chance(c.fault), int64(0)
 	if c.at == stepStored {
 		calls = int64(chance(1) % 8) // some before, some after the entry is written
@@ -108,7 +108,7 @@ func (n *nemesis) goWrong(c *memberChange, m *machine) {
 	if c.way == withoutPower {
 		dies = func() { m.powerCut(chance) }
 	}
-	m.killAfter(calls, dies)
+	m.KillAfter(calls, dies)
 }
 
 // countSteps counts the probes that a step reaches.

@@ -48,12 +48,12 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedAccess(p, b)
 	}
 	if err != nil {
-		w.violate("%s: cannot parse a note: %v", p.m.name, err)
+		w.violate("%s: cannot parse a note: %v", p.m.Name, err)
 	}
 }
 
 func (w *world) notedRole(p *process, text string) error {
-	r := jepsen.Role{Member: p.m.name, Life: p.m.incarnation, At: p.local}
+	r := jepsen.Role{Member: p.m.Name, Life: p.m.Incarnation, At: p.Now()}
 	if _, err := fmt.Sscanf(text, "%s %d", &r.State, &r.Term); err != nil {
 		return err
 	}
@@ -64,9 +64,9 @@ func (w *world) notedRole(p *process, text string) error {
 		p.m.configurations.leads = r.Term
 	}
 	w.mixedRole(p, r.State)
-	w.timeline.line(p.local, p.m.name, r.State, fmt.Sprintf("term %d", r.Term))
+	w.timeline.line(p.Now(), p.m.Name, r.State, fmt.Sprintf("term %d", r.Term))
 	if p.m.cond.destroyed == wiped {
-		w.violate("%s: rejoined the cluster as %s in term %d although its disk was wiped", p.m.name, r.State, r.Term)
+		w.violate("%s: rejoined the cluster as %s in term %d although its disk was wiped", p.m.Name, r.State, r.Term)
 	}
 	switch {
 	case r.State == "leader":
@@ -90,12 +90,12 @@ func (w *world) notedProbe(p *process, name string) error {
 		return fmt.Errorf("unknown probe %.64q", name)
 	}
 	w.reached(name)
-	w.timeline.line(p.local, p.m.name, "probe", name)
+	w.timeline.line(p.Now(), p.m.Name, "probe", name)
 	return nil
 }
 
 func (w *world) notedVote(p *process, text string) error {
-	v := jepsen.Vote{Member: p.m.name, Life: p.m.incarnation, At: p.local}
+	v := jepsen.Vote{Member: p.m.Name, Life: p.m.Incarnation, At: p.Now()}
 	how := ""
 	if _, err := fmt.Sscanf(text, "%d %s %s", &v.Term, &v.Candidate, &how); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		return err
 	}
 	c := jepsen.Commit{
-		Member: p.m.name, Life: p.m.incarnation, At: p.local, LogIndex: a.Index, Term: a.Term, Hash: a.Hash,
+		Member: p.m.Name, Life: p.m.Incarnation, At: p.Now(), LogIndex: a.Index, Term: a.Term, Hash: a.Hash,
 		StoreIndex: a.StoreIndex, Now: int64(a.Now), Session: a.Session, Restored: a.Restored, Quota: int64(a.Quota),
 	}
 	if c.Restored {
@@ -130,7 +130,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		}
 	}
 	if c.Restored {
-		w.timeline.line(p.local, p.m.name, "restored", fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
+		w.timeline.line(p.Now(), p.m.Name, "restored", fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
 	}
 	c.Events = jepsen.EventsOf(a.Events, a.Swapped)
 	w.commits = append(w.commits, c)
@@ -139,7 +139,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		if a.Swapped.Table != "" {
 			what = "restored table " + a.Swapped.Table + " from"
 		}
-		w.timeline.line(p.local, p.m.name, "archive", fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
+		w.timeline.line(p.Now(), p.m.Name, "archive", fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
 		w.onRestore(restoreApplied, p.m)
 	}
 	w.mixedCommit(p, c.Restored)
@@ -151,9 +151,9 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &a); err != nil {
 		return err
 	}
-	a.Member, a.Life, a.At = p.m.name, p.m.incarnation, p.local
+	a.Member, a.Life, a.At = p.m.Name, p.m.Incarnation, p.Now()
 	if !slices.ContainsFunc(w.access, func(known jepsen.Access) bool { return known.Is.Revision >= a.Is.Revision }) {
-		w.timeline.line(p.local, p.m.name, "auth", a.Summary())
+		w.timeline.line(p.Now(), p.m.Name, "auth", a.Summary())
 	}
 	if p.m.cond.onRevoke != nil && slices.ContainsFunc(w.access, func(known jepsen.Access) bool {
 		return known.Is.Revision+1 == a.Is.Revision && revokes(&known.Is, &a.Is)
@@ -167,7 +167,7 @@ func (w *world) notedAccess(p *process, b []byte) error {
 // violate records something that must never happen, whatever the history says.
 func (w *world) violate(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	w.timeline.line(w.now, "all", "violation", text)
+	w.timeline.line(w.Now(), "all", "violation", text)
 	if len(w.violations) < maxViolations {
 		w.violations = append(w.violations, text)
 	}
@@ -175,3 +175,6 @@ func (w *world) violate(format string, args ...any) {
 
 // maxViolations bounds the number of violations that are kept.
 const maxViolations = 20
+
+// recoveredPanic is in the message of a member that has answered 500 instead of dying (httpd).
+var recoveredPanic = []byte("panic while serving a request")

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/sim/disk"
+	"holdfast/sim/engine"
 	"holdfast/sim/operator"
 )
 
@@ -23,7 +23,7 @@ func (s *scenario) addOperators() {
 		return
 	}
 	for i := range operators {
-		s.operators = append(s.operators, s.w.add(&machine{name: fmt.Sprintf("o%d", i+1), ip: fmt.Sprintf("10.0.1.%d", i+2), disk: disk.New(), endsItself: true}))
+		s.operators = append(s.operators, s.w.add(&machine{Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)}, endsItself: true}))
 	}
 }
 
@@ -55,8 +55,8 @@ func (n *nemesis) operateLater(f *Fault, wait time.Duration, changes ...operator
 			free.membership.together, other.membership.together = true, true
 		}
 	}
-	patience := min(operatorPatience, time.Duration(w.plan.QuietAtNanos-w.now)+lastOperations)
-	free.args = []string{"operator", operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg()}
+	patience := min(operatorPatience, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
+	free.Args = []string{"operator", operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg()}
 	n.s.start(free)
 	return true
 }

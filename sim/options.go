@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 )
 
 // Limits of a run's options.
@@ -27,7 +28,7 @@ var (
 	// ErrOptions is wrapped by errors about invalid options.
 	ErrOptions = errors.New("invalid option")
 	// ErrModule is wrapped by errors about a guest module that cannot be run.
-	ErrModule = errors.New("invalid module")
+	ErrModule = engine.ErrModule
 )
 
 // Options describes a run. Seed, Nodes, Duration, Workloads, Faults, Formation, Schedule, OpsPerSecond, Pace,
@@ -62,13 +63,13 @@ type Options struct {
 	// unfinished run. No Log is written, because a replay of it would not stop there.
 	UntilStep uint64
 
-	Engine   *Engine   // made of Module and Before; nil: the run makes one for itself
-	CacheDir string    // for compiled modules; empty: none; not used if there is an Engine
-	Timeline io.Writer // nil: none
-	HashLog  io.Writer // one line per step; nil: none
-	Logs     io.Writer // what processes print; nil: dropped
-	History  io.Writer // the history of the clients, JSON lines; nil: none
-	Log      io.Writer // the decision log; nil: none
+	Runtime  *engine.Runtime // compiled from Modules; nil: the run creates one
+	CacheDir string          // for compiled modules; empty: none; not used if there is a Runtime
+	Timeline io.Writer       // nil: none
+	HashLog  io.Writer       // one line per step; nil: none
+	Logs     io.Writer       // what processes print; nil: dropped
+	History  io.Writer       // the history of the clients, JSON lines; nil: none
+	Log      io.Writer       // the decision log; nil: none
 	// Recording is filled with what happens; nil: nothing is recorded.
 	Recording *Recording
 	// Commit is the commit of the simulator's sources. It is written to the log, and a replay
@@ -78,9 +79,17 @@ type Options struct {
 	// Record asks for Report.Trace. Against is the trace of another run to compare with. A run that
 	// differs stops at the first turn that does.
 	Record  bool
-	Against *Trace
+	Against *engine.Trace
 
 	memberArgs []string // additional arguments of members, for the toy members of tests
+}
+
+// Modules returns Module and, if set, Before.
+func (o *Options) Modules() [][]byte {
+	if len(o.Before) == 0 {
+		return [][]byte{o.Module}
+	}
+	return [][]byte{o.Module, o.Before}
 }
 
 func (o *Options) check() error {
@@ -93,8 +102,8 @@ func (o *Options) check() error {
 		return fmt.Errorf("%w: before: the log includes members of an earlier version; provide module %s", ErrOptions, o.Decisions.Before)
 	case o.UntilStep > 0 && o.Log != nil:
 		return fmt.Errorf("%w: decision log: a log covers a complete run, but this run stops at step %d; omit one of the two options", ErrOptions, o.UntilStep)
-	case o.Engine != nil && (o.Engine.lost || !o.Engine.Runs(o)):
-		return fmt.Errorf("%w: engine: it was created for module %s or is no longer usable; create an engine for the modules of this run", ErrOptions, o.Engine.module.hash)
+	case o.Runtime != nil && !o.Runtime.Has(o.Modules()...):
+		return fmt.Errorf("%w: runtime: it has other modules or is no longer usable; create a runtime for the modules of this run", ErrOptions)
 	case o.Decisions != nil:
 		return o.Decisions.check()
 	case o.Nodes < MinNodes || o.Nodes > MaxNodes:

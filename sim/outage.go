@@ -6,14 +6,15 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 )
 
 // outage records that from a moment on clients may lose connections to a member without its fault.
 // The result ends that time.
 func (w *world) outage(m *machine, from int64) (over func()) {
 	i := len(w.outages)
-	w.outages = append(w.outages, jepsen.Outage{Member: m.name, From: from, To: math.MaxInt64})
-	return func() { w.outages[i].To = w.now }
+	w.outages = append(w.outages, jepsen.Outage{Member: m.Name, From: from, To: math.MaxInt64})
+	return func() { w.outages[i].To = w.Now() }
 }
 
 // outageAtEnd records the outage that the end of a member's process has caused. Only a fault can
@@ -22,15 +23,15 @@ func (w *world) outage(m *machine, from int64) (over func()) {
 // httpd.ShutdownTimeout, by its own clock, which is faster than the true time by rhoPPM at most.
 //
 // To be removed is no fault, but a stop that the member begins by itself. It closes its port a moment after that.
-func (w *world) outageAtEnd(m *machine, e end) {
-	from := w.now
+func (w *world) outageAtEnd(m *machine, e engine.Exit) {
+	from := w.Now()
 	switch {
-	case m.membership.outside && e.exited && !m.cond.excuses(e, w.now):
-		from = cmp.Or(m.membership.closed, w.now) + int64(httpd.ShutdownTimeout)*9/10
-	case m.cond.stopAsked > 0 && e.exited && e.code == 0:
-		from = m.cond.stopAsked + int64(httpd.ShutdownTimeout)*million/(million+rhoPPM)
+	case m.membership.outside && e.Exited && !m.cond.excuses(e, w.Now()):
+		from = cmp.Or(m.membership.closed, w.Now()) + int64(httpd.ShutdownTimeout)*9/10
+	case m.cond.stopAsked > 0 && e.Exited && e.Code == 0:
+		from = m.cond.stopAsked + int64(httpd.ShutdownTimeout)*1_000_000/(1_000_000+engine.MaxDriftPPM)
 	}
-	if from <= w.now {
+	if from <= w.Now() {
 		w.outage(m, from)()
 	}
 }

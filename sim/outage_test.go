@@ -6,9 +6,10 @@ import (
 	"math"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // A death excuses missing answers at that moment. An orderly stop excuses only what took longer
@@ -19,17 +20,18 @@ func TestOutageAtEnd(t *testing.T) {
 		name  string
 		asked int64
 		took  int64
-		e     end
+		e     engine.Exit
 		want  []jepsen.Outage
 	}{
-		{"killed", 0, 10, end{killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"killed while it stops", asked, 10, end{killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"exits because of its disk", asked, 10, end{exited: true, code: 1}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"stops in time", asked, 1_900_000_000, end{exited: true}, nil},
-		{"stops late", asked, 2_500_000_000, end{exited: true}, []jepsen.Outage{{Member: "m1", From: asked + 1_980_198_019, To: asked + 2_500_000_000}}},
+		{"killed", 0, 10, engine.Exit{Killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
+		{"killed while it stops", asked, 10, engine.Exit{Killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
+		{"exits because of its disk", asked, 10, engine.Exit{Exited: true, Code: 1}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
+		{"stops in time", asked, 1_900_000_000, engine.Exit{Exited: true}, nil},
+		{"stops late", asked, 2_500_000_000, engine.Exit{Exited: true}, []jepsen.Outage{{Member: "m1", From: asked + 1_980_198_019, To: asked + 2_500_000_000}}},
 	} {
-		w := &world{now: asked + c.took}
-		m := w.add(&machine{name: "m1"})
+		w := testWorld(t, Plan{})
+		advance(t, w, asked+c.took)
+		m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 		m.cond.stopAsked = c.asked
 		w.outageAtEnd(m, c.e)
 		assert.Equal(t, c.want, w.outages, c.name)
@@ -38,31 +40,32 @@ func TestOutageAtEnd(t *testing.T) {
 
 // A member that was removed has an outage only if it has waited for requests as long as it may, or its disk has failed.
 func TestOutageOfARemovedMember(t *testing.T) {
-	w := &world{now: 5e9}
-	m := w.add(&machine{name: "m1"})
+	w := testWorld(t, Plan{})
+	advance(t, w, 5e9)
+	m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 	m.membership.outside = true
-	w.outageAtEnd(m, end{exited: true, code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Empty(t, w.outages)
 	m.membership.closed = 4e9
-	w.outageAtEnd(m, end{exited: true, code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Empty(t, w.outages)
 	m.membership.closed = 3e9
-	w.outageAtEnd(m, end{exited: true, code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Equal(t, []jepsen.Outage{{Member: "m1", From: 4.8e9, To: 5e9}}, w.outages)
 	m.membership.closed = 0
-	m.cond.excuseFor("a disk error", w.now)
-	w.outageAtEnd(m, end{exited: true, code: 1})
+	m.excuseFor("a disk error", w.Now())
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Len(t, w.outages, 2)
 }
 
 // While clients are cut off from a member they may lose its answers.
 func TestOutageOfClients(t *testing.T) {
-	n := testNemesis()
+	n := testNemesis(t)
 	w := n.s.w
-	w.now = 7
-	mend := n.cutClients(func(m *machine) bool { return m.name == "m2" })
+	advance(t, w, 7)
+	mend := n.cutClients(func(m *machine) bool { return m.Name == "m2" })
 	assert.Equal(t, []jepsen.Outage{{Member: "m2", From: 7, To: math.MaxInt64}}, w.outages)
-	w.now = 9
+	advance(t, w, 9)
 	mend()
 	assert.Equal(t, []jepsen.Outage{{Member: "m2", From: 7, To: 9}}, w.outages)
 }

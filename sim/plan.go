@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/replica"
 	"holdfast/sim/client"
+	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 	"holdfast/wal"
@@ -226,7 +227,7 @@ func Derive(o Options) Plan {
 		SyncMinNanos:    50_000,
 		SyncMaxNanos:    pick(drawSync, 200_000, 4_000_000),
 		WallOffsetNanos: 500_000_000,
-		RatePPM:         pick(drawRate, 0, rhoPPM),
+		RatePPM:         pick(drawRate, 0, engine.MaxDriftPPM),
 		Knobs: note.Knobs{
 			ElectionTimeout: time.Duration(pick(drawElection, 300, 601)) * time.Millisecond,
 			Tick:            time.Duration(pick(drawTick, 100, 501)) * time.Millisecond,

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/sim/disk"
+	"holdfast/sim/engine"
 )
 
 // Limits of a plan. They are wider than what is drawn. Values beyond them would make a guest refuse
@@ -87,13 +88,13 @@ func (p *Plan) bounds() []bound {
 		{"sync_min", p.SyncMinNanos, minPlanNanos, maxPlanNanos},
 		{"sync_max", p.SyncMaxNanos, p.SyncMinNanos, maxPlanNanos},
 		{"wall_offset", p.WallOffsetNanos, 0, maxWallOffset},
-		{"rate_ppm", p.RatePPM, 0, rhoPPM},
+		{"rate_ppm", p.RatePPM, 0, engine.MaxDriftPPM},
 		{"ops_per_second", p.OpsPerSecond, 1, maxOpsPerSecond},
 		{"timeout", p.TimeoutNanos, minPlanTick, maxPlanNanos},
 		{"round", p.RoundNanos, 0, maxPlanNanos},
 		{"restore_boost", int64(p.RestoreBoost), 0, maxBoost},
 		{"bulk", p.BulkBytes, 0, maxBulkBytes},
-		{"client_window", p.ClientWindow, 0, receiveWindow},
+		{"client_window", p.ClientWindow, 0, engine.DefaultWindow},
 		{"knobs.history_events", int64(k.HistoryEvents), kernel.MinHistoryEvents, kernel.MaxHistoryEvents},
 		{"knobs.quota_bytes", cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), kernel.MinQuotaBytes, kernel.MaxQuotaBytes},
 		{"knobs.election_timeout", int64(k.ElectionTimeout), minElectionTimeout, maxElectionTimeout},

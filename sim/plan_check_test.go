@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/sim/engine"
 	"holdfast/sim/limits"
 
 	"github.com/stretchr/testify/assert"
@@ -83,7 +84,7 @@ func TestPlanCheck(t *testing.T) {
 		"ops_per_second: 0 is out of range;":                    func(p *Plan) { p.OpsPerSecond = 0 },
 		"ops_per_second: 1000000000 is out of range;":           func(p *Plan) { p.OpsPerSecond = 1e9 },
 		"timeout: 0 is out of range;":                           func(p *Plan) { p.TimeoutNanos = 0 },
-		"client_window: 262145 is out of range;":                func(p *Plan) { p.ClientWindow = receiveWindow + 1 },
+		"client_window: 262145 is out of range;":                func(p *Plan) { p.ClientWindow = engine.DefaultWindow + 1 },
 		"bulk: 1048576 is out of range;":                        func(p *Plan) { p.BulkBytes = 1 << 20 },
 		"rate_ppm: 10001 is out of range;":                      func(p *Plan) { p.RatePPM = 10_001 },
 		"knobs.history_events: 0 is out of range;":              func(p *Plan) { p.Knobs.HistoryEvents = 0 },

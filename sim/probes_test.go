@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/node/replica"
+	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 
 	"github.com/stretchr/testify/assert"
@@ -38,8 +39,8 @@ func TestLookBack(t *testing.T) {
 
 // An unknown probe in a note is an error and is not counted.
 func TestUnknownProbe(t *testing.T) {
-	w := &world{timeline: &timeline{}}
-	p := &process{m: &machine{name: "m1", w: w}}
+	w := testWorld(t, Plan{})
+	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 	w.noted(p, note.Probe, []byte(replica.ProbeRaftRestart))
 	assert.Equal(t, map[string]int{string(replica.ProbeRaftRestart): 1}, w.probes)
 	assert.Empty(t, w.violations)
@@ -59,7 +60,7 @@ func TestProbesAreNamedOnce(t *testing.T) {
 // There are two leaders if a member is elected while another live one has not reported that it
 // stepped down.
 func TestTwoLeaders(t *testing.T) {
-	w := testNemesis().s.w
+	w := testNemesis(t).s.w
 	note := func(m int, text string) {
 		require.NoError(t, w.notedRole(w.machines[m].proc, text))
 	}
@@ -83,4 +84,13 @@ func TestSaveDuringChange(t *testing.T) {
 		{Member: "m1", At: 120, StoreIndex: 7}, {Member: "m2", At: 130, StoreIndex: 8}, {Member: "m1", At: 150, StoreIndex: 8},
 	}})
 	assert.Equal(t, map[string]int{probeSaveDuringChange: 1}, w.probes)
+}
+
+func TestClientProbes(t *testing.T) {
+	w := &world{}
+	w.countClientProbes(jepsen.History{
+		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.Places, Outcome: jepsen.Fail},
+		{Process: 1 + jepsen.Places, Outcome: jepsen.OK}, {Process: 2, Outcome: jepsen.Fail, Conduct: jepsen.CutsRequest},
+	})
+	assert.Equal(t, map[string]int{probePipeline: 1, probeCutRequest: 1}, w.probes)
 }

@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"holdfast/jepsen"
-)
+import "holdfast/jepsen"
 
 // MaxMessages bounds the number of messages that a recording keeps. Those beyond it are only
 // counted.
@@ -77,7 +75,7 @@ func (r *Recording) begin(members []*machine) {
 	}
 	*r = Recording{}
 	for _, m := range members {
-		r.Members = append(r.Members, m.name)
+		r.Members = append(r.Members, m.Name)
 	}
 	r.logStatus = make([]logStatus, len(members))
 }
@@ -134,23 +132,17 @@ func (r *Recording) evidence(run *jepsen.Run) {
 }
 
 // sent records a message and returns its number, 0 if it is not kept.
-func (r *Recording) sent(to *socket, seg *segment, at int64) int {
-	if r == nil || seg.kind != segData {
-		return 0
-	}
-	from := to.peer.m.index
-	if from == to.m.index || max(from, to.m.index) >= len(r.Members) {
+func (r *Recording) sent(s *stream, data []byte, m Message) int {
+	if r == nil || m.From == m.To || max(m.From, m.To) >= len(r.Members) {
 		return 0 // messages of clients are in the history
 	}
-	says := to.in.read(to, seg.data)
-	r.logStatus[from].sent(&says, at)
+	m.Says = s.frames.read(&s.back.frames, data)
+	r.logStatus[m.From].sent(&m.Says, m.Sent)
 	if len(r.Messages) == MaxMessages {
 		r.MessagesLeftOut++
 		return 0
 	}
-	r.Messages = append(r.Messages, Message{
-		From: from, To: to.m.index, Sent: at, Due: seg.at, Bytes: len(seg.data), Again: seg.lost, Says: says,
-	})
+	r.Messages = append(r.Messages, m)
 	return len(r.Messages)
 }
 

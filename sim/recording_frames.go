@@ -68,15 +68,11 @@ type frameReader struct {
 	lost   bool   // the stream could not be decoded
 }
 
-// read decodes the next data for an end and returns the first frame that begins in it.
-func (in *pipe) read(to *socket, data []byte) Frame {
-	if in.reader == nil {
-		in.reader = &frameReader{}
-		if back := to.peer.in.reader; back != nil {
-			in.reader.speaks = back.speaks
-		}
+// read decodes the next data and returns the first frame that begins in it. Back reads the other direction.
+func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
+	if s.speaks == 0 {
+		s.speaks = back.speaks
 	}
-	s, first := in.reader, Frame{}
 	b := append(slices.Clip(s.head), data...)
 	s.head = nil
 	for len(b) > 0 && !s.lost {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/sim/engine"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 
@@ -57,7 +58,7 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 // A used recording is cleared.
 func TestRecordingBeginsAnew(t *testing.T) {
 	rec := &Recording{Members: []string{"old"}, MessagesLeftOut: 7}
-	rec.begin([]*machine{{name: "m1"}})
+	rec.begin([]*machine{{Machine: engine.Machine{Name: "m1"}}})
 	assert.Equal(t, []string{"m1"}, rec.Members)
 	assert.Zero(t, rec.MessagesLeftOut)
 }
@@ -149,15 +150,15 @@ func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
 
 // readAll decodes a stream in pieces of the given size and returns all frames except the preamble.
 func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
-	end := &socket{peer: &socket{}}
+	s = &frameReader{}
 	for len(b) > 0 {
 		n := min(size, len(b))
-		f := end.in.read(end, b[:n])
+		f := s.read(&frameReader{}, b[:n])
 		if b = b[n:]; f.Kind != "" && f.Kind != FrameHello {
 			frames = append(frames, f)
 		}
 	}
-	return frames, end.in.reader
+	return frames, s
 }
 
 // The messages of the members' transport are decoded correctly, in one piece or in many.
@@ -200,17 +201,15 @@ func TestFramesOfRaft(t *testing.T) {
 // An answer is decoded with the protocol of its connection. Forwarded requests are distinguished by
 // type and counted. Data of an unknown protocol is not decoded.
 func TestFramesOfOthers(t *testing.T) {
-	dialled := &socket{peer: &socket{}}
-	back := dialled.peer
-	back.peer = dialled
+	dialled, back := &frameReader{}, &frameReader{}
 	hello, answer := preambles(t, transport.ProtoMember)
-	assert.Equal(t, FrameHello, dialled.in.read(dialled, hello).Kind)
-	assert.Equal(t, FrameHello, back.in.read(back, answer).Kind)
+	assert.Equal(t, FrameHello, dialled.read(back, hello).Kind)
+	assert.Equal(t, FrameHello, back.read(dialled, answer).Kind)
 	one := func(kind byte, body int) []byte {
 		return append(append(binary.BigEndian.AppendUint32(nil, uint32(9+body)), kind), make([]byte, 8+body)...)
 	}
-	assert.Equal(t, Frame{Kind: FramePropose, More: 1}, dialled.in.read(dialled, append(one(1, 30), one(2, 0)...)))
-	assert.Equal(t, FrameForwarded, back.in.read(back, one(16, 3)).Kind)
+	assert.Equal(t, Frame{Kind: FramePropose, More: 1}, dialled.read(back, append(one(1, 30), one(2, 0)...)))
+	assert.Equal(t, FrameForwarded, back.read(dialled, one(16, 3)).Kind)
 
 	frames, s := readAll([]byte("GET / HTTP/1.1\r\n\r\n"), 5)
 	assert.Equal(t, []Frame{{Kind: FrameUnknown}}, frames)

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"testing"
 
+	"holdfast/sim/engine"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -16,7 +18,7 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 	play := func(recorded, now string) *Report {
 		o := toyOptions(6, "good")
 		d := *o.Decisions
-		d.Module, d.Commit, d.Hash, d.Untouched = ModuleHash(o.Module), recorded, 1, true // no run has this hash
+		d.Module, d.Commit, d.Hash, d.Untouched = engine.ModuleHash(o.Module), recorded, 1, true // no run has this hash
 		o.Decisions, o.Commit = &d, now
 		rep, err := Run(t.Context(), o)
 		require.NoError(t, err)

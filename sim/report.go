@@ -5,6 +5,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/build"
+	"holdfast/sim/engine"
 )
 
 // Verdict is the result of a run.
@@ -70,8 +71,8 @@ type Report struct {
 	Operations []int
 	// Trace is set if it was requested. Diverged is set if the run was compared with another one
 	// and differed.
-	Trace    *Trace
-	Diverged *Divergence
+	Trace    *engine.Trace
+	Diverged *engine.Divergence
 }
 
 // Line returns the last line of the output, by which runs are compared.

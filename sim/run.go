@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/sim/engine"
 	"holdfast/sim/patch"
 )
 
@@ -36,7 +37,7 @@ const (
 // Run runs one cluster: its members and a process of clients. Phase one has the faults of the
 // schedule, phase two has none. An error is about the options, the module or the host. What the
 // cluster did wrong is in the report.
-func Run(ctx context.Context, o Options) (*Report, error) {
+func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -44,22 +45,25 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if d.Plan.Mutant != "" && !bytes.Contains(o.Module, []byte(patch.VariantVariable)) {
 		return nil, fmt.Errorf("%w: it contains no mutants; build it with: holdfast-sim guest --mutants", ErrModule)
 	}
-	rep := &Report{Seed: d.Seed, Module: ModuleHash(o.Module), Plan: d.Plan}
+	rep := &Report{Seed: d.Seed, Module: engine.ModuleHash(o.Module), Plan: d.Plan}
 	if d.Mixed() {
-		rep.Before = ModuleHash(o.Before)
+		rep.Before = engine.ModuleHash(o.Before)
 	}
 	o.Seed = d.Seed
 	if o.Record {
-		rep.Trace = &Trace{}
+		rep.Trace = &engine.Trace{}
 	}
 	if o.UntilStep > 0 && o.Recording == nil {
 		o.Recording = &Recording{} // logState prints at the end what members reported about their logs
 	}
-	t := newTrace(o.HashLog, rep.Trace, o.Against)
-	w, err := newWorld(ctx, &o, d.Plan, t)
-	if err != nil {
-		return nil, err
+	if o.Runtime == nil {
+		if o.Runtime, err = engine.NewRuntime(ctx, o.CacheDir, o.Modules()...); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, o.Runtime.Close(ctx)) }()
 	}
+	t := engine.NewTracer(o.HashLog, rep.Trace, o.Against)
+	w := newWorld(ctx, &o, d.Plan, t)
 	w.toys = len(o.memberArgs) > 0
 	w.timeline.head()
 	s := newScenario(w, d.Faults, o.memberArgs)
@@ -70,24 +74,23 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}
-	err = w.run(limit, func() bool {
-		w.stopped = o.UntilStep > 0 && t.count >= o.UntilStep
-		return w.stopped || t.diverged != nil || len(w.crashes) > 0 || s.client.proc == nil && s.client.incarnation > 0
+	err = w.Run(limit, func() bool {
+		w.stopped = o.UntilStep > 0 && t.Steps() >= o.UntilStep
+		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.client.proc == nil && s.client.Incarnation > 0
 	})
 	if w.stopped {
 		w.logState()
 	}
-	finished := s.client.proc == nil && (s.client.incarnation > 0 || len(d.Plan.Workloads) == 0)
-	if closeErr := w.close(); err == nil {
-		err = closeErr
-	}
-	if traceErr := t.close(); err == nil || traceErr != nil {
-		err = errors.Join(err, traceErr)
-	}
-	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.hash, t.diverged, w.counts, w.now
-	rep.Counts.Steps, rep.Covered = t.count, w.covered
+	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
+	w.Close()
+	err = errors.Join(err, t.Close())
+	stats := w.Stats()
+	w.counts.Turns, w.counts.HeldUp = stats.Turns, stats.HeldUp
+	w.reachedTimes(probeHalfOpen, stats.HalfOpen)
+	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.Hash(), t.Diverged(), w.counts, w.Now()
+	rep.Counts.Steps, rep.Covered = t.Steps(), w.covered
 	if errors.Is(err, ErrWallTime) {
-		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time had reached %v", time.Duration(w.now))
+		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time had reached %v", time.Duration(w.Now()))
 		return rep, nil
 	}
 	if err = errors.Join(err, w.timeline.err); err != nil {

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"holdfast/sim/client"
-	"holdfast/sim/disk"
-	"holdfast/sim/limits"
+	"holdfast/sim/engine"
 )
 
 // The ports of a member, the same as in production.
@@ -20,12 +19,12 @@ const (
 // clientURL returns the endpoint of a machine. In a run with a formation it has the name, because addresses change.
 func clientURL(m *machine) string {
 	if m.node != nil {
-		return fmt.Sprintf("http://%s:%d", m.name, clientPort)
+		return fmt.Sprintf("http://%s:%d", m.Name, clientPort)
 	}
-	return fmt.Sprintf("http://%s:%d", m.ip, clientPort)
+	return fmt.Sprintf("http://%s:%d", m.IP, clientPort)
 }
 
-func peerAddr(m *machine) string { return fmt.Sprintf("%s:%d", m.ip, peerPort) }
+func peerAddr(m *machine) string { return fmt.Sprintf("%s:%d", m.IP, peerPort) }
 
 func memberIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
@@ -48,15 +47,13 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	w.onTable = s.followTable
 	for i := range w.plan.machines() {
 		s.members = append(s.members, w.add(&machine{
-			name: memberName(i), ip: memberIP(i), disk: disk.New(),
-			clock: clock{wallNanos: w.plan.WallOffsetNanos}, priorities: w.plan.Priorities, late: !w.plan.Punctual, paysForWork: w.plan.WorkTakesTime,
-			limits: limits.Encode(w.plan.Limits), membership: membership{outside: i >= w.plan.Nodes},
+			Machine:    engine.Machine{Name: memberName(i), IP: memberIP(i), MaxClockOffsetNanos: w.plan.WallOffsetNanos},
+			membership: membership{outside: i >= w.plan.Nodes},
 		}))
 	}
 	w.recording.begin(s.members)
-	s.client = w.add(&machine{name: "c1", ip: "10.0.1.1", disk: disk.New(), endsItself: true, window: int(w.plan.ClientWindow)})
+	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)}, endsItself: true})
 	s.addOperators()
-	w.net = newNetwork(w, len(w.machines))
 
 	patience := int64(readBackAfter)
 	if w.plan.Forms() {
@@ -67,18 +64,18 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		if m.node == nil || !m.absent() {
 			urls = append(urls, clientURL(m))
 		}
-		m.args = append(s.memberArgs(m, s.members[:w.plan.Nodes]), memberArgs...)
+		m.Args = append(s.memberArgs(m, s.members[:w.plan.Nodes]), memberArgs...)
 		if ppm := w.plan.RatePPM; ppm > 0 {
-			m.basePPM = w.draws.between(forClockRate, uint64(m.index), 0, -ppm, ppm+1)
-			m.setRate(m.basePPM)
+			m.basePPM = w.draws.between(forClockRate, uint64(m.Index), 0, -ppm, ppm+1)
+			m.SetClockRate(m.basePPM)
 		}
-		w.at(int64(i)*memberStagger, func() { s.startIfDown(m) })
+		w.At(int64(i)*memberStagger, func() { s.startIfDown(m) })
 	}
 	work := client.Config{
-		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.index), 0), FinalRead: true,
-		PatientUntil: time.Unix(0, epochNanos+w.plan.QuietAtNanos+patience), RecordCluster: w.plan.Forms(),
+		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.Index), 0), FinalRead: true,
+		PatientUntil: time.Unix(0, engine.EpochNanos+w.plan.QuietAtNanos+patience), RecordCluster: w.plan.Forms(),
 		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, RestoreBoost: w.plan.RestoreBoost, Skips: w.plan.Skips,
-		Epoch: time.Unix(0, epochNanos), End: time.Unix(0, epochNanos+w.plan.EndNanos),
+		Epoch: time.Unix(0, engine.EpochNanos), End: time.Unix(0, engine.EpochNanos+w.plan.EndNanos),
 	}
 	if w.plan.Backups {
 		work.Backups = "file:///" + strings.TrimSuffix(backupFiles, "/")
@@ -88,16 +85,16 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 			Name: one.Name, Clients: one.Clients, PauseNanos: w.plan.pauseNanos() / int64(max(one.Boost, 1)),
 		})
 	}
-	s.client.args = append([]string{"client"}, work.Args()...)
+	s.client.Args = append([]string{"client"}, work.Args()...)
 	if len(work.Workloads) > 0 {
-		w.at(clientStart, func() { s.start(s.client) })
+		w.At(clientStart, func() { s.start(s.client) })
 	}
 	s.nemesis = newNemesis(s, faults)
 	w.membersStep = s.nemesis.membersStep
 	w.onlyHung = s.nemesis.onlyHung
 	s.nemesis.planUpgrades()
-	w.at(w.plan.QuietAtNanos, s.endFaults)
-	w.at(w.plan.QuietAtNanos+stopWithin, s.checkStopped)
+	w.At(w.plan.QuietAtNanos, s.endFaults)
+	w.At(w.plan.QuietAtNanos+stopWithin, s.checkStopped)
 	return s
 }
 
@@ -106,18 +103,18 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 func (s *scenario) memberArgs(m *machine, initial []*machine) []string {
 	peers := make([]string, len(initial))
 	for i, one := range initial {
-		peers[i] = fmt.Sprintf("%s=http://%s", one.name, peerAddr(one))
+		peers[i] = fmt.Sprintf("%s=http://%s", one.Name, peerAddr(one))
 	}
-	return []string{"member", m.name, m.ip, strings.Join(peers, ","), s.w.plan.Knobs.Arg()}
+	return []string{"member", m.Name, m.IP, strings.Join(peers, ","), s.w.plan.Knobs.Arg()}
 }
 
 func (s *scenario) start(m *machine) {
 	s.w.counts.Starts++
 	what := "start"
-	if m.incarnation > 0 {
+	if m.Incarnation > 0 {
 		what = "restart"
 	}
-	s.w.log(m.name, what, fmt.Sprintf("incarnation %d%s", m.incarnation+1, m.versionText()))
+	s.w.log(m.Name, what, fmt.Sprintf("incarnation %d%s", m.Incarnation+1, m.versionText()))
 	if m.node != nil {
 		s.w.formation.starting(m)
 	}
@@ -126,7 +123,7 @@ func (s *scenario) start(m *machine) {
 
 // startIfDown starts a member that is down, unless it is meant to stay down.
 func (s *scenario) startIfDown(m *machine) {
-	if m.proc != nil || s.w.now < m.cond.downUntil || m.membership.outside && m.incarnation == 0 || m.node != nil && m.node.held {
+	if m.proc != nil || s.w.Now() < m.cond.downUntil || m.membership.outside && m.Incarnation == 0 || m.node != nil && m.node.held {
 		return
 	}
 	if m.membership.outside {
@@ -143,7 +140,7 @@ func (s *scenario) startIfDown(m *machine) {
 func (s *scenario) powerOn(m *machine) {
 	if m.cond.poweredOff {
 		m.cond.poweredOff = false
-		s.w.net.powerOn(m.index)
+		m.PowerOn()
 	}
 }
 
@@ -151,62 +148,62 @@ func (s *scenario) powerOn(m *machine) {
 const restartPause = 500_000_000
 
 // ended decides what happens to a machine whose process has ended.
-func (s *scenario) ended(m *machine, e end) {
+func (s *scenario) ended(m *machine, e engine.Exit) {
 	w, stopped := s.w, m.cond.stopAsked > 0
 	w.outageAtEnd(m, e)
 	m.cond.stopAsked = 0
 	switch {
 	case m == s.client || slices.Contains(s.operators, m):
-		if e.killed || e.code != 0 {
-			w.crash(m, e.text)
+		if e.Killed || e.Code != 0 {
+			w.crash(m, e.Text)
 		}
 		return
 	case m.node != nil && w.formation.ended(m, e):
 		return
-	case m.output.panicked: // no fault excuses a panic, not even a kill that came before its last output
-		w.crash(m, e.text)
+	case m.Panicked(): // no fault excuses a panic, not even a kill that came before its last output
+		w.crash(m, e.Text)
 		return
-	case e.killed, stopped && e.exited && e.code == 0:
-		if !e.killed {
+	case e.Killed, stopped && e.Exited && e.Code == 0:
+		if !e.Killed {
 			w.counts.Stops++
 		}
-		w.at(max(w.now+1_000_000, m.cond.downUntil), func() { s.startIfDown(m) })
+		w.At(max(w.Now()+1_000_000, m.cond.downUntil), func() { s.startIfDown(m) })
 		return
-	case (m.membership.outside || m.membership.waits) && e.exited && e.code == 1:
-		w.log(m.name, "left", "the member was removed from the cluster")
+	case (m.membership.outside || m.membership.waits) && e.Exited && e.Code == 1:
+		w.log(m.Name, "left", "the member was removed from the cluster")
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && !w.tookPart(m) && e.exited && e.code == 1: // it got no answer in time
+	case m.membership.joins > 0 && !w.tookPart(m) && e.Exited && e.Code == 1: // it got no answer in time
 		fallthrough
-	case m.isForeign() && e.exited && e.code == 1: // a member has told it that its log is missing
-		m.cond.downUntil = w.now + restartPause
-		w.at(m.cond.downUntil, func() { s.startIfDown(m) })
+	case m.isForeign() && e.Exited && e.Code == 1: // a member has told it that its log is missing
+		m.cond.downUntil = w.Now() + restartPause
+		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 		return
-	case !m.cond.excuses(e, w.now):
-		w.crash(m, e.text)
+	case !m.cond.excuses(e, w.Now()):
+		w.crash(m, e.Text)
 		return
 	case m.cond.destroyed == rotten && w.tookPart(m):
-		w.violate("%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s", m.name, strings.Join(m.output.last, " | "))
+		w.violate("%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s", m.Name, strings.Join(m.Output(), " | "))
 		return
 	}
 	w.counts.Refusals++
 	if m.cond.destroyed == rotten {
 		w.reached(probeRotFound)
 	}
-	w.log(m.name, "excused", "caused by "+m.cond.excuse)
+	w.log(m.Name, "excused", "caused by "+m.cond.excuse)
 	if m.cond.destroyed != "" {
 		m.cond.downUntil = 1 << 62 // an operator would remove it from the cluster
 		return
 	}
-	m.cond.downUntil = w.now + restartPause
-	w.at(m.cond.downUntil, func() { s.startIfDown(m) })
+	m.cond.downUntil = w.Now() + restartPause
+	w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 }
 
 // tookPart reports whether the machine's last process lived long enough to have a role.
 func (w *world) tookPart(m *machine) bool {
 	for i := len(w.roles) - 1; i >= 0; i-- {
-		if r := &w.roles[i]; r.Member == m.name {
-			return r.Life == m.incarnation
+		if r := &w.roles[i]; r.Member == m.Name {
+			return r.Life == m.Incarnation
 		}
 	}
 	return false
@@ -222,10 +219,10 @@ func (s *scenario) endFaults() {
 func (s *scenario) mend() {
 	s.nemesis.healAll()
 	for _, m := range s.members {
-		m.cond.heal()
+		m.heal()
 		s.powerOn(m) // a destroyed member gets power too, so that connections to it are refused
-		m.cond.downUntil = min(m.cond.downUntil, s.w.now)
-		if m.cond.destroyed == "" || m.incarnation == 0 {
+		m.cond.downUntil = min(m.cond.downUntil, s.w.Now())
+		if m.cond.destroyed == "" || m.Incarnation == 0 {
 			s.startIfDown(m)
 		}
 	}
@@ -235,7 +232,7 @@ func (s *scenario) mend() {
 func (s *scenario) up() int {
 	n := 0
 	for _, m := range s.members {
-		if m.proc != nil && !m.proc.killPending && m.cond.destroyed == "" && m.cond.pausedUntil <= s.w.now && m.cond.hungUntil <= s.w.now {
+		if m.proc != nil && !m.proc.KillPending() && m.cond.destroyed == "" && m.PausedUntil <= s.w.Now() && m.cond.hungUntil <= s.w.Now() {
 			n++
 		}
 	}

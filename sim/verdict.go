@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 )
 
 // progressWithin is the virtual time after the end of all faults within which the cluster must have
@@ -66,7 +67,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	case red.Checker != "":
 		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, red.Checker, findings(red)
 	case w.stopped:
-		rep.Verdict, rep.Detail = VerdictOK, fmt.Sprintf("stopped at step %d; no violations so far", w.trace.count)
+		rep.Verdict, rep.Detail = VerdictOK, fmt.Sprintf("stopped at step %d; no violations so far", rep.Counts.Steps)
 	case stuck != "":
 		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, "progress", stuck
 	case len(late) > 0:
@@ -106,25 +107,25 @@ func check(run *jepsen.Run) []jepsen.Result {
 func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	absent := map[string]bool{} // read by key only
 	for _, m := range w.machines {
-		absent[m.name] = m.absent()
+		absent[m.Name] = m.absent()
 	}
 	keys, management := accountable(history, finished).Split()
 	run := &jepsen.Run{
 		History: keys, Management: management, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
-		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(rhoPPM) / 1e6, Tick: w.plan.Knobs.Tick,
-		QuietAt: w.plan.QuietAtNanos, End: w.now, Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
+		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(engine.MaxDriftPPM) / 1e6, Tick: w.plan.Knobs.Tick,
+		QuietAt: w.plan.QuietAtNanos, End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
 		MinRingBytes: w.plan.limit(minHistoryBytes),
 		SmallLimits:  len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
 	run.Configurations, run.Tables = w.reported, w.tables
-	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.clock.stepped }) {
-		run.Epoch = epochNanos
+	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
+		run.Epoch = engine.EpochNanos
 	}
 	if w.plan.quickReturns() {
 		run.Election = w.plan.Knobs.ElectionTimeout
 	}
 	for _, m := range w.machines {
-		run.Addrs[clientURL(m)], run.Addrs[peerAddr(m)] = m.name, m.name
+		run.Addrs[clientURL(m)], run.Addrs[peerAddr(m)] = m.Name, m.Name
 	}
 	return run
 }
@@ -280,7 +281,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 		}
 		for _, r := range asked {
 			if r.member = clientURL(m); !confirmed[r] {
-				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v", r.op, r.key, m.name, quietAt)
+				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v", r.op, r.key, m.Name, quietAt)
 			}
 		}
 	}

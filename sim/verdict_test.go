@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,11 +18,9 @@ func evaluated(t *testing.T, h jepsen.History, finished bool, tweak func(*world)
 	t.Helper()
 	var text bytes.Buffer
 	require.NoError(t, h.Encode(&text))
-	w := &world{
-		plan: Plan{QuietAtNanos: 100, EndNanos: 200, Workloads: []Work{{Name: "register", Clients: 2}}}, history: text.Bytes(), timeline: &timeline{},
-		trace: plain(), toys: true,
-	}
-	w.add(&machine{name: "m1", ip: "10.0.0.1"})
+	w := testWorld(t, Plan{QuietAtNanos: 100, EndNanos: 200, Workloads: []Work{{Name: "register", Clients: 2}}})
+	w.history, w.toys = text.Bytes(), true
+	w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}})
 	if tweak != nil {
 		tweak(w)
 	}
@@ -83,7 +82,7 @@ func TestVerdictNeedsProgress(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, VerdictLiveness, rep.Verdict, name)
 	}
-	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) { w.add(&machine{name: "m2"}).cond.destroyed = rotten })
+	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) { w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = rotten })
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, "the last client tried a member that is gone")
 	rep, err = evaluated(t, whole(), false, nil)
@@ -105,7 +104,9 @@ func TestVerdictNeedsProgress(t *testing.T) {
 // not destroyed.
 func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	second := func(lost string) func(*world) {
-		return func(w *world) { w.add(&machine{name: "m2", ip: "10.0.0.2"}).cond.destroyed = lost }
+		return func(w *world) {
+			w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}}).cond.destroyed = lost
+		}
 	}
 	rep, err := evaluated(t, whole(), true, second(""))
 	require.NoError(t, err)

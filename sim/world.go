@@ -1,14 +1,12 @@
 package sim
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
-	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/build"
+	"holdfast/sim/engine"
 )
 
 // applyWatch is called for each log entry that no member had applied before, while a fault lasts.
@@ -17,22 +15,16 @@ type applyWatch struct {
 	notify func()
 }
 
-// world is the state of one run: the machines, the network between them, virtual time and the
-// planned events. Either the event loop or one process runs, so there are no locks.
+// world is the state of one run: the simulated machines, and everything that they have reported.
 type world struct {
-	failed    error // the host could not do its part; no fault of the cluster
-	ctx       context.Context
+	*engine.World
+	net       *engine.Network
 	draws     draws
 	plan      Plan
-	now       int64 // nanoseconds since the run began
-	queue     eventQueue
 	machines  []*machine
-	net       *network
-	trace     *trace
 	timeline  *timeline
 	history   []byte       // JSON lines, as the clients noted them
 	logs      io.Writer    // what processes print; nil: nowhere
-	current   *process     // the process that runs, or ran last; the host calls are its own
 	recording *Recording   // nil: none
 	leader    *machine     // the member that last reported to be the leader, until it reports something else or dies
 	applied   uint64       // the highest log index that any member has applied
@@ -61,24 +53,17 @@ type world struct {
 
 	formation *formation // nil: the cluster is static
 
-	engine *Engine
-	owned  bool // the engine was made for this run only
-
-	onEnd      func(*machine, end) // handles the end of a process; nil: see machine.ended
-	crashes    []string            // processes that ended without a reason
-	violations []string            // what must never happen, as seen by the host
-	stalls     []jepsen.Stall      // when clocks were stopped
-	outages    []jepsen.Outage     // when clients lost connections to members without their fault
+	onEnd      func(*machine, engine.Exit) // handles the end of a process
+	crashes    []string                    // processes that ended without a reason
+	violations []string                    // what must never happen, as seen by the host
+	stalls     []jepsen.Stall              // when clocks were stopped
+	outages    []jepsen.Outage             // when clients lost connections to members without their fault
 	stopsAsked []stopAsked
 	stopped    bool // it was stopped at the requested step
 	toys       bool // the members are toys of a test
 	counts     Counts
 	covered    build.Coverage
 	probes     map[string]int // how often each probe was reached
-
-	// leak, if set, is added to the clocks of a machine. It is the planted fault of the determinism
-	// test.
-	leak func(machine int, reading uint64) int64
 }
 
 // Counts counts the events of a run.
@@ -104,123 +89,35 @@ func (c *Counts) fault(kind string) {
 	c.Faults[kind]++
 }
 
-// newWorld creates a world without machines. It uses the engine of the options or makes its own.
-func newWorld(ctx context.Context, o *Options, plan Plan, t *trace) (*world, error) {
-	w := &world{covered: build.Coverage{}, onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, ctx: ctx, draws: draws(o.Seed), plan: plan, trace: t, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording}
-	w.engine, w.owned = o.Engine, o.Engine == nil
-	if w.owned {
-		var err error
-		if w.engine, err = NewEngine(ctx, o); err != nil {
-			return nil, err
-		}
+// newWorld creates a world without machines.
+func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *world {
+	w := &world{
+		draws: draws(o.Seed), plan: plan, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording, covered: build.Coverage{},
+		onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, onEnd: func(*machine, engine.Exit) {},
 	}
-	w.engine.world = w
-	return w, nil
+	w.World = engine.NewWorld(ctx, engine.Config{
+		Runtime: o.Runtime, Seed: engine.Seed(o.Seed), Tracer: t, Tap: w.tap,
+		LatencyMinNanos: plan.LatencyMinNanos, LatencyMaxNanos: plan.LatencyMaxNanos, TailPerMille: int64(plan.TailPerMille), TailMaxNanos: plan.TailMaxNanos,
+		SyncMinNanos: plan.SyncMinNanos, SyncMaxNanos: plan.SyncMaxNanos,
+	})
+	w.net = w.Network()
+	return w
 }
 
-// close ends all processes.
-func (w *world) close() error {
-	if w.engine.lost {
-		return nil
-	}
-	for _, m := range w.machines {
-		if p := m.proc; p != nil {
-			p.killed = true
-			p.coroutine.stop()
-		}
-	}
-	w.engine.world = nil
-	if !w.owned {
-		return nil
-	}
-	return w.engine.Close(w.ctx)
-}
-
-// add adds a machine. All machines must be added before the network.
+// add adds a machine.
 func (w *world) add(m *machine) *machine {
-	m.w, m.index = w, len(w.machines)
-	who := uint64(m.index)
-	m.clock.bootNanos = w.draws.between(forBootTime, who, 0, 1e9, 1e13)
-	if m.clock.wallNanos != 0 {
-		m.clock.wallNanos = w.draws.between(forWallClock, who, 0, -m.clock.wallNanos, m.clock.wallNanos)
-	}
-	w.machines = append(w.machines, m)
+	m.w, w.machines = w, append(w.machines, m)
+	w.Add(&m.Machine)
 	return m
 }
 
-// at plans something for a moment.
-func (w *world) at(nanos int64, do func()) { w.queue.push(nanos, do) }
-
-// lostAfter is the real time that a process gets to end its turn when the run is cancelled.
-const lostAfter = 2 * time.Second
-
-// run handles events in order until there is none before the limit, or stop returns true. When the
-// context ends, the current turn has lostAfter to end. A wasm loop without host calls cannot be
-// interrupted. Then its goroutine is lost, and the engine cannot be used again.
-func (w *world) run(limit int64, stop func() bool) error {
-	ended := make(chan error, 1)
-	go func() {
-		defer close(ended)
-		ended <- w.loop(limit, stop)
-	}()
-	select {
-	case err := <-ended:
-		return err
-	case <-w.ctx.Done():
-	}
-	select {
-	case err := <-ended:
-		return err
-	case <-time.After(lostAfter):
-		w.engine.lost = true
-		return context.Cause(w.ctx)
-	}
-}
-
-func (w *world) loop(limit int64, stop func() bool) error {
-	for !stop() {
-		e, ok := w.queue.pop(limit)
-		if !ok {
-			w.now = limit
-			return nil
-		}
-		w.now = max(w.now, e.at)
-		e.do()
-		if err := cmp.Or(w.failed, context.Cause(w.ctx)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// turn resumes a process until it yields or ends.
-func (w *world) turn(p *process) {
-	p.local = max(p.local, w.now)
-	p.planned = false
-	p.plan++
-	w.counts.Turns++
-	p.step(opTurn, uint64(w.now), 0, 0, nil)
-	w.current = p
-	p.coroutine.resume()
-	if p.done {
-		p.m.ended(p)
-	}
-}
-
 // log writes a line of the timeline.
-func (w *world) log(who, what, detail string) { w.timeline.line(w.now, who, what, detail) }
+func (w *world) log(who, what, detail string) { w.timeline.line(w.Now(), who, what, detail) }
 
 // crash records that a process ended without a reason.
 func (w *world) crash(m *machine, text string) {
-	w.crashes = append(w.crashes, m.name+": "+text)
-	for _, line := range m.output.last {
-		w.timeline.line(w.now, m.name, "output", line)
-	}
-}
-
-// print writes a line that a process printed.
-func (w *world) print(p *process, line []byte) {
-	if w.logs != nil {
-		fmt.Fprintf(w.logs, "%12.6f  %-4s %s\n", float64(p.local)/1e9, p.m.name, line)
+	w.crashes = append(w.crashes, m.Name+": "+text)
+	for _, line := range m.Output() {
+		w.timeline.line(w.Now(), m.Name, "output", line)
 	}
 }

@@ -101,8 +101,8 @@ func (c *memConn) Read(b []byte) (int, error) {
 
 func (c *memConn) Write(b []byte) (int, error) { return c.write(b, true) }
 
-// tryWrite implements nonblockingConn.
-func (c *memConn) tryWrite(b []byte) (int, error) { return c.write(b, false) }
+// WriteNonblocking implements nonblockingConn.
+func (c *memConn) WriteNonblocking(b []byte) (int, error) { return c.write(b, false) }
 
 func (c *memConn) write(b []byte, wait bool) (int, error) {
 	c.m.mu.Lock()

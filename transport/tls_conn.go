@@ -188,8 +188,8 @@ func answerLast(c net.Conn, answer []byte) {
 // Write implements net.Conn.
 func (c *tlsConn) Write(p []byte) (int, error) { return c.write(p, true) }
 
-// tryWrite implements nonblockingConn.
-func (c *tlsConn) tryWrite(p []byte) (int, error) { return c.write(p, false) }
+// WriteNonblocking implements nonblockingConn.
+func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, false) }
 
 // write encrypts and sends one record after the other. A record counts as written when all of it was sent.
 // If that takes until the next call, the bytes of this record are not encrypted again.
@@ -248,7 +248,7 @@ func (c *tlsConn) Close() error {
 }
 
 // tlsOut is the connection below the TLS of a tlsConn. After the handshake its Write never blocks, since the
-// goroutine that reads writes answers of TLS itself, and holds a lock meanwhile that tryWrite needs.
+// goroutine that reads writes answers of TLS itself, and holds a lock meanwhile that WriteNonblocking needs.
 type tlsOut struct {
 	net.Conn
 	established atomic.Bool

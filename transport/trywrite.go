@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// nonblockingConn is a connection of this package that can write without blocking.
+// nonblockingConn is a connection that can write without blocking.
 type nonblockingConn interface {
-	tryWrite(p []byte) (n int, err error)
+	WriteNonblocking(p []byte) (n int, err error)
 }
 
 // TryWriter writes to a connection without blocking. It serves to send an event to thousands of
@@ -42,7 +42,7 @@ func NewTryWriter(c net.Conn) *TryWriter {
 func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	switch {
 	case w.own != nil:
-		return w.own.tryWrite(p)
+		return w.own.WriteNonblocking(p)
 	case w.raw == nil:
 		return 0, nil
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/sim"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,7 +17,7 @@ func hashOf(t *testing.T, module string) string {
 	t.Helper()
 	text, err := os.ReadFile(module)
 	require.NoError(t, err)
-	return sim.ModuleHash(text)
+	return engine.ModuleHash(text)
 }
 
 // A log of mixed versions is only played with both of its modules, unless other ones are requested.

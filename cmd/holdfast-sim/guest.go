@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/sim"
 	"holdfast/sim/build"
+	"holdfast/sim/engine"
 	"holdfast/sim/mutant"
 	"holdfast/sim/sweep"
 
@@ -51,6 +51,6 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, 
 	if err != nil {
 		return 0, fmt.Errorf("read the built module: %w", err)
 	}
-	_, err = fmt.Fprintf(stdout, "%s: %d bytes, module=%s\n", b.Out, len(module), sim.ModuleHash(module))
+	_, err = fmt.Fprintf(stdout, "%s: %d bytes, module=%s\n", b.Out, len(module), engine.ModuleHash(module))
 	return 0, err
 }

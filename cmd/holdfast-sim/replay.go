@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"holdfast/sim"
+	"holdfast/sim/engine"
 	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
@@ -22,7 +23,7 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 		return 0, err
 	}
 	d := o.Decisions
-	same := sim.ModuleHash(o.Module) == d.Module && (!d.Mixed() || sim.ModuleHash(o.Before) == d.Before)
+	same := engine.ModuleHash(o.Module) == d.Module && (!d.Mixed() || engine.ModuleHash(o.Before) == d.Before)
 	if d.Untouched {
 		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n", cmp.Or(d.Commit, "unknown"), d.Hash, d.Verdict)
 	} else {
@@ -63,15 +64,15 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 	o.Decisions = d
 	switch {
 	case err != nil:
-	case !anyModule && sim.ModuleHash(o.Module) != d.Module:
+	case !anyModule && engine.ModuleHash(o.Module) != d.Module:
 		err = sweep.Usagef("module: %s has hash %s, but %s was recorded with %s; specify the matching module with --module, or use --other-module to replay anyway",
-			s.Module, sim.ModuleHash(o.Module), file, d.Module)
+			s.Module, engine.ModuleHash(o.Module), file, d.Module)
 	case !d.Mixed():
 	case o.Before == nil:
 		err = sweep.Usagef("before: the log includes members of an earlier version (module %s); specify that module with --before", cmp.Or(d.Before, "unknown"))
-	case !anyModule && sim.ModuleHash(o.Before) != d.Before:
+	case !anyModule && engine.ModuleHash(o.Before) != d.Before:
 		err = sweep.Usagef("before: %s has hash %s, but the log was recorded with %s; specify the matching module, or use --other-module to replay anyway",
-			s.Before, sim.ModuleHash(o.Before), cmp.Or(d.Before, "unknown"))
+			s.Before, engine.ModuleHash(o.Before), cmp.Or(d.Before, "unknown"))
 	}
 	return o, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,7 +22,7 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 	bytesOf, err := os.ReadFile(module)
 	require.NoError(t, err)
 	o := sim.Options{Seed: 5, Nodes: 3, Duration: 10 * time.Second}
-	d := sim.Decisions{Seed: o.Seed, Module: sim.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictOK}
+	d := sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictOK}
 	d.Faults = []sim.Fault{{ID: 1, Kind: "kill", At: int64(3 * time.Second), For: int64(time.Second), Member: "m1", N: 5}}
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))

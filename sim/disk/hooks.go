@@ -76,3 +76,11 @@ type quiet struct{}
 func (quiet) Before(Op, string) Fault                           { return Fault{} }
 func (quiet) After(Op, string, int64, int64, []byte, sys.Errno) {}
 func (quiet) Now() int64                                        { return 0 }
+
+var opNames = map[Op]string{
+	OpOpen: "open", OpStat: "stat", OpMkdir: "mkdir", OpRename: "rename", OpRemove: "remove", OpChmod: "chmod", OpUtimens: "utimens",
+	OpRead: "read", OpWrite: "write", OpSeek: "seek", OpReaddir: "readdir", OpTruncate: "truncate", OpSync: "sync", OpReadlink: "readlink",
+}
+
+// String returns the name of the operation, such as "write".
+func (op Op) String() string { return opNames[op] }

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/jepsen"
@@ -22,8 +20,11 @@ import (
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
+	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
+
+	"github.com/hashicorp/raft"
 )
 
 // member runs the same code as cmd/holdfast's agent on the simulator's network and disk, until the
@@ -33,7 +34,7 @@ func member(args []string) error {
 	if len(args) != 4 && !existing {
 		return fmt.Errorf("guest: member: invalid arguments %q; expected NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
 	}
-	run, err := configure(args[0], args[1], args[3], transport.Sim())
+	run, err := configure(args[0], args[1], args[3], simnet.Host())
 	if err != nil {
 		return fmt.Errorf("guest: member: %w", err)
 	}
@@ -91,7 +92,7 @@ func serve(ip string, cfg node.Config, run daemon.Config) error {
 
 // onSignal returns a context that ends with the first connection to a port.
 func onSignal(ip string, port int) (context.Context, error) {
-	signals, err := transport.Sim().Listen(fmt.Sprintf("%s:%d", ip, port))
+	signals, err := simnet.Host().Listen(fmt.Sprintf("%s:%d", ip, port))
 	if err != nil {
 		return nil, err
 	}

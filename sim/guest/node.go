@@ -14,6 +14,7 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/node"
 	"holdfast/node/cluster"
+	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )
@@ -27,7 +28,7 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg, err := configure(flags.Name, flags.IP, args[1], resolving{transport.Sim()})
+	cfg, err := configure(flags.Name, flags.IP, args[1], resolving{simnet.Host()})
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}

@@ -74,7 +74,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("node/backup", absent, "tableOverhead", "maxListBytes"),
 	fixed("wal", format, "MaxEntryDataBytes", "frameHeaderBytes", "maxPrefixBytes", "maxFrameBytes", "MaxSegmentBytes", "segmentNameLen", "MaxSnapshotMetaBytes",
 		"snapHeadBytes", "stableHeadBytes", "MaxStableKeys", "MaxStableKeyBytes", "MaxStableValueBytes"),
-	fixed("transport", kind, "protoEnd", "acceptBackoffMax", "maxSimCallBytes"),
+	fixed("transport", kind, "protoEnd", "acceptBackoffMax"),
 	fixed("transport", absent, "maxRecordBytes", "maxWaitingBytes"),
 	fixed("transport/raftrpc", absent, "MaxProgress"),
 	fixed("transport/raftrpc", format, "maxConfigurationBytes", "minEntryBytes", "MaxSnapshotBytes", "maxNameBytes", "maxErrorBytes"),

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/build"
+	"holdfast/sim/engine"
 )
 
 // verdictFailed is the verdict of a run that the simulator itself could not finish, or that tested
@@ -60,7 +61,7 @@ func (h *Hex) UnmarshalText(text []byte) error {
 // NewResult converts the report of a run, or its error.
 func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result {
 	if failed != nil {
-		return &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Module: sim.ModuleHash(o.Module), Verdict: verdictFailed, Detail: failed.Error()}
+		return &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Module: engine.ModuleHash(o.Module), Verdict: verdictFailed, Detail: failed.Error()}
 	}
 	return &Result{
 		Seed: Hex(rep.Seed), Nodes: rep.Plan.Nodes, Module: rep.Module, Before: rep.Before, Hash: Hex(rep.Hash),

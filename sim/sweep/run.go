@@ -11,6 +11,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim"
+	"holdfast/sim/engine"
 )
 
 // RunOnce runs a simulation within a real-time limit, and prints its plan and its counters.
@@ -41,9 +42,9 @@ func printHead(w io.Writer, o *sim.Options) {
 		plan = sim.Derive(*o)
 		faults = sim.Schedule(*o, &plan)
 	}
-	modules := sim.ModuleHash(o.Module)
+	modules := engine.ModuleHash(o.Module)
 	if len(plan.Upgrades) > 0 {
-		modules += " before=" + sim.ModuleHash(o.Before)
+		modules += " before=" + engine.ModuleHash(o.Before)
 	}
 	fmt.Fprintf(w, "seed=0x%x module=%s commit=%s nodes=%d duration=%v\n",
 		seed, modules, o.Commit, plan.Nodes, time.Duration(plan.EndNanos))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/engine"
 )
 
 // DefaultModule is the file to which make guest writes the module.
@@ -148,9 +149,9 @@ func (s Scenario) Options() (o sim.Options, err error) {
 func (s Scenario) hashes() (string, error) {
 	o, err := s.Options()
 	if o.Before != nil {
-		return sim.ModuleHash(o.Module) + " before=" + sim.ModuleHash(o.Before), err
+		return engine.ModuleHash(o.Module) + " before=" + engine.ModuleHash(o.Before), err
 	}
-	return sim.ModuleHash(o.Module), err
+	return engine.ModuleHash(o.Module), err
 }
 
 // UsageError reports an invalid option or input file.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,7 +22,7 @@ func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
 	bytesOf, err := os.ReadFile(module)
 	require.NoError(t, err)
 	o := sim.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}
-	d := &sim.Decisions{Seed: o.Seed, Module: sim.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
+	d := &sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
 	d.Faults = sim.Schedule(o, &d.Plan)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))

@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"holdfast/sim"
+	"holdfast/sim/engine"
 )
 
 // response is a worker's result for one scenario.
@@ -25,7 +25,7 @@ type response struct {
 // Serve implements the worker process: it reads scenarios as JSON lines and writes one response for each. It returns at the
 // end of the input. Programs that use this package must call it when their only argument is "worker".
 func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
-	cache := &engineCache{}
+	cache := &runtimeCache{}
 	defer func() { err = errors.Join(err, cache.clear(ctx)) }()
 	in, out := json.NewDecoder(stdin), json.NewEncoder(stdout)
 	for {
@@ -50,21 +50,21 @@ func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
 	}
 }
 
-// engineCache keeps the compiled modules of the last run, which the next run most likely uses too.
-type engineCache struct{ engine *sim.Engine }
+// runtimeCache keeps the compiled modules of the last run, which the next run most likely uses too.
+type runtimeCache struct{ runtime *engine.Runtime }
 
-func (c *engineCache) run(ctx context.Context, s Scenario) (response, error) {
+func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 	o, err := s.Options()
-	if err == nil && (c.engine == nil || !c.engine.Runs(&o)) {
+	if err == nil && (c.runtime == nil || !c.runtime.Has(o.Modules()...)) {
 		if err = c.clear(ctx); err == nil {
-			c.engine, err = sim.NewEngine(ctx, &o)
+			c.runtime, err = engine.NewRuntime(ctx, o.CacheDir, o.Modules()...)
 		}
 	}
 	if err != nil {
 		return response{}, err
 	}
 	var output, log bytes.Buffer
-	if o.Engine = c.engine; s.UntilStep == 0 {
+	if o.Runtime = c.runtime; s.UntilStep == 0 {
 		o.Log = &log
 	}
 	simulate := RunOnce
@@ -77,12 +77,12 @@ func (c *engineCache) run(ctx context.Context, s Scenario) (response, error) {
 	} else {
 		fmt.Fprintln(&output, rep.Line())
 	}
-	return response{Report: NewResult(s, o, rep, err), Output: output.Bytes(), Log: log.Bytes(), Last: c.engine.Lost()}, nil
+	return response{Report: NewResult(s, o, rep, err), Output: output.Bytes(), Log: log.Bytes(), Last: c.runtime.Lost()}, nil
 }
 
-func (c *engineCache) clear(ctx context.Context) error {
-	e := c.engine
-	if c.engine = nil; e == nil {
+func (c *runtimeCache) clear(ctx context.Context) error {
+	e := c.runtime
+	if c.runtime = nil; e == nil {
 		return nil
 	}
 	return e.Close(ctx)

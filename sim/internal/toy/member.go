@@ -17,8 +17,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/sim/client"
+	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
-	"holdfast/transport"
 
 	"github.com/valyala/fasthttp"
 )
@@ -29,7 +29,7 @@ func clients(args []string) error {
 	if err != nil {
 		return err
 	}
-	return client.Run(transport.Sim(), cfg, note.Writer(note.History))
+	return client.Run(simnet.Host(), cfg, note.Writer(note.History))
 }
 
 // toyMember is a store for the tests of verdicts. All data is in one file of the first member, and
@@ -66,7 +66,7 @@ func member(args []string) error {
 	m.http.Dial = func(addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		return transport.Sim().Dial(ctx, addr)
+		return simnet.Host().Dial(ctx, addr)
 	}
 	first, _, _ := strings.Cut(args[2], ",")
 	firstName, url, _ := strings.Cut(first, "=")
@@ -86,12 +86,11 @@ func member(args []string) error {
 	}
 	if mode == "crash" && m.home == "" {
 		time.AfterFunc(3*time.Second, func() {
-			recovered()
 			os.Exit(1)
 		})
 	}
 	if mode == "stoppable" {
-		signals, err := transport.Sim().Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
+		signals, err := simnet.Host().Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
 		if err != nil {
 			return err
 		}
@@ -101,7 +100,7 @@ func member(args []string) error {
 			}
 		}()
 	}
-	l, err := transport.Sim().Listen(ip + ":2379")
+	l, err := simnet.Host().Listen(ip + ":2379")
 	if err != nil {
 		return err
 	}
@@ -228,8 +227,13 @@ func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 	return 200, map[string]any{"node": node(next)}
 }
 
-// recovered goes on after a panic. Go resumes it at a place of its own, see directJumps in package sim.
-func recovered() {
-	defer func() { _ = recover() }()
-	panic("planted")
+func main() {
+	run := member
+	if os.Args[1] == "client" {
+		run = clients
+	}
+	if err := run(os.Args[2:]); err != nil {
+		fmt.Println("FAILED", os.Args[1], err)
+		os.Exit(1)
+	}
 }

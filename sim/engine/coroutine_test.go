@@ -1,0 +1,58 @@
+//go:build gate
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A coroutine continues where it yielded when it is resumed, and ends when it is stopped.
+func TestCoroutine(t *testing.T) {
+	var did []string
+	var b *coroutine
+	b = newCoroutine(func() {
+		did = append(did, "one")
+		assert.True(t, b.yield())
+		did = append(did, "two")
+		assert.False(t, b.yield())
+		did = append(did, "end")
+	})
+	assert.Empty(t, did)
+	b.resume()
+	assert.Equal(t, []string{"one"}, did)
+	b.resume()
+	assert.Equal(t, []string{"one", "two"}, did)
+	b.stop()
+	assert.Equal(t, []string{"one", "two", "end"}, did)
+}
+
+// A turn that never ends, like a wasm loop without a host call, does not prevent the end of the run
+// at its real time limit.
+func TestWallTimeInATurnThatDoesNotEnd(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	w := NewWorld(ctx, Config{Runtime: &Runtime{}})
+	stuck, entered := make(chan struct{}), make(chan struct{})
+	w.At(1, func() {
+		close(entered)
+		<-stuck
+	})
+	go func() {
+		<-entered
+		cancel(context.DeadlineExceeded)
+	}()
+	began := time.Now()
+	err := w.Run(2, nil)
+	assert.True(t, errors.Is(err, context.DeadlineExceeded))
+	assert.GreaterOrEqual(t, time.Since(began), lostAfter)
+	assert.True(t, w.cfg.Runtime.Lost())
+	assert.False(t, w.cfg.Runtime.Has(), "the runtime cannot be used again")
+	w.Close()
+	require.NoError(t, w.cfg.Runtime.Close(ctx), "nothing is freed while the process runs")
+	close(stuck)
+}

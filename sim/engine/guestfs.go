@@ -1,0 +1,148 @@
+package engine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io/fs"
+
+	"github.com/tetratelabs/wazero/experimental/sys"
+	wsys "github.com/tetratelabs/wazero/sys"
+)
+
+// doorbellPath is the path of the doorbell in the root file system of a process.
+const doorbellPath = "dev/sim/doorbell"
+
+// rootFS is the disk of a machine plus the doorbell of the process.
+type rootFS struct {
+	sys.FS
+	p *Process
+}
+
+// OpenFile implements sys.FS.
+func (r *rootFS) OpenFile(path string, flag sys.Oflag, perm fs.FileMode) (sys.File, sys.Errno) {
+	if path == doorbellPath {
+		return &doorbellFile{p: r.p}, 0
+	}
+	return r.FS.OpenFile(path, flag, perm)
+}
+
+// doorbell is a queue of sockets with events for their process. Each socket is in it once at most,
+// so it is bounded by the number of sockets.
+type doorbell struct {
+	fd    int32 // the descriptor that the process uses for it; -1: unknown
+	queue []*socket
+}
+
+// ring queues the socket as one with an event, and plans a turn for its process.
+func (s *socket) ring(at int64) {
+	p := s.p
+	if p == nil || p.done || s.rung || !s.known() {
+		return
+	}
+	s.rung = true
+	p.door.queue = append(p.door.queue, s)
+	p.wake(at)
+}
+
+// take moves ids from the queue to b, as little-endian uint32, and returns their number.
+func (d *doorbell) take(b []byte) int {
+	n := min(len(b)/4, len(d.queue))
+	for i, s := range d.queue[:n] {
+		s.rung = false
+		binary.LittleEndian.PutUint32(b[4*i:], uint32(s.id))
+	}
+	d.queue = append(d.queue[:0], d.queue[n:]...)
+	return n
+}
+
+// doorbellFile is the doorbell as an open file. A process waits for it with the poller, and then
+// reads the events with the host call net_news.
+type doorbellFile struct {
+	sys.UnimplementedFile
+	p        *Process
+	nonblock bool
+}
+
+// Stat implements sys.File. It reports a pipe, so that package os uses the poller to wait for it.
+func (f *doorbellFile) Stat() (wsys.Stat_t, sys.Errno) {
+	return wsys.Stat_t{Mode: fs.ModeNamedPipe | 0o600, Nlink: 1}, 0
+}
+
+// IsNonblock implements sys.PollableFile.
+func (f *doorbellFile) IsNonblock() bool { return f.nonblock }
+
+// SetNonblock implements sys.PollableFile.
+func (f *doorbellFile) SetNonblock(on bool) sys.Errno {
+	f.nonblock = on
+	return 0
+}
+
+// Poll implements sys.PollableFile.
+func (f *doorbellFile) Poll(sys.Pflag, int32) (bool, sys.Errno) { return len(f.p.door.queue) > 0, 0 }
+
+// stdio receives what a process prints.
+type stdio struct{ p *Process }
+
+// Write implements io.Writer; it never fails.
+func (s stdio) Write(b []byte) (int, error) {
+	s.p.enter()
+	s.p.step(opStdio, 0, 0, 0, b)
+	s.p.m.output.add(b, s.p.hooks.Printed)
+	return len(b), nil
+}
+
+// lines splits output into lines and keeps the last ones.
+type lines struct {
+	partial []byte
+	last    []string
+	// panicked reports that the runtime has printed a panic or a fatal error.
+	panicked bool
+}
+
+// Limits of the output that is kept of a process.
+const (
+	maxLineBytes = 16 << 10
+	keptLines    = 40
+)
+
+func (l *lines) add(b []byte, each func([]byte)) {
+	l.partial = append(l.partial, b...)
+	for {
+		i := bytes.IndexByte(l.partial, '\n')
+		if i < 0 && len(l.partial) > maxLineBytes {
+			i = len(l.partial) - 1
+		}
+		if i < 0 {
+			return
+		}
+		line := l.partial[:i]
+		each(line)
+		if bytes.HasPrefix(line, []byte("panic: ")) || bytes.HasPrefix(line, []byte("fatal error: ")) {
+			l.panicked = true
+		}
+		if len(l.last) == keptLines {
+			l.last = append(l.last[:0], l.last[1:]...)
+		}
+		l.last = append(l.last, string(line))
+		l.partial = append(l.partial[:0], l.partial[i+1:]...)
+	}
+}
+
+// randomSource provides the random bytes of a process.
+type randomSource struct {
+	p *Process
+	n uint64
+}
+
+// Read implements io.Reader; it always fills b.
+func (r *randomSource) Read(b []byte) (int, error) {
+	r.p.enter()
+	var word [8]byte
+	for at := 0; at < len(b); at += len(word) {
+		binary.LittleEndian.PutUint64(word[:], r.p.m.w.cfg.Seed.Uint64(forRandom, link(r.p.m.Index, r.p.m.Incarnation), r.n))
+		r.n++
+		copy(b[at:], word[:])
+	}
+	r.p.step(opRandom, uint64(len(b)), 0, 0, b)
+	return len(b), nil
+}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"holdfast/sim/disk"
+
+	"github.com/tetratelabs/wazero/experimental/sys"
+)
+
+// Hooks observes one process and injects faults into it. Byte slices are valid only during the call. Embed [NopHooks] to
+// implement only some methods.
+type Hooks interface {
+	// Exited is called after the process has ended and its sockets are closed.
+	Exited(Exit)
+	// Printed receives each line of standard output and standard error.
+	Printed(line []byte)
+	// Note receives the arguments of the host function sim.note.
+	Note(kind int32, data []byte)
+	// Covered receives the argument of the host function sim.covered. That call is not a step, so it does not shift faults.
+	Covered(block []byte)
+	// LookupHost resolves a name for the host function sim.lookup_host.
+	LookupHost(name string) (ips []string)
+	// Listening is called when the process opens or closes a listener.
+	Listening(port int, open bool)
+	// SyncNanos returns the duration of an fsync, given the duration drawn from [Config].
+	SyncNanos(drawn int64) int64
+	// BeforeDisk is called before a disk operation counts as a host call, so it can kill the process in that operation.
+	BeforeDisk(op disk.Op, path string)
+	// DiskFault decides whether a disk operation fails.
+	DiskFault(op disk.Op, path string) disk.Fault
+	// AfterDisk receives the result of a disk operation.
+	AfterDisk(op disk.Op, path string, errno sys.Errno)
+}
+
+// NopHooks implements [Hooks] and does nothing.
+type NopHooks struct{}
+
+// Exited does nothing.
+func (NopHooks) Exited(Exit) {}
+
+// Printed does nothing.
+func (NopHooks) Printed([]byte) {}
+
+// Note does nothing.
+func (NopHooks) Note(int32, []byte) {}
+
+// Covered does nothing.
+func (NopHooks) Covered([]byte) {}
+
+// LookupHost resolves no name.
+func (NopHooks) LookupHost(string) []string { return nil }
+
+// Listening does nothing.
+func (NopHooks) Listening(int, bool) {}
+
+// SyncNanos returns drawn.
+func (NopHooks) SyncNanos(drawn int64) int64 { return drawn }
+
+// BeforeDisk does nothing.
+func (NopHooks) BeforeDisk(disk.Op, string) {}
+
+// DiskFault injects no fault.
+func (NopHooks) DiskFault(disk.Op, string) disk.Fault { return disk.Fault{} }
+
+// AfterDisk does nothing.
+func (NopHooks) AfterDisk(disk.Op, string, sys.Errno) {}
+
+// Tap observes one direction of a connection.
+type Tap interface {
+	// Sent reports data that was sent at one time and is due at another, which includes the delay of a retransmission if the data
+	// was lost. The result is passed to Arrived.
+	Sent(data []byte, at, due int64, lost bool) (tag int)
+	// Arrived reports data that reached the receiver. Unread is true if earlier data is still buffered there.
+	Arrived(tag int, data []byte, unread bool)
+	// Read reports that the receiver reads data.
+	Read(at int64)
+	// Blocked reports that a send failed because the receiver's window is full.
+	Blocked()
+}

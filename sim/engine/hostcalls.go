@@ -1,0 +1,252 @@
+package engine
+
+import (
+	"context"
+	"strings"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
+	wasi "github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
+)
+
+// maxNoteBytes bounds the size of a note. A longer one is cut.
+const maxNoteBytes = 16 << 20
+
+// hostCall is a function of the host module "sim": arguments in, one int32 out. If the guest passes
+// an invalid memory range it gets errInvalid.
+type hostCall func(p *Process, mem api.Memory, a []uint64) int32
+
+func (e *Runtime) exportHostCalls(ctx context.Context) error {
+	b := e.runtime.NewHostModuleBuilder("sim")
+	for _, f := range []struct {
+		name    string
+		args    int
+		results int
+		call    hostCall
+	}{
+		{"net_doorbell", 1, 0, netDoorbell},
+		{"net_news", 2, 1, netEvents},
+		{"net_listen", 2, 1, netListen},
+		{"net_accept", 1, 1, netAccept},
+		{"net_dial", 2, 1, netDial},
+		{"net_connected", 1, 1, netConnected},
+		{"net_addr", 4, 1, netAddr},
+		{"net_send", 3, 1, netSend},
+		{"net_recv", 3, 1, netRecv},
+		{"net_close", 1, 1, netClose},
+		{"net_shutdown", 1, 1, netShutdown},
+		{"lookup_host", 4, 1, lookupHost},
+		{"note", 3, 0, takeNote},
+		{"sync_micros", 0, 1, syncMicros},
+	} {
+		call := f.call
+		b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {
+			p := e.world.current
+			p.enter()
+			for i := range f.args {
+				stack[i] = uint64(uint32(stack[i])) // the upper half of an i32's slot is undefined
+			}
+			rc := call(p, mod.Memory(), stack)
+			if f.results > 0 {
+				stack[0] = uint64(uint32(rc))
+			}
+		}), words(f.args), words(f.results)).Export(f.name)
+	}
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.covered), words(2), nil).Export("covered")
+	_, err := b.Instantiate(ctx)
+	return err
+}
+
+func words(n int) []api.ValueType {
+	t := make([]api.ValueType, n)
+	for i := range t {
+		t[i] = api.ValueTypeI32
+	}
+	return t
+}
+
+func netDoorbell(p *Process, _ api.Memory, a []uint64) int32 {
+	p.door.fd = int32(a[0])
+	p.step(opDoorbell, a[0], 0, 0, nil)
+	return 0
+}
+
+// netEvents returns the ids of sockets with events, as many as fit into the buffer.
+func netEvents(p *Process, mem api.Memory, a []uint64) int32 {
+	room, ok := mem.Read(uint32(a[0]), 4*uint32(min(a[1], maxSockets)))
+	if !ok {
+		return 0
+	}
+	n := p.door.take(room)
+	p.step(opEvents, uint64(n), 0, 0, room[:4*n])
+	return int32(n)
+}
+
+func netListen(p *Process, mem api.Memory, a []uint64) int32 {
+	return p.open(opListen, mem, a, p.m.w.net.listen)
+}
+
+func netDial(p *Process, mem api.Memory, a []uint64) int32 {
+	return p.open(opDial, mem, a, p.m.w.net.dial)
+}
+
+// open makes a socket for the address in memory and returns its id.
+func (p *Process) open(op opcode, mem api.Memory, a []uint64, connect func(*Process, string) (*socket, int32)) int32 {
+	addr, ok := mem.Read(uint32(a[0]), uint32(a[1]))
+	rc := int32(-errInvalid)
+	if ok {
+		s, errno := connect(p, string(addr))
+		if rc = -errno; errno == 0 {
+			rc = s.id
+		}
+	}
+	p.step(op, uint64(rc), 0, 0, addr)
+	return rc
+}
+
+func netAccept(p *Process, _ api.Memory, a []uint64) int32 {
+	rc := int32(-errBadFD)
+	if l := p.sockets.get(int32(a[0])); l != nil && l.state == listening {
+		rc = -errAgain
+		if len(l.waiting) > 0 {
+			s := l.waiting[0]
+			l.waiting = l.waiting[1:]
+			s.accepted = true
+			rc = s.id
+		}
+	}
+	p.step(opAccept, a[0], uint64(rc), 0, nil)
+	return rc
+}
+
+func netConnected(p *Process, _ api.Memory, a []uint64) int32 {
+	rc := int32(-errBadFD)
+	if s := p.sockets.get(int32(a[0])); s != nil {
+		switch {
+		case s.state == connecting:
+			rc = -errAgain
+		case s.state == established:
+			rc = 0
+		case s.errno != 0:
+			rc = -s.errno
+		}
+	}
+	p.step(opConnected, a[0], uint64(rc), 0, nil)
+	return rc
+}
+
+func netAddr(p *Process, mem api.Memory, a []uint64) int32 {
+	rc, name := int32(-errBadFD), ""
+	if s := p.sockets.get(int32(a[0])); s != nil {
+		name = s.name(a[1] != 0)
+		rc = int32(len(name))
+		if len(name) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), name) {
+			rc = -errInvalid
+		}
+	}
+	p.step(opAddr, a[0], a[1], uint64(rc), []byte(name))
+	return rc
+}
+
+func netSend(p *Process, mem api.Memory, a []uint64) int32 {
+	rc, b := onStream(p, mem, a, (*socket).send)
+	p.step(opSend, a[0], uint64(rc), 0, b)
+	return rc
+}
+
+func netRecv(p *Process, mem api.Memory, a []uint64) int32 {
+	rc, b := onStream(p, mem, a, (*socket).recv)
+	p.step(opRecv, a[0], uint64(rc), 0, b[:max(rc, 0)])
+	return rc
+}
+
+// onStream moves bytes between the memory of the guest and a socket that is not a listener.
+func onStream(p *Process, mem api.Memory, a []uint64, move func(*socket, []byte, int64) int32) (int32, []byte) {
+	s := p.sockets.get(int32(a[0]))
+	b, ok := mem.Read(uint32(a[1]), uint32(a[2]))
+	switch {
+	case !ok:
+		return -errInvalid, b
+	case s == nil || s.state == listening:
+		return -errBadFD, b
+	}
+	return move(s, b, p.local), b
+}
+
+func netClose(p *Process, _ api.Memory, a []uint64) int32 {
+	rc := int32(-errBadFD)
+	if s := p.sockets.get(int32(a[0])); s != nil {
+		s.close(p.local)
+		rc = 0
+	}
+	p.step(opClose, a[0], uint64(rc), 0, nil)
+	return rc
+}
+
+// netShutdown ends the sending direction of a connection.
+func netShutdown(p *Process, _ api.Memory, a []uint64) int32 {
+	rc := int32(-errBadFD)
+	if s := p.sockets.get(int32(a[0])); s != nil && s.state != listening {
+		rc = s.shutdown(p.local)
+	}
+	p.step(opShutdown, a[0], uint64(rc), 0, nil)
+	return rc
+}
+
+func takeNote(p *Process, mem api.Memory, a []uint64) int32 {
+	b, _ := mem.Read(uint32(a[1]), min(uint32(a[2]), maxNoteBytes))
+	p.step(opNote, a[0], 0, 0, b)
+	p.hooks.Note(int32(a[0]), b)
+	return 0
+}
+
+// exportWASI exports wazero's WASI functions. Only poll_oneoff, in which a guest waits, is
+// replaced.
+func (e *Runtime) exportWASI(ctx context.Context) error {
+	b := e.runtime.NewHostModuleBuilder(wasi.ModuleName)
+	wasi.NewFunctionExporter().ExportFunctions(b)
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {
+		p := e.world.current
+		p.enter()
+		stack[0] = uint64(p.poll(mod.Memory(), stack))
+	}), words(4), words(1)).Export("poll_oneoff")
+	_, err := b.Instantiate(ctx)
+	return err
+}
+
+// wasmPages bounds the memory of a process: 1 GiB.
+const wasmPages = 1 << 30 / 65536
+
+func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
+	c := wazero.NewRuntimeConfigCompiler().WithMemoryLimitPages(wasmPages)
+	if cache != nil {
+		c = c.WithCompilationCache(cache)
+	}
+	return c
+}
+
+func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {
+	if block, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1])); ok {
+		e.world.current.hooks.Covered(block)
+	}
+}
+
+// lookupHost writes the addresses of a name to a buffer, separated by spaces.
+func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
+	name, _ := mem.Read(uint32(a[0]), uint32(a[1]))
+	text := strings.Join(p.hooks.LookupHost(string(name)), " ")
+	if len(text) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), text) {
+		return -errInvalid
+	}
+	p.step(opAddr, 0, 0, uint64(len(text)), []byte(text))
+	return int32(len(text))
+}
+
+// syncMicros returns the duration of the next fsync in microseconds. A guest that calls it sleeps for that time itself, so that
+// its other goroutines can run, and the fsync then takes no time.
+func syncMicros(p *Process, _ api.Memory, _ []uint64) int32 {
+	p.slept++
+	took := (p.syncNanos() + 999) / 1000
+	p.step(opSyncTime, uint64(took), 0, 0, nil)
+	return int32(took)
+}

@@ -1,0 +1,92 @@
+package engine
+
+import "holdfast/sim/disk"
+
+// EpochNanos is the Unix time at the start of every run: 2031-05-06T07:08:09Z.
+const EpochNanos = 1_935_817_689_000_000_000
+
+// Machine is a computer with an address, clocks, a disk and at most one process. It outlives its processes. Changes to Disk,
+// Module, Args and Env apply to the next process.
+type Machine struct {
+	Name string // also resolves to the machine in addresses
+	IP   string
+	Disk *disk.Disk
+	// Module is the index of the guest among the modules of the [Runtime].
+	Module int
+	Args   []string // without the program name
+	Env    []string // as KEY=value
+	// MaxClockOffsetNanos bounds the initial error of the wall clock, which [World.Add] draws.
+	MaxClockOffsetNanos int64
+	// ReceiveWindow is the buffer size, in bytes, of connections that the machine dials; 0 means DefaultWindow.
+	ReceiveWindow int
+	// PausedUntil is the virtual time before which the process does not run, as with SIGSTOP.
+	PausedUntil int64
+	// LagNanos delays each turn of the process.
+	LagNanos int64
+
+	Index       int // position in the world, from 0; read-only
+	Incarnation int // number of processes started so far; read-only
+
+	w      *World
+	clock  clock
+	proc   *Process // nil: no process runs
+	syncs  uint64   // number of fsyncs so far, the counter for drawing their durations
+	output lines
+}
+
+// Start starts a process on a machine that has none. It first runs in a later event of [World.Run].
+func (m *Machine) Start(hooks Hooks) *Process {
+	m.Incarnation++
+	m.output = lines{}
+	p := &Process{m: m, hooks: hooks, module: m.Module, local: m.w.now}
+	p.coroutine = newCoroutine(p.run)
+	p.sockets.init()
+	p.door.fd = -1
+	m.proc = p
+	p.step(opStart, uint64(m.Incarnation), uint64(p.module), 0, nil)
+	p.wake(m.w.now)
+	return p
+}
+
+// Process returns the running process, or nil.
+func (m *Machine) Process() *Process { return m.proc }
+
+// Output returns the last 40 lines that the latest process printed.
+func (m *Machine) Output() []string { return m.output.last }
+
+// Panicked reports whether the latest process printed a Go panic or fatal error.
+func (m *Machine) Panicked() bool { return m.output.panicked }
+
+// KillAfter kills the running process after the given number of host calls, or in 100 ms, whichever comes first. If onDeath is
+// not nil, it is called at that moment, possibly in the middle of a write.
+func (m *Machine) KillAfter(calls int64, onDeath func()) {
+	p := m.proc
+	p.killPending, p.callsLeft, p.onDeath = true, calls, onDeath
+	m.w.queue.push(m.w.now+killGraceNanos, p.Kill)
+}
+
+const killGraceNanos = 100_000_000
+
+// ended handles the end of a process.
+func (m *Machine) ended(p *Process) {
+	m.proc = nil
+	e := p.exit()
+	if e.Killed {
+		p.step(opKill, uint64(m.Incarnation), 0, 0, nil)
+		p.die()
+	} else {
+		p.step(opExit, uint64(e.Code), 0, 0, nil)
+	}
+	p.sockets.abortAll()
+	p.hooks.Exited(e)
+}
+
+// PowerCut removes power from the machine: peers are not notified, and chance decides which unsynced data is lost. Call it as the
+// onDeath function of [Machine.KillAfter], or when no process runs.
+func (m *Machine) PowerCut(chance disk.Chance) disk.Loss {
+	m.w.net.powerOff(m.Index)
+	return m.Disk.PowerCut(chance)
+}
+
+// PowerOn restores power. Call it before the next [Machine.Start].
+func (m *Machine) PowerOn() { m.w.net.powerOn(m.Index) }

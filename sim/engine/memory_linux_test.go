@@ -1,0 +1,25 @@
+//go:build gate
+
+package engine
+
+import (
+	"runtime/debug"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// A process can write nothing behind its memory, even if the one before it could.
+func TestGuardPages(t *testing.T) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	var ms memories
+	m := taken(t, &ms)
+	m.Reallocate(3 * largePageBytes)[largePageBytes] = 1
+	m.Free()
+	m = taken(t, &ms)
+	defer m.Free()
+	all := m.Reallocate(largePageBytes)[:reachBytes]
+	for _, at := range []int{largePageBytes, reachBytes / 2, reachBytes - 1} {
+		assert.Panics(t, func() { all[at] = 1 }, at)
+	}
+}

@@ -1,0 +1,45 @@
+//go:build gate
+
+package engine
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func taken(t *testing.T, ms *memories) *memory {
+	m, err := ms.take()
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, ms.close()) })
+	return m
+}
+
+// The memory of a process has the image and zeros, even if it is reused. It keeps its data while it grows.
+func TestMemoriesAreReused(t *testing.T) {
+	const size = 5 << 20
+	ms := memories{image: []byte("image")}
+	for range 2 {
+		m := taken(t, &ms)
+		copy(m.Reallocate(1 << 16)[1:], "nk")
+		b := m.Reallocate(size)
+		assert.Equal(t, "inkge", string(bytes.TrimRight(b, "\x00")))
+		assert.Len(t, b, size)
+		b[0], b[9], b[size-1] = 1, 2, 3
+		m.Free()
+		require.Len(t, ms.idle, 1)
+	}
+}
+
+// The memory of ended and killed processes is reused by the next run.
+func TestRunsGiveMemoriesBack(t *testing.T) {
+	r, err := sharedRuntime()
+	require.NoError(t, err)
+	require.NoError(t, r.modules[0].memory.close())
+	for range 2 {
+		playMixed(t, 11, nil, nil, nil)
+		assert.Len(t, r.modules[0].memory.idle, 5, "one for each concurrent process")
+	}
+}

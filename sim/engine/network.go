@@ -1,0 +1,240 @@
+package engine
+
+// Network carries segments between sockets, in order within each direction of a connection. While the sender exists, no segment is
+// lost permanently, but segments wait while their link is down. Machines are identified by [Machine.Index].
+type Network struct {
+	w     *World
+	links [][]linkState // [from][to]
+	off   []bool        // by machine: it has no power
+	// conns are the ends of connections that may have segments in flight, in the order of their creation.
+	conns    []*socket
+	forgetAt int // length of conns at which dead ones are removed
+}
+
+type linkState struct {
+	condition Condition
+	base      int64  // latency without jitter
+	drawn     uint64 // number of latencies drawn so far, the counter of the next draw
+	chances   uint64 // the same for faults
+}
+
+// grow adds the links of a new machine.
+func (n *Network) grow() {
+	n.links, n.off = append(n.links, nil), append(n.off, false)
+	for from := range n.links {
+		for to := len(n.links[from]); to < len(n.links); to++ {
+			n.links[from] = append(n.links[from], linkState{base: n.drawBase(from, to)})
+		}
+	}
+}
+
+// One link in slowLinks is slower than drawn, by slowFactor.
+const (
+	slowLinks  = 8
+	slowFactor = 3
+)
+
+// drawBase draws the base latency between two machines. It is the same in both directions.
+func (n *Network) drawBase(from, to int) int64 {
+	d, l, o := n.w.cfg.Seed, link(min(from, to), max(from, to)), &n.w.cfg
+	nanos := d.Between(forLink, l, 0, o.LatencyMinNanos, o.LatencyMaxNanos)
+	if d.Uint64(forLink, l, 1)%slowLinks == 0 {
+		nanos *= slowFactor
+	}
+	return nanos
+}
+
+// segmentKind is the type of a segment.
+type segmentKind uint8
+
+const (
+	segSyn    segmentKind = iota + 1 // from the dialling end
+	segSynAck                        // the answer: accepted
+	segData
+	segWindow // size bytes were read, so as many more may be sent
+	segFin    // end of the stream
+	segReset  // there is no such connection, or no longer
+	segProbe  // keep-alive
+)
+
+type segment struct {
+	kind segmentKind
+	lost bool // it was lost; it arrives when its sender sends it again, if that still exists
+	data []byte
+	size int
+	at   int64 // when it arrives
+	tag  int   // from Tap.Sent
+}
+
+// pipe is one direction of a connection: the segments on their way to one end.
+type pipe struct {
+	queue        []segment
+	last         int64  // when the last one arrives; later ones must not overtake it
+	stalled      bool   // the first segment could not arrive; nothing is planned
+	since        int64  // when it stalled
+	round        uint64 // number of the current plan; arrivals planned earlier are ignored
+	delayedUntil int64  // nothing arrives before this time
+	tap          Tap    // nil: not observed
+	orphaned     bool   // the sender no longer has the data; lost segments are not sent again
+}
+
+// latency draws how long one segment takes between two machines.
+func (n *Network) latency(from, to, size int) int64 {
+	if from == to {
+		return loopbackNanos + int64(size)*nanosPerByte
+	}
+	count := n.links[from][to].drawn
+	n.links[from][to].drawn++
+	o, d, l := &n.w.cfg, n.w.cfg.Seed, link(from, to)
+	nanos := n.links[from][to].base
+	nanos += d.Between(forLatency, l, count, 0, nanos/2)
+	if d.Uint64(forTail, l, count)%1000 < uint64(o.TailPerMille) {
+		nanos += d.Between(forTail, l, ^count, 0, o.TailMaxNanos)
+	}
+	if c := &n.links[from][to].condition; c.slow() {
+		nanos = c.slowed(nanos, d.Uint64(forHeavyTail, l, count))
+	}
+	return nanos + int64(size)*nanosPerByte
+}
+
+// transmit sends a segment to one end at a moment, which is not before now.
+func (n *Network) transmit(to *socket, seg segment, at int64) {
+	from, in := to.peer.m.Index, &to.in
+	if seg.kind == segReset {
+		n.senderGone(to) // after a reset the sender does not send earlier data again
+	}
+	seg.at = at + n.latency(from, to.m.Index, len(seg.data))
+	if again := n.retransmitDelay(from, to.m.Index); again > 0 {
+		if seg.kind == segReset {
+			n.missed(to)
+			return
+		}
+		seg.lost = true
+		seg.at += again
+	}
+	seg.at = max(seg.at, in.last)
+	in.last = seg.at
+	if seg.kind == segData && in.tap != nil {
+		seg.tag = in.tap.Sent(seg.data, at, seg.at, seg.lost)
+	}
+	in.queue = append(in.queue, seg)
+	if !in.stalled {
+		n.plan(to, seg.at)
+	}
+}
+
+func (n *Network) plan(to *socket, at int64) {
+	round := to.in.round
+	n.w.queue.push(at, func() {
+		if to.in.round == round {
+			n.arrive(to)
+		}
+	})
+}
+
+// arrive delivers the first segment of a pipe, unless a fault blocks it.
+func (n *Network) arrive(to *socket) {
+	in := &to.in
+	if n.blocked(to) {
+		return
+	}
+	seg := in.queue[0]
+	if in.queue = in.queue[1:]; len(in.queue) == 0 {
+		in.queue = nil
+	}
+	n.deliver(to, seg)
+}
+
+// track adds the ends of a new connection, and sometimes removes those of dead ones.
+func (n *Network) track(ends ...*socket) {
+	n.conns = append(n.conns, ends...)
+	if len(n.conns) < n.forgetAt {
+		return
+	}
+	kept := n.conns[:0]
+	for _, s := range n.conns {
+		if s.state != dead || s.peer.state != dead || len(s.in.queue) > 0 {
+			kept = append(kept, s)
+		}
+	}
+	clear(n.conns[len(kept):])
+	n.conns, n.forgetAt = kept, 2*len(kept)+minTracked
+}
+
+const minTracked = 64
+
+// deliver handles a segment like the kernel of the receiving machine.
+func (n *Network) deliver(to *socket, seg segment) {
+	if seg.kind == segSyn {
+		n.accept(to)
+		return
+	}
+	if to.state == dead {
+		// Data for an end that no longer exists is answered with a reset. Resets are not answered.
+		if seg.kind != segReset && seg.kind != segWindow {
+			n.reset(to)
+		}
+		return
+	}
+	switch seg.kind {
+	case segSynAck:
+		to.state = established
+	case segData:
+		to.inbox = append(to.inbox, seg.data...)
+		if to.in.tap != nil {
+			to.in.tap.Arrived(seg.tag, seg.data, len(to.inbox) > len(seg.data))
+		}
+	case segWindow:
+		to.window += seg.size
+		if !to.starved {
+			return
+		}
+		to.starved = false
+	case segFin:
+		to.ended = true
+	case segReset:
+		errno := int32(errConnReset)
+		if to.state == connecting {
+			errno = errConnRefused
+		}
+		to.fail(errno)
+		return
+	case segProbe:
+		return
+	}
+	to.ring(n.w.now)
+}
+
+// reset sends a reset in the name of an end that does not exist, unless the peer is gone as well.
+func (n *Network) reset(s *socket) {
+	if s.peer.state != dead {
+		n.transmit(s.peer, segment{kind: segReset}, n.w.now)
+	}
+}
+
+// accept handles the first segment of a connection at the dialled machine. Parameter s is the end
+// to be created there.
+func (n *Network) accept(s *socket) {
+	p := s.m.proc
+	if s.state == dead {
+		return // broken on the way
+	}
+	if p == nil || s.peer.state == dead {
+		s.state = dead
+		n.reset(s)
+		return
+	}
+	l := p.sockets.listener(s.port)
+	if l == nil || len(l.waiting) >= backlog || !p.sockets.add(p, s) {
+		s.state = dead
+		n.reset(s)
+		return
+	}
+	s.state, s.window = established, s.peer.room()
+	l.waiting = append(l.waiting, s)
+	n.transmit(s.peer, segment{kind: segSynAck}, n.w.now)
+	l.ring(n.w.now)
+}
+
+// link is the entity for one direction between two machines, or for a machine and an incarnation.
+func link(from, to int) uint64 { return uint64(from)<<32 | uint64(uint32(to)) }

@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"net"
+	"strconv"
+)
+
+// dial creates both ends of a connection and sends the first segment. When that arrives the far end
+// is added to the sockets of its process. It returns the near end, or an errno.
+func (n *Network) dial(p *Process, addr string) (*socket, int32) {
+	ip, port, ok := splitAddr(addr)
+	if !ok || port == 0 {
+		return nil, errInvalid
+	}
+	far := n.w.machineAt(ip, p.m)
+	if far == nil {
+		return nil, errAddrNotAvail
+	}
+	near := &socket{state: connecting, window: DefaultWindow, port: p.sockets.ephemeral(), remotePort: port}
+	if !p.sockets.add(p, near) {
+		return nil, errTooManyFiles
+	}
+	near.accepted = true
+	end := &socket{m: far, state: connecting, port: port, remotePort: near.port, peer: near}
+	near.peer = end
+	if tap := n.w.cfg.Tap; tap != nil {
+		end.in.tap, near.in.tap = tap(p.m, far)
+	}
+	n.track(near, end)
+	n.transmit(end, segment{kind: segSyn}, p.local)
+	return near, 0
+}
+
+// listen opens a listener; port 0 draws one.
+func (n *Network) listen(p *Process, addr string) (*socket, int32) {
+	ip, port, ok := splitAddr(addr)
+	if !ok {
+		return nil, errInvalid
+	}
+	if !anyAddr(ip) && n.w.machineAt(ip, p.m) != p.m {
+		return nil, errAddrNotAvail
+	}
+	if port == 0 {
+		port = p.sockets.ephemeral()
+	}
+	if p.sockets.listener(port) != nil {
+		return nil, errAddrInUse
+	}
+	l := &socket{state: listening, port: port}
+	if !p.sockets.add(p, l) {
+		return nil, errTooManyFiles
+	}
+	p.sockets.listeners = append(p.sockets.listeners, l)
+	p.hooks.Listening(port, true)
+	return l, 0
+}
+
+// name returns the address of an end, or that of its peer.
+func (s *socket) name(remote bool) string {
+	if !remote {
+		return net.JoinHostPort(s.m.IP, strconv.Itoa(s.port))
+	}
+	if s.peer == nil {
+		return ""
+	}
+	return net.JoinHostPort(s.peer.m.IP, strconv.Itoa(s.remotePort))
+}
+
+func splitAddr(addr string) (ip string, port int, ok bool) {
+	host, text, err := net.SplitHostPort(addr)
+	if err != nil {
+		return "", 0, false
+	}
+	port, err = strconv.Atoi(text)
+	return host, port, err == nil && port >= 0 && port <= 65535
+}
+
+func anyAddr(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
+
+// machineAt returns the machine with an address or name, as seen from the machine self.
+func (w *World) machineAt(ip string, self *Machine) *Machine {
+	if ip == "127.0.0.1" || ip == "::1" || ip == "localhost" || anyAddr(ip) {
+		return self
+	}
+	for _, m := range w.machines {
+		if m.IP == ip || m.Name == ip {
+			return m
+		}
+	}
+	return nil
+}
+
+// Listens reports whether the running process has a listener on the port.
+func (m *Machine) Listens(port int) bool { return m.proc.sockets.listener(port) != nil }
+
+// Signal delivers a connection without a peer to a listener of the running process, and reports whether there was one. WASI has no
+// signals, so a guest waits for such a connection instead.
+func (m *Machine) Signal(port int) bool {
+	p := m.proc
+	l := p.sockets.listener(port)
+	if l == nil {
+		return false
+	}
+	s := &socket{state: established, window: DefaultWindow, port: port, remotePort: 1}
+	s.peer = &socket{m: m, state: dead, port: 1, remotePort: port, peer: s}
+	if !p.sockets.add(p, s) {
+		return false
+	}
+	l.waiting = append(l.waiting, s)
+	l.ring(m.w.now)
+	return true
+}

@@ -1,0 +1,260 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/sim/disk"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/experimental/sys"
+	"github.com/tetratelabs/wazero/experimental/sysfs"
+	wsys "github.com/tetratelabs/wazero/sys"
+)
+
+// errKilled is the panic value that ends a killed process in the middle of a host call.
+var errKilled = errors.New("killed")
+
+// Process is a running guest: a WebAssembly instance in its own coroutine.
+type Process struct {
+	m           *Machine
+	hooks       Hooks
+	module      int
+	coroutine   *coroutine
+	local       int64 // its virtual time: the world's plus what it has used in this turn
+	wakeAt      int64 // when its next turn is planned; meaningful if planned
+	planned     bool
+	plan        uint64 // number of the current plan; events of earlier plans are ignored
+	killed      bool
+	callsLeft   int64 // host calls left until it dies; meaningful if killPending
+	killPending bool
+	onDeath     func() // called when it is killed; nil: nothing
+	done        bool
+	err         error // how it ended; meaningful if done
+	door        doorbell
+	sockets     sockets
+	subs        []byte // copy of the subscriptions of poll_oneoff
+	readings    uint64 // number of clock readings so far
+	slept       int    // fsyncs for which a goroutine has already waited, see syncMicros
+}
+
+// Now returns the virtual time of the process, which is slightly ahead of the world's during its turn.
+func (p *Process) Now() int64 { return p.local }
+
+// KillPending reports whether [Machine.KillAfter] was called for the process.
+func (p *Process) KillPending() bool { return p.killPending }
+
+// Killed reports whether the process has been killed.
+func (p *Process) Killed() bool { return p.killed }
+
+// String describes the clock and the sockets of the process.
+func (p *Process) String() string {
+	is, unread := [dead + 1]int{}, 0
+	for _, s := range p.sockets.byID {
+		if s != nil {
+			is[s.state]++
+			unread += len(s.inbox)
+		}
+	}
+	return fmt.Sprintf("local time %.9f s, wall clock offset %v, %d sockets: %d listening, %d connecting, %d established, %d broken; %d bytes unread",
+		float64(p.local)/1e9, time.Duration(p.m.clock.wall(p.local)-EpochNanos-p.local).Round(time.Microsecond),
+		p.sockets.open, is[listening], is[connecting], is[established], is[dead], unread)
+}
+
+func (p *Process) run() {
+	if !p.killed {
+		p.err = p.instantiate()
+	}
+	p.done = true
+}
+
+// instantiate runs the guest until it ends.
+func (p *Process) instantiate() error {
+	w := p.m.w
+	module := w.cfg.Runtime.modules[p.module]
+	memory, err := module.memory.take()
+	if err != nil {
+		w.failed = err
+		return err
+	}
+	mod, err := w.cfg.Runtime.runtime.InstantiateModule(memory.within(w.ctx), module.compiled, p.config())
+	if mod != nil {
+		err = errors.Join(err, mod.Close(w.ctx))
+	}
+	return err
+}
+
+func (p *Process) config() wazero.ModuleConfig {
+	files := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&rootFS{FS: p.m.Disk.Mount(diskHooks{p}), p: p}, "/")
+	// At the default setting, garbage collection is a tenth of the cost of a run.
+	c := wazero.NewModuleConfig().WithEnv("GOGC", "400")
+	for _, variable := range p.m.Env {
+		key, value, _ := strings.Cut(variable, "=")
+		c = c.WithEnv(key, value)
+	}
+	return c.WithName("").
+		WithArgs(append([]string{p.m.Name}, p.m.Args...)...).
+		WithStdin(bytes.NewReader(nil)).
+		WithStdout(stdio{p}).WithStderr(stdio{p}).
+		WithRandSource(&randomSource{p: p}).
+		WithNanotime(p.monotonic, 1).
+		WithWalltime(p.wall, 1).
+		WithFSConfig(files)
+}
+
+// enter is called at the start of each host call. A process that is to be killed dies here when it
+// has no calls left.
+func (p *Process) enter() {
+	if p.killPending {
+		if p.callsLeft <= 0 {
+			p.killed = true
+		}
+		p.callsLeft--
+	}
+	if p.killed {
+		p.die()
+		panic(errKilled)
+	}
+}
+
+// die runs onDeath, once. So a power cut happens in the middle of the write in progress.
+func (p *Process) die() {
+	if f := p.onDeath; f != nil {
+		p.onDeath = nil
+		f()
+	}
+}
+
+// step is called at the end of each host call. It adds the arguments and results to the hash of the
+// run.
+func (p *Process) step(op opcode, a, b, c uint64, data []byte) {
+	p.m.w.tracer.step(p.local, p.m, op, a, b, c, data)
+}
+
+func (p *Process) read() int64 {
+	p.enter()
+	p.local += readingNanos
+	p.readings++
+	t := p.local
+	if leak := p.m.w.leak; leak != nil {
+		t += leak(p.m.Index, p.readings)
+	}
+	return t
+}
+
+func (p *Process) monotonic() int64 {
+	t := p.m.clock.monotonic(p.read())
+	p.step(opMonotonic, uint64(t), 0, 0, nil)
+	return t
+}
+
+func (p *Process) wall() (sec int64, nsec int32) {
+	t := p.m.clock.wall(p.read())
+	p.step(opWall, uint64(t), 0, 0, nil)
+	return t / 1e9, int32(t % 1e9)
+}
+
+// park yields until the next turn of the process. That is at until, or earlier if something wakes
+// the process. If until < 0 only a wake-up ends it.
+func (p *Process) park(until int64) {
+	if until >= 0 {
+		p.wake(until)
+	}
+	if !p.coroutine.yield() || p.killed {
+		panic(errKilled)
+	}
+}
+
+// sleep waits for d nanoseconds, whatever wakes the process meanwhile.
+func (p *Process) sleep(d int64) {
+	for until := p.local + d; p.local < until; {
+		p.park(until)
+	}
+}
+
+// wake plans the next turn of the process for a moment, unless an earlier one is planned.
+func (p *Process) wake(at int64) {
+	at = max(at, p.local, p.m.PausedUntil)
+	if p.done || p.planned && p.wakeAt <= at {
+		return
+	}
+	p.planned, p.wakeAt = true, at
+	p.plan++
+	plan := p.plan
+	p.m.w.queue.push(at+p.m.LagNanos, func() {
+		switch {
+		case p.plan != plan || p.done:
+		case p.m.PausedUntil > p.m.w.now:
+			p.planned = false
+			p.wake(p.m.PausedUntil)
+		default:
+			p.m.w.turn(p)
+		}
+	})
+}
+
+// Kill ends the process immediately. It must not be called from a hook of a running process.
+func (p *Process) Kill() {
+	if !p.done {
+		p.killed = true
+		p.m.w.turn(p)
+	}
+}
+
+// Exit describes how a process ended.
+type Exit struct {
+	Killed bool
+	Exited bool   // it exited: it did not panic, and its code did not trap
+	Code   uint32 // exit status, if it was not killed
+	Text   string // for display
+}
+
+// exit returns how a process ended.
+func (p *Process) exit() Exit {
+	var exit *wsys.ExitError
+	switch {
+	case p.killed:
+		return Exit{Killed: true, Text: fmt.Sprintf("incarnation %d", p.m.Incarnation)}
+	case errors.As(p.err, &exit):
+		return Exit{Exited: true, Code: exit.ExitCode(), Text: fmt.Sprintf("exit status %d", exit.ExitCode())}
+	case p.err != nil:
+		text, _, _ := strings.Cut(p.err.Error(), "\n")
+		return Exit{Code: 1, Text: text}
+	}
+	return Exit{Exited: true, Text: "exit status 0"}
+}
+
+func (p *Process) syncNanos() int64 {
+	m, c := p.m, &p.m.w.cfg
+	m.syncs++
+	return p.hooks.SyncNanos(c.Seed.Between(forSync, uint64(m.Index), m.syncs, c.SyncMinNanos, c.SyncMaxNanos))
+}
+
+// diskHooks connects a disk to the process that uses it.
+type diskHooks struct{ p *Process }
+
+func (h diskHooks) Before(op disk.Op, path string) disk.Fault {
+	h.p.hooks.BeforeDisk(op, path)
+	h.p.enter()
+	switch {
+	case op != disk.OpSync:
+	case h.p.slept > 0: // see syncMicros
+		h.p.slept--
+	default:
+		h.p.sleep(h.p.syncNanos())
+	}
+	return h.p.hooks.DiskFault(op, path)
+}
+
+func (h diskHooks) Now() int64 { return h.p.m.clock.wall(h.p.local) }
+
+func (h diskHooks) After(op disk.Op, path string, a, b int64, data []byte, errno sys.Errno) {
+	if data == nil {
+		data = []byte(path)
+	}
+	h.p.hooks.AfterDisk(op, path, errno)
+	h.p.step(opDisk+opcode(op), uint64(a), uint64(b), uint64(errno), data)
+}

@@ -1,0 +1,159 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"holdfast/sim/disk"
+)
+
+// Config describes a [World]. Durations are in nanoseconds; the zero value of each is valid.
+type Config struct {
+	Runtime *Runtime // runs one world at a time; required to run processes
+	Seed    Seed
+	// The base latency of each link is drawn from this range.
+	LatencyMinNanos, LatencyMaxNanos int64
+	// TailPerMille of all segments are delayed further, by up to TailMaxNanos.
+	TailPerMille, TailMaxNanos int64
+	// The duration of each fsync is drawn from this range.
+	SyncMinNanos, SyncMaxNanos int64
+	// Tracer receives all steps; nil: they are only hashed.
+	Tracer *Tracer
+	// Tap, if set, is called for each new connection. It returns observers for the dialer's outgoing and incoming data.
+	Tap func(dialer, listener *Machine) (out, in Tap)
+}
+
+// Stats counts events of a run.
+type Stats struct {
+	Turns    uint64 // times that a process was resumed
+	HeldUp   int    // segments that met a cut link
+	HalfOpen int    // connections that only one end knew to be broken
+	Broken   int    // connections that a flaky link reset
+	Lost     int    // transmissions that a lossy link lost
+	GivenUp  int    // connections that timed out against a machine without power
+}
+
+// World is the state of one run: machines, network, virtual time and scheduled events. Either the event loop or one process
+// runs, so there are no locks.
+type World struct {
+	cfg      Config
+	ctx      context.Context
+	failed   error // a failure of the host, not of a guest
+	now      int64
+	queue    eventQueue
+	machines []*Machine
+	net      *Network
+	tracer   *Tracer
+	current  *Process // the process that makes host calls
+	stats    Stats
+	// leak, if set, is added to the clocks of a machine, to test that nondeterminism is detected.
+	leak func(machine int, reading uint64) int64
+}
+
+// NewWorld returns a world without machines. Canceling ctx stops [World.Run].
+func NewWorld(ctx context.Context, cfg Config) *World {
+	w := &World{cfg: cfg, ctx: ctx, tracer: cmp.Or(cfg.Tracer, &Tracer{})}
+	w.net = &Network{w: w}
+	if cfg.Runtime != nil {
+		cfg.Runtime.world = w
+	}
+	return w
+}
+
+// Now returns the virtual time in nanoseconds.
+func (w *World) Now() int64 { return w.now }
+
+// Network returns the network between the machines.
+func (w *World) Network() *Network { return w.net }
+
+// Stats returns the counters of the run so far.
+func (w *World) Stats() Stats { return w.stats }
+
+// Close stops all processes without calling their hooks, and releases the runtime for another world.
+func (w *World) Close() {
+	if r := w.cfg.Runtime; r != nil {
+		if r.lost {
+			return
+		}
+		r.world = nil
+	}
+	for _, m := range w.machines {
+		if p := m.proc; p != nil {
+			p.killed = true
+			p.coroutine.stop()
+		}
+	}
+}
+
+// Add adds a machine and returns it. A machine without a disk gets an empty one.
+func (w *World) Add(m *Machine) *Machine {
+	m.w, m.Index = w, len(w.machines)
+	if m.Disk == nil {
+		m.Disk = disk.New()
+	}
+	m.clock.bootNanos = w.cfg.Seed.Between(forBootTime, uint64(m.Index), 0, 1e9, 1e13)
+	m.clock.wallNanos = w.cfg.Seed.Between(forWallClock, uint64(m.Index), 0, -m.MaxClockOffsetNanos, m.MaxClockOffsetNanos)
+	w.machines = append(w.machines, m)
+	w.net.grow()
+	return m
+}
+
+// At schedules a function at a virtual time. Functions with the same time run in the order in which they were scheduled.
+func (w *World) At(nanos int64, do func()) { w.queue.push(nanos, do) }
+
+// lostAfter is the real time that a process gets to end its turn when the run is cancelled.
+const lostAfter = 2 * time.Second
+
+// Run handles events in order up to the virtual time limit, or until stop, which may be nil, returns true. It returns an error if
+// the host fails, or the cause of the context when that is canceled. If the current process then does not yield within two
+// seconds, its goroutine is abandoned; see [Runtime.Lost].
+func (w *World) Run(limit int64, stop func() bool) error {
+	ended := make(chan error, 1)
+	go func() {
+		defer close(ended)
+		ended <- w.loop(limit, stop)
+	}()
+	select {
+	case err := <-ended:
+		return err
+	case <-w.ctx.Done():
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-time.After(lostAfter):
+		w.cfg.Runtime.lost = true
+		return context.Cause(w.ctx)
+	}
+}
+
+func (w *World) loop(limit int64, stop func() bool) error {
+	for stop == nil || !stop() {
+		e, ok := w.queue.pop(limit)
+		if !ok {
+			w.now = limit
+			return nil
+		}
+		w.now = max(w.now, e.at)
+		e.do()
+		if err := cmp.Or(w.failed, context.Cause(w.ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// turn resumes a process until it yields or ends.
+func (w *World) turn(p *Process) {
+	p.local = max(p.local, w.now)
+	p.planned = false
+	p.plan++
+	w.stats.Turns++
+	p.step(opTurn, uint64(w.now), 0, 0, nil)
+	w.current = p
+	p.coroutine.resume()
+	if p.done {
+		p.m.ended(p)
+	}
+}

@@ -1,0 +1,243 @@
+//go:build gate
+
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+// TestGuest is the module built from testdata/guest. TestCacheDir caches its compiled code.
+var (
+	TestGuest    []byte
+	TestCacheDir string
+)
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "engine-test")
+	if err != nil {
+		log.Fatal(err)
+	}
+	TestCacheDir = filepath.Join(dir, "cache")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "guest.wasm"), "./testdata/guest")
+	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm"), os.Stderr
+	if err = cmd.Run(); err == nil {
+		TestGuest, err = os.ReadFile(filepath.Join(dir, "guest.wasm"))
+	}
+	if err != nil {
+		log.Fatal(errors.Join(err, os.RemoveAll(dir)))
+	}
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		_ = os.RemoveAll(dir) // a leftover directory does not fail the tests
+		os.Exit(code)
+	}))
+}
+
+var testConfig = Config{Seed: 5, LatencyMinNanos: 200_000, LatencyMaxNanos: 2_000_000, SyncMinNanos: 100_000, SyncMaxNanos: 1_000_000}
+
+func memberName(i int) string { return fmt.Sprint("m", i+1) }
+
+// sharedRuntime saves loading the guest for each test. It lives until the tests end.
+var sharedRuntime = sync.OnceValues(func() (*Runtime, error) { return NewRuntime(context.Background(), TestCacheDir, TestGuest) })
+
+// play is a world whose machines run parts of the test guest.
+type play struct {
+	*World
+	t       *testing.T
+	output  bytes.Buffer
+	crashes []string
+}
+
+// newPlay makes one machine per argument list. The i-th has the address 10.0.0.i+1.
+func newPlay(t *testing.T, seed uint64, tr *Tracer, parts ...[]string) *play {
+	t.Helper()
+	runtime, err := sharedRuntime()
+	require.NoError(t, err)
+	cfg := testConfig
+	cfg.Runtime, cfg.Seed, cfg.Tracer = runtime, Seed(seed), tr
+	p := &play{t: t, World: NewWorld(t.Context(), cfg)}
+	for i, args := range parts {
+		p.Add(&Machine{Name: memberName(i), IP: fmt.Sprintf("10.0.0.%d", i+1), Args: args})
+	}
+	return p
+}
+
+type playHooks struct {
+	NopHooks
+	*play
+	name string
+}
+
+func (h playHooks) Printed(line []byte) { fmt.Fprintf(&h.output, "%s\n", line) }
+
+func (h playHooks) Exited(e Exit) {
+	if !e.Killed && e.Code != 0 {
+		h.crashes = append(h.crashes, h.name+": "+e.Text)
+	}
+}
+
+func (p *play) start(machines ...int) {
+	for _, i := range machines {
+		p.machines[i].Start(playHooks{play: p, name: memberName(i)})
+	}
+}
+
+// until advances virtual time.
+func (p *play) until(d time.Duration) {
+	require.NoError(p.t, p.Run(int64(d), nil))
+}
+
+func (p *play) end() {
+	p.Close()
+	require.NoError(p.t, p.tracer.Close())
+}
+
+func plain() *Tracer { return NewTracer(nil, nil, nil) }
+
+// Every part of the guest that ends must end successfully. Those in the background continue.
+func TestParts(t *testing.T) {
+	defer goleak.VerifyNone(t)
+	for name, parts := range map[string][][]string{
+		"bulk through a window":     {{"echo", ":7"}, {"bulk", "10.0.0.1:7"}},
+		"a peer that never reads":   {{"accept-only", ":7"}, {"silence", "10.0.0.1:7"}},
+		"nobody listens":            {{"echo", ":7"}, {"refused", "10.0.0.1:8"}},
+		"deadlines and closing":     {{"echo", "10.0.0.1:7"}, {"deadline", "10.0.0.1:7"}},
+		"package os":                {{"echo", ":7"}, {"files"}},
+		"timers":                    {{"echo", ":7"}, {"sleepers"}},
+		"source address":            {{"peer", ":80"}, {"source", "10.0.0.1:80", "10.0.0.2"}},
+		"a limit on sockets":        {{"accept-only", ":7"}, {"flood", "10.0.0.1:7"}},
+		"a machine talks to itself": {{"echo", ":7"}, {"refused", "127.0.0.1:7"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPlay(t, 7, plain(), parts...)
+			p.start(0)
+			p.until(100 * time.Millisecond)
+			p.start(1)
+			p.until(100 * time.Second)
+			assert.Nil(t, p.machines[1].proc, "it has not ended")
+			assert.NotNil(t, p.machines[0].proc)
+			assert.Empty(t, p.crashes)
+			assert.NotContains(t, p.output.String(), "FAILED")
+			p.end()
+		})
+	}
+}
+
+// A killed process loses its memory and keeps its files. Its peers get a reset and reconnect after
+// the restart.
+func TestKillAndRestart(t *testing.T) {
+	defer goleak.VerifyNone(t)
+	p := newPlay(t, 3, plain(), []string{"count"}, []string{"echo", ":7"}, []string{"ping", "10.0.0.2:7", "6s"})
+	p.start(0, 1, 2)
+	for life := range 3 {
+		p.until(time.Duration(1+life) * time.Second)
+		for _, m := range p.machines[:2] {
+			m.KillAfter(int64(life)*3, nil)
+		}
+		p.until(time.Duration(1+life)*time.Second + 500*time.Millisecond)
+		assert.Nil(t, p.machines[0].proc)
+		assert.Nil(t, p.machines[1].proc)
+		p.start(0, 1)
+	}
+	p.until(10 * time.Second)
+	for _, want := range []string{"life 0", "life 1", "life 2", "life 3", "pinged rounds=true breaks=true"} {
+		assert.Contains(t, p.output.String(), want)
+	}
+	assert.Empty(t, p.crashes)
+	p.end()
+}
+
+// A cut link delivers nothing. After the cut everything arrives: no byte of an open connection is
+// lost or doubled.
+func TestPartition(t *testing.T) {
+	p := newPlay(t, 3, plain(), []string{"echo", ":7"}, []string{"bulk", "10.0.0.1:7"})
+	p.start(0)
+	p.until(50 * time.Millisecond)
+	p.start(1)
+	p.until(60 * time.Millisecond)
+	p.net.SetCut(0, 1, true)
+	p.until(20 * time.Second)
+	assert.NotNil(t, p.machines[1].proc, "it has ended across the cut")
+	p.net.SetCut(0, 1, false)
+	p.until(30 * time.Second)
+	assert.Nil(t, p.machines[1].proc)
+	assert.Empty(t, p.crashes)
+	p.end()
+}
+
+// A process that exits with an error is a crash, with its status.
+func TestCrashIsNoted(t *testing.T) {
+	p := newPlay(t, 3, plain(), []string{"exit"})
+	p.start(0)
+	p.until(time.Second)
+	assert.Equal(t, []string{"m1: exit status 3"}, p.crashes)
+	p.end()
+}
+
+// playMixed is a run with all types of events, compared with an earlier one if given.
+func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, leak func(int, uint64) int64) *Tracer {
+	var tr *Tracer
+	if log != nil {
+		tr = NewTracer(log, &Trace{}, against)
+	} else {
+		tr = NewTracer(nil, &Trace{}, against)
+	}
+	p := newPlay(t, seed, tr, []string{"echo", ":7"}, []string{"ping", "10.0.0.1:7", "3s"}, []string{"sleepers"}, []string{"count"}, []string{"recovered"})
+	p.leak = leak
+	p.start(0, 1, 2, 3, 4)
+	p.until(time.Second)
+	p.machines[0].KillAfter(5, nil)
+	p.machines[3].KillAfter(0, nil)
+	p.until(1500 * time.Millisecond)
+	p.start(0, 3)
+	p.until(4 * time.Second)
+	assert.Empty(t, p.crashes)
+	p.end()
+	return tr
+}
+
+// The same seed gives the same steps, another seed does not.
+func TestSameSeedSameSteps(t *testing.T) {
+	var logs [2]bytes.Buffer
+	first := playMixed(t, 11, &logs[0], nil, nil)
+	second := playMixed(t, 11, &logs[1], first.record, nil)
+	assert.Nil(t, second.diverged)
+	assert.Equal(t, first.hash, second.hash)
+	assert.Equal(t, first.count, second.count)
+	assert.True(t, bytes.Equal(logs[0].Bytes(), logs[1].Bytes()), "the hash logs differ")
+	assert.Greater(t, first.count, uint64(1000))
+	assert.NotEqual(t, first.hash, playMixed(t, 12, nil, nil, nil).hash)
+}
+
+// A single clock reading with an error of some real nanoseconds is detected, and the step is named.
+func TestLeakOfRealTimeIsCaught(t *testing.T) {
+	first := playMixed(t, 11, nil, nil, nil)
+	const victim, reading = 1, 300
+	began := time.Now()
+	var leaked int64
+	second := playMixed(t, 11, nil, first.record, func(machine int, n uint64) int64 {
+		if machine != victim || n != reading {
+			return 0
+		}
+		leaked = int64(time.Since(began))%1000 + 1
+		return leaked
+	})
+	require.NotZero(t, leaked)
+	require.NotNil(t, second.diverged)
+	assert.Equal(t, memberName(victim), second.diverged.Process)
+	assert.Contains(t, second.diverged.Call, "clock")
+	assert.NotEqual(t, first.hash, second.hash)
+}

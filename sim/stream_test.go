@@ -1,0 +1,45 @@
+//go:build gate
+
+package sim
+
+import (
+	"testing"
+
+	"holdfast/sim/engine"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// clientStreams returns both directions of a client's connection to a member.
+func clientStreams(t *testing.T) (w *world, requests, responses engine.Tap) {
+	n := testNemesis(t)
+	requests, responses = n.s.w.tap(&n.s.client.Machine, &n.s.members[0].Machine)
+	return n.s.w, requests, responses
+}
+
+// The probes follow a client that stops reading and then continues.
+func TestSlowReader(t *testing.T) {
+	w, requests, responses := clientStreams(t)
+	requests.Blocked()
+	responses.Arrived(0, nil, false)
+	assert.Empty(t, w.probes)
+	responses.Blocked()
+	responses.Read(longUnread - 1)
+	responses.Arrived(0, nil, true)
+	assert.Equal(t, map[string]int{probeFullWindow: 1}, w.probes)
+	responses.Read(longUnread)
+	responses.Arrived(0, nil, false)
+	assert.Equal(t, map[string]int{probeFullWindow: 1, probeReadOn: 1}, w.probes)
+}
+
+// A response comes from another leader if one was elected since the request was sent.
+func TestOtherLeader(t *testing.T) {
+	w, requests, responses := clientStreams(t)
+	for _, c := range []struct{ sent, answered, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {
+		w.counts.Leaders = c.sent
+		requests.Sent(nil, 0, 0, false)
+		w.counts.Leaders = c.answered
+		responses.Arrived(0, nil, false)
+		assert.Equal(t, c.want, w.probes[probeOtherLeader])
+	}
+}
