@@ -15,7 +15,7 @@ WAITING   = ./node/replica ./node/cluster ./wal
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
 RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/bench ./cmd/holdfast ./cmd/holdfast/internal/...
 # What the simulator's guest is made of: it must build for WebAssembly too.
-GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/...
+GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd36 release clean

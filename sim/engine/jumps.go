@@ -152,8 +152,11 @@ func (f *function) jumpAt(i int, loop uint64) (segment uint64, ok bool) {
 
 // resumesAt reports whether a goroutine may be resumed behind the end of a segment, which is instruction i. That happens behind a
 // call, which ends with a branch for goroutines that block. After a panic it happens before the call of the deferred functions,
-// which begins by making room for its return address.
+// which begins by making room for its return address, possibly after a nop that marks a statement.
 func (f *function) resumesAt(i int) bool {
 	c := f.code[i+1:]
+	for len(c) > 0 && c[0].is(opNop) {
+		c = c[1:]
+	}
 	return i > 0 && f.code[i-1][0] == opBrIf || len(c) > 2 && c[0].is(opLocalGet, 1) && c[1].is(opI32Const, 8) && c[2].is(opI32Sub)
 }

@@ -18,6 +18,7 @@ const (
 // Instructions: section 5.4.
 const (
 	opUnreachable = 0x00
+	opNop         = 0x01
 	opBlock       = 0x02
 	opLoop        = 0x03
 	opIf          = 0x04
@@ -100,7 +101,7 @@ func (in instruction) operands() *wasmReader { return &wasmReader{rest: in[1:]} 
 func (r *wasmReader) instruction() instruction {
 	from, numbers := r.rest, 0
 	switch op := r.byte(); {
-	case op <= 0x01, op == 0x05, op == opEnd, op == 0x0f, op == 0x1a, op == 0x1b, op >= 0x45 && op <= 0xc4: // control, stack, arithmetic
+	case op <= opNop, op == 0x05, op == opEnd, op == 0x0f, op == 0x1a, op == 0x1b, op >= 0x45 && op <= 0xc4: // control, stack, arithmetic
 	case op <= opIf, op == opBr, op == opBrIf, op == 0x10, op >= opLocalGet && op <= 0x24, op >= 0x3f && op <= 0x42: // a type, an index, an integer
 		numbers = 1
 	case op == 0x11, op >= 0x28 && op <= 0x3e: // call_indirect, loads and stores
