@@ -39,12 +39,12 @@ func TestMuxSortsByProtocol(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
 		listeners := map[Proto]net.Listener{}
-		for _, p := range []Proto{ProtoRaft, ProtoMember, protoReserved} {
+		for _, p := range []Proto{ProtoRaft, ProtoMember, ProtoControl} {
 			listeners[p] = mux.Listener(p)
 			require.Equal(t, "n1:2380", listeners[p].Addr().String())
 			require.Same(t, listeners[p], mux.Listener(p))
 		}
-		for _, p := range []Proto{protoReserved, ProtoRaft, ProtoMember, ProtoRaft} {
+		for _, p := range []Proto{ProtoControl, ProtoRaft, ProtoMember, ProtoRaft} {
 			c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", p, ClusterIdentity{})
 			require.NoError(t, err)
 			_, err = c.Write([]byte(p.String()))
@@ -101,7 +101,7 @@ func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
 		{"protocol 0", with(4, 0), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"unknown protocol", with(4, byte(protoEnd)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"largest protocol", with(4, 255), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"nobody serves it", with(4, byte(protoReserved)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"nobody serves it", with(4, byte(ProtoControl)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"its listener is closed", with(4, byte(ProtoMember)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"silent", nil, MuxStats{Accepted: 1, ClosedTimeout: 1}},
 		{"half a preamble", good[:3], MuxStats{Accepted: 1, ClosedTimeout: 1}},
@@ -208,7 +208,7 @@ func TestMuxQueueIsBounded(t *testing.T) {
 func TestMuxClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
-		raft, reserved := mux.Listener(ProtoRaft), mux.Listener(protoReserved)
+		raft, reserved := mux.Listener(ProtoRaft), mux.Listener(ProtoControl)
 		silent := dialRaw(t, m)
 		defer silent.Close()
 		queued := dialRaw(t, m, appendPreamble(nil, ProtoRaft, ClusterIdentity{})...)

@@ -16,13 +16,11 @@ type Proto byte
 
 // The protocols of the peer port. The numbers are part of the wire format: never reuse one.
 const (
-	ProtoRaft   Proto = 1 // raft's RPCs, package raftrpc
-	ProtoMember Proto = 2 // requests between members beside raft's: see node/replica/peerwire.go
-
-	protoReserved Proto = 3 // not used
-
-	ProtoGossip Proto = 4 // the streams of gossip, whose packets come over UDP
-	ProtoNode   Proto = 5 // status queries and admission: see node/cluster/rpc.go
+	ProtoRaft    Proto = 1 // raft's RPCs: see package raftrpc
+	ProtoMember  Proto = 2 // client requests that a follower forwards: see node/replica/peerwire.go
+	ProtoControl Proto = 3 // RPCs between members: see package peer
+	ProtoGossip  Proto = 4 // the streams of gossip, whose packets use UDP
+	ProtoNode    Proto = 5 // RPCs that also serve nodes without a cluster: see package peer
 
 	protoEnd Proto = 6
 )
@@ -34,6 +32,8 @@ func (p Proto) String() string {
 		return "raft"
 	case ProtoMember:
 		return "member"
+	case ProtoControl:
+		return "control"
 	case ProtoGossip:
 		return "gossip"
 	case ProtoNode:

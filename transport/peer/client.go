@@ -1,0 +1,129 @@
+package peer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"sync"
+
+	"holdfast/transport"
+)
+
+// ErrNoTLS means that a request was not sent because of [Client.RequireTLS].
+var ErrNoTLS = errors.New("the peer connection does not use TLS")
+
+// Client is the calling side of an RPC.
+type Client struct {
+	Network transport.Network
+	// Identity is sent to the peer, which rejects the connection if it belongs to another cluster.
+	Identity transport.ClusterIdentity
+	// RequireTLS forbids sending a request over an unencrypted connection.
+	RequireTLS bool
+}
+
+// Error is the error of a call.
+type Error struct {
+	// Peer is the identity that the peer has sent, or zero if the call failed before that.
+	Peer transport.ClusterIdentity
+	// Remote is set if the error is the peer's response.
+	Remote bool
+
+	message string
+	cause   error
+}
+
+// Error implements error.
+func (e *Error) Error() string { return e.message }
+
+// Unwrap returns the local cause, or the matching entry of [Method.Errors].
+func (e *Error) Unwrap() error { return e.cause }
+
+// Handshake connects to the peer port at addr without sending a request, and returns the peer's identity.
+func (c Client) Handshake(ctx context.Context, addr string) (transport.ClusterIdentity, error) {
+	conn, peer, err := transport.DialProto(ctx, c.Network, addr, transport.ProtoControl, c.Identity)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return peer, err
+}
+
+// Call calls the method on the node with a peer address. Only ctx limits its duration. The error is an *[Error]. Unless
+// it is Remote, the node may have executed the request.
+func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P) (R, error) {
+	var result, zero R
+	conn, peer, err := transport.DialProto(ctx, c.Network, addr, m.Service.Proto, c.Identity)
+	if err != nil {
+		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if c.RequireTLS && !transport.IsTLS(conn) {
+		return zero, &Error{Peer: peer, message: ErrNoTLS.Error(), cause: ErrNoTLS}
+	}
+	r, err := m.roundTrip(conn, params, &result)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		err = fmt.Errorf("no response from %s: %w", addr, ctx.Err())
+	case err != nil:
+		err = fmt.Errorf("no valid response from %s: %w", addr, err)
+	case r.Error != "":
+		return zero, &Error{Peer: peer, Remote: true, message: fmt.Sprintf("%.2048s", r.Error), cause: m.Errors[r.Code]}
+	default:
+		return result, nil
+	}
+	return zero, &Error{Peer: peer, message: err.Error(), cause: err}
+}
+
+func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (r response, err error) {
+	q := request{Method: m.Name}
+	if q.Params, err = json.Marshal(params); err != nil {
+		return r, err
+	}
+	if err = json.NewEncoder(conn).Encode(q); err != nil {
+		return r, err
+	}
+	if err = decode(conn, m.Service.MaxResponseBytes, &r); err != nil || r.Error != "" {
+		return r, err
+	}
+	return r, json.Unmarshal(r.Result, result)
+}
+
+// Reply is the outcome of one of several concurrent calls.
+type Reply[R any] struct {
+	// Index is the position of Addr in the list of addresses.
+	Index int
+	Addr  string
+	Value R
+	Err   error
+}
+
+// CallAll calls the method on several nodes: see [Gather].
+func (m Method[P, R]) CallAll(ctx context.Context, c Client, addrs []string, params P) iter.Seq[Reply[R]] {
+	return Gather(ctx, addrs, func(ctx context.Context, addr string) (R, error) { return m.Call(ctx, c, addr, params) })
+}
+
+// Gather runs call concurrently for all addresses, and yields the replies as they arrive. Leaving the loop cancels
+// the remaining calls, and waits for them to return.
+func Gather[R any](ctx context.Context, addrs []string, call func(ctx context.Context, addr string) (R, error)) iter.Seq[Reply[R]] {
+	return func(yield func(Reply[R]) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		replies := make(chan Reply[R], len(addrs))
+		for i, addr := range addrs {
+			wg.Go(func() {
+				value, err := call(ctx, addr)
+				replies <- Reply[R]{i, addr, value, err}
+			})
+		}
+		for range addrs {
+			if !yield(<-replies) {
+				return
+			}
+		}
+	}
+}

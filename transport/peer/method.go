@@ -1,0 +1,53 @@
+package peer
+
+import (
+	"encoding/json"
+	"io"
+
+	"holdfast/transport"
+)
+
+// Service is a set of methods that share a protocol number, size limits and a [Server].
+type Service struct {
+	Proto transport.Proto
+	// MaxRequestBytes and MaxResponseBytes limit the encoded messages.
+	MaxRequestBytes, MaxResponseBytes int64
+}
+
+// Access restricts the callers of a method.
+type Access int
+
+const (
+	// Members must also have sent the ID of the server's cluster.
+	Members Access = iota
+	// Servers need member credentials, but no cluster.
+	Servers
+	// Nodes includes peers with the certificate of a client agent.
+	Nodes
+)
+
+// Method is an RPC with parameters of type P and a result of type R. Both are encoded as JSON.
+type Method[P, R any] struct {
+	Service Service
+	Name    string
+	Access  Access
+	// Errors has the errors that the caller can test for with errors.Is, by their code on the wire. Only the text
+	// of other errors is preserved.
+	Errors map[string]error
+}
+
+type request struct {
+	Method string          `json:"method"`
+	Params json.RawMessage `json:"params"`
+}
+
+type response struct {
+	Result json.RawMessage `json:"result,omitempty"`
+	Error  string          `json:"error,omitempty"`
+	Code   string          `json:"code,omitempty"`
+}
+
+// decode reads one message of at most maxBytes.
+func decode(r io.Reader, maxBytes int64, message any) error {
+	return json.NewDecoder(io.LimitReader(r, maxBytes)).Decode(message)
+}

@@ -1,0 +1,140 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holdfast/transport"
+)
+
+var (
+	errEmpty = errors.New("empty")
+	service  = Service{Proto: transport.ProtoControl, MaxRequestBytes: 256, MaxResponseBytes: 512}
+	triple   = Method[string, string]{Service: service, Name: "triple", Errors: map[string]error{"empty": errEmpty}}
+	hang     = Method[struct{}, struct{}]{Service: service, Name: "hang", Access: Servers}
+	cluster  = transport.ClusterIdentity{Cluster: 1}
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// serve starts a server at n1:2380.
+func serve(t testing.TB) (*Server, *transport.Memory) {
+	network := transport.NewMemory()
+	port, err := network.Host("n1").Listen("n1:2380")
+	require.NoError(t, err)
+	mux := transport.NewMux(port, cluster)
+	s := NewServer(service, mux, time.Minute)
+	triple.Handle(s, func(_ context.Context, _ Caller, text string) (string, error) {
+		if text == "" {
+			return "", fmt.Errorf("triple: %w", errEmpty)
+		}
+		return strings.Repeat(text, 3), nil
+	})
+	hang.Handle(s, func(ctx context.Context, _ Caller, _ struct{}) (struct{}, error) {
+		<-ctx.Done()
+		return struct{}{}, ctx.Err()
+	})
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Serve(t.Context()) })
+	t.Cleanup(func() {
+		wg.Wait()
+		require.NoError(t, mux.Close())
+	})
+	return s, network
+}
+
+func TestErrors(t *testing.T) {
+	_, network := serve(t)
+	member := Client{Network: network.Host("n2"), Identity: cluster}
+	for name, tt := range map[string]struct {
+		method Method[string, string]
+		client Client
+		params string
+		is     error
+		text   string
+		remote bool
+	}{
+		"declared error":     {triple, member, "", errEmpty, "triple: empty", true},
+		"no cluster":         {triple, Client{Network: member.Network}, "a", nil, "only members", true},
+		"other cluster":      {triple, Client{Network: member.Network, Identity: transport.ClusterIdentity{Cluster: 2}}, "a", transport.ErrForeign, "", false},
+		"no TLS":             {triple, Client{member.Network, cluster, true}, "a", ErrNoTLS, "", false},
+		"request too large":  {triple, member, strings.Repeat("a", 300), nil, "no valid response", false},
+		"response too large": {triple, member, strings.Repeat("a", 200), io.ErrUnexpectedEOF, "no valid response", false},
+		"unknown method":     {Method[string, string]{Service: service, Name: "x"}, member, "a", nil, "unknown operation", true},
+		"wrong parameters":   {Method[string, string]{Service: service, Name: "hang"}, member, "a", nil, "invalid parameters", true},
+	} {
+		_, err := tt.method.Call(t.Context(), tt.client, "n1:2380", tt.params)
+		var failed *Error
+		require.ErrorAs(t, err, &failed, name)
+		require.ErrorContains(t, err, tt.text, name)
+		require.Equal(t, tt.remote, failed.Remote, name)
+		require.Equal(t, cluster, failed.Peer, name)
+		if tt.is != nil {
+			require.ErrorIs(t, err, tt.is, name)
+		}
+	}
+}
+
+// A host that opens too many calls loses its own oldest, and the timeout ends the rest.
+func TestCallsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, network := serve(t)
+		failed := make(chan string, maxCalls+1)
+		for i := range maxCalls + 1 {
+			host := "flood"
+			if i == 0 {
+				host = "n2"
+			}
+			go func() {
+				_, err := hang.Call(t.Context(), Client{Network: network.Host(host)}, "n1:2380", struct{}{})
+				assert.Error(t, err)
+				failed <- host
+			}()
+			synctest.Wait()
+		}
+		require.Len(t, failed, 1)
+		require.Equal(t, "flood", <-failed)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Len(t, failed, maxCalls)
+	})
+}
+
+// No input panics either side, and a client agent never reaches a restricted handler.
+func FuzzMessages(f *testing.F) {
+	for _, seed := range []string{`{"method":"triple","params":"a"}`, `{"method":"hang"}`, `{"result":"a"}`, `{"error":"e","code":"empty"}`, `null`, `[[[`} {
+		f.Add([]byte(seed))
+	}
+	s, _ := serve(f)
+	done, cancel := context.WithCancel(f.Context())
+	cancel()
+	f.Fuzz(func(t *testing.T, input []byte) {
+		type conn struct {
+			io.Reader
+			io.Writer
+		}
+		_, _ = triple.roundTrip(conn{bytes.NewReader(input), io.Discard}, "a", new(string))
+		for _, agent := range []bool{false, true} {
+			var out bytes.Buffer
+			s.serveRequest(done, Caller{Identity: cluster, agent: agent}, conn{bytes.NewReader(input), &out})
+			if out.Len() > 0 {
+				var r response
+				require.NoError(t, json.Unmarshal(out.Bytes(), &r))
+				require.True(t, !agent || r.Error == transport.ErrAgentCertificate.Error(), r.Error)
+			}
+		}
+	})
+}

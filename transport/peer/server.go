@@ -1,0 +1,147 @@
+package peer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/transport"
+	"holdfast/transport/fair"
+)
+
+// maxCalls limits the concurrent calls of a server. Beyond it, the host with the most calls loses its oldest.
+const maxCalls = 256
+
+var errNotMember = errors.New("only members of this cluster may send this request")
+
+// Caller is the origin of a request.
+type Caller struct {
+	Addr     net.Addr
+	Identity transport.ClusterIdentity
+	agent    bool // it has the certificate of a client agent
+}
+
+// Server serves the methods of one service.
+type Server struct {
+	service  Service
+	mux      *transport.Mux
+	listener net.Listener
+	timeout  time.Duration
+	methods  map[string]method
+}
+
+// method is a registered method without its types.
+type method struct {
+	access Access
+	errors map[string]error
+	call   func(context.Context, Caller, json.RawMessage) (any, error)
+}
+
+// NewServer returns a server for a service on the peer port. Connections wait until [Server.Serve] is called. The timeout
+// bounds each call, including the transfer of its messages.
+func NewServer(service Service, mux *transport.Mux, timeout time.Duration) *Server {
+	return &Server{service, mux, mux.Listener(service.Proto), timeout, map[string]method{}}
+}
+
+// Handle registers the handler of the method. It must be called before [Server.Serve].
+func (m Method[P, R]) Handle(s *Server, handler func(context.Context, Caller, P) (R, error)) {
+	s.methods[m.Name] = method{m.Access, m.Errors, func(ctx context.Context, from Caller, encoded json.RawMessage) (any, error) {
+		var params P
+		if err := json.Unmarshal(encoded, &params); err != nil {
+			return nil, fmt.Errorf("invalid parameters for %s: %w", m.Name, err)
+		}
+		return handler(ctx, from, params)
+	}}
+}
+
+// call is the connection of a request that is being served.
+type call struct {
+	net.Conn
+	share *fair.Share[*call]
+}
+
+// Serve handles requests until ctx is done or the peer port is closed. It returns after all handlers have returned.
+func (s *Server) Serve(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer context.AfterFunc(ctx, func() { _ = s.listener.Close() })()
+	var mu sync.Mutex
+	var calls fair.Shares[*call]
+	for {
+		conn, err := s.listener.Accept()
+		if err != nil {
+			return
+		}
+		c, from := &call{Conn: conn}, fair.ClientAt(conn.RemoteAddr())
+		if transport.IsAgent(conn) { // all client agents together get the share of one server
+			from = fair.Client{Host: "agents", Origin: from.Host}
+		}
+		mu.Lock()
+		if calls.Total() >= maxCalls {
+			largest, _ := calls.Largest(from)
+			for oldest := range largest {
+				calls.Remove(oldest.share)
+				wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
+				break
+			}
+		}
+		c.share = calls.Add(from, c, 1)
+		mu.Unlock()
+		wg.Go(func() {
+			s.serveConn(ctx, conn)
+			mu.Lock()
+			defer mu.Unlock()
+			calls.Remove(c.share)
+		})
+	}
+}
+
+func (s *Server) serveConn(ctx context.Context, c net.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	s.serveRequest(ctx, Caller{c.RemoteAddr(), s.mux.Peer(c), transport.IsAgent(c)}, c)
+}
+
+func (s *Server) serveRequest(ctx context.Context, from Caller, c io.ReadWriter) {
+	var q request
+	if decode(c, s.service.MaxRequestBytes, &q) != nil {
+		return
+	}
+	var r response
+	result, err := s.dispatch(ctx, from, &q)
+	if err == nil {
+		r.Result, err = json.Marshal(result)
+	}
+	if err != nil {
+		r.Error = err.Error()
+		known := s.methods[q.Method].errors
+		for _, code := range slices.Sorted(maps.Keys(known)) {
+			if errors.Is(err, known[code]) {
+				r.Code = code
+			}
+		}
+	}
+	_ = json.NewEncoder(c).Encode(r) // the caller reports a missing response
+}
+
+func (s *Server) dispatch(ctx context.Context, from Caller, q *request) (any, error) {
+	m, known := s.methods[q.Method]
+	switch {
+	case from.agent && m.access != Nodes:
+		return nil, transport.ErrAgentCertificate
+	case !known:
+		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Method)
+	case m.access == Members && from.Identity.Cluster != s.mux.Identity().Cluster:
+		return nil, errNotMember
+	}
+	return m.call(ctx, from, q.Params)
+}
