@@ -79,7 +79,7 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 	out := &proxy.Request{Header: r.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(m.Identity()), OverTLS: r.overTLS(), Origin: r.client.Host}
 	if r.certified != "" && len(r.authorization()) == 0 {
 		var done func()
-		out.Voucher, done = m.CatchUp().Vouch(r.certified)
+		out.Voucher, done = m.Vouchers().Issue(r.certified)
 		defer done()
 	}
 	for {
@@ -127,7 +127,7 @@ func (f *forwarder) checkSender(r *Request) (err error) {
 			return node.ErrBusy
 		}
 		defer f.vouchers.Release()
-		r.certified, err = r.Member.CatchUp().VouchedUser(string(voucher))
+		r.certified, err = r.Member.Vouchers().Verify(string(voucher))
 	}
 	return err
 }

@@ -105,7 +105,7 @@ func TestCertificateUserOfAnotherMember(t *testing.T) {
 	require.True(t, c.members[3].CatchUp().NeedsProxy())
 	assert.Equal(t, 201, ask("PUT", "/v2/keys/dev?value=1"))
 	assert.Equal(t, 401, ask("PUT", "/v2/keys/other?value=1"))
-	voucher, done := replicaOf(c.members[2].Member).Vouch("root")
+	voucher, done := replicaOf(c.members[2].Member).Vouchers().Issue("root")
 	defer done()
 	assert.Equal(t, 401, ask("GET", "/v2/auth/users", "X-Holdfast-Voucher: "+voucher), "that of a client is not passed on")
 }

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
+	"holdfast/node/health"
 	"holdfast/node/replica"
 	"holdfast/node/schedule"
 	"holdfast/transport"
@@ -92,7 +93,7 @@ func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
 func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 
 // FreshHealth is like [Node.Health], but has the leader contact every member first.
-func (m *Member) FreshHealth() replica.Health { return m.replica.FreshHealth() }
+func (m *Member) FreshHealth() health.Report { return m.replica.Health().FreshReport() }
 
 // CheckHealth returns nil if the member can serve a linearizable read within ProbeTimeout, and its state has not diverged.
 func (m *Member) CheckHealth() error {
@@ -128,7 +129,7 @@ func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
 func (m *Member) StateHash() (string, kernel.LogIndex) { return m.replica.StateHash() }
 
 // HistoryHash returns the history hash at the last command entry up to a log index. Only recent hashes are retained.
-func (m *Member) HistoryHash(index kernel.LogIndex) (replica.HistoryHash, bool) {
+func (m *Member) HistoryHash(index kernel.LogIndex) (health.HistoryHash, bool) {
 	return m.replica.HistoryHashAt(index)
 }
 
@@ -145,12 +146,10 @@ type CatchUp interface {
 	// AllowProxiedAnswer must succeed before a client receives another member's response. It ensures that later local reads
 	// are not older than that response.
 	AllowProxiedAnswer(ctx context.Context) error
-	// Vouch returns a token by which another member can verify that this one has authenticated a user by certificate. The
-	// token is valid until done is called.
-	Vouch(user string) (voucher string, done func())
-	// VouchedUser returns the user for whom another member has issued a voucher.
-	VouchedUser(voucher string) (string, error)
 }
 
 // CatchUp returns the member's support for proxying.
 func (m *Member) CatchUp() CatchUp { return m.replica }
+
+// Vouchers returns the tokens by which a member proves to another that it has authenticated a user by certificate.
+func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }

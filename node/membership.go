@@ -25,10 +25,10 @@ func (m *Member) Members() (members []kernel.Member, version string) { return m.
 func (m *Member) Servers() (all, voters []Server) { return m.replica.Servers(), m.replica.Voters() }
 
 // Votes reports whether this member is a voter.
-func (m *Member) Votes() bool { return m.replica.Votes() }
+func (m *Member) Votes() bool { return m.replica.Roster().IsVoter() }
 
 // Contact returns when this member, as the leader, last heard from another one.
-func (m *Member) Contact(id uint64) Contact { return m.replica.Contact(id) }
+func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(id) }
 
 // TransferLeadership makes this member, which must be the leader, hand over to a voter. With ID 0 it chooses the voter.
 func (m *Member) TransferLeadership(id uint64) error { return m.replica.TransferLeadership(id) }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"holdfast/node/health"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 )
 
@@ -13,7 +15,7 @@ type (
 	Status        = replica.Status        // a member's view of itself and its leader
 	View          = replica.View          // an immutable state of the store
 	Server        = replica.Server        // a member in the Raft configuration
-	Contact       = replica.Contact       // the leader's last exchange with a member
+	Contact       = members.Contact       // the leader's last exchange with a member
 	Metrics       = replica.Metrics       // a member's counters
 	ProposalKind  = replica.Outcome       // an index into Metrics.Proposals
 	Gauge         = replica.Gauge         // the size and the limit of a queue or table
@@ -31,9 +33,9 @@ const SlowThreshold = replica.SlowThreshold
 const ProbeTimeout = time.Second
 
 // Health returns the health of the cluster as this node sees it. It may be called in any state.
-func (n *Node) Health() replica.Health {
+func (n *Node) Health() health.Report {
 	if !n.started.Load() {
-		return replica.UnknownHealth("this member is starting and is still loading its snapshot and log")
+		return health.UnknownReport("this member is starting and is still loading its snapshot and log")
 	}
 	return n.agent.Health()
 }
@@ -66,7 +68,7 @@ func (n *Node) CheckReady() error {
 	if _, err := m.replica.Linearizable(ctx); err != nil { // a healthy cluster does not imply that reads succeed here
 		return err
 	}
-	return m.replica.CheckVoter(&health)
+	return m.replica.Health().CheckVoter(&health)
 }
 
 // UnavailableReason explains why a node without a member cannot serve a request. It may be called in any state.

@@ -25,7 +25,6 @@ const (
 	FrameRefused     FrameKind = "error response"
 	FramePropose     FrameKind = "forwarded write"
 	FrameReadIndex   FrameKind = "read index"
-	FrameTable       FrameKind = "table"
 	FrameForwarded   FrameKind = "forwarding response"
 	FrameHello       FrameKind = "preamble"
 	FrameUnknown     FrameKind = "unknown"
@@ -145,8 +144,6 @@ func forwardKind(k byte) FrameKind {
 		return FramePropose
 	case k == 2:
 		return FrameReadIndex
-	case k == 3:
-		return FrameTable
 	case k >= firstAnswerKind:
 		return FrameForwarded
 	}

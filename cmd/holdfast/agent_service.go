@@ -14,8 +14,8 @@ import (
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/health"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 )
 
 const (
@@ -132,7 +132,7 @@ func (s *service) logUsage(u kernel.Usage) {
 				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
 		}
 	}
-	if 100*u.Size/u.Quota >= replica.QuotaWarnPercent {
+	if 100*u.Size/u.Quota >= health.QuotaWarnPercent {
 		s.log.Fault("quota: the store is nearly full", fmt.Sprintf(`%s of %s used; run "holdfast du" to find the largest keys`, formatSize(u.Size), formatSize(u.Quota)))
 	} else {
 		s.log.Over("quota: the store is nearly full")

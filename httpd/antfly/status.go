@@ -8,18 +8,18 @@ import (
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
-	"holdfast/node/replica"
+	"holdfast/node/health"
 )
 
 // status is the answer to GET /status. Antfly has the first four fields.
 type status struct {
-	Health      replica.HealthState `json:"health"`
-	Message     string              `json:"message"`
-	AuthEnabled bool                `json:"auth_enabled"`
-	SwarmMode   bool                `json:"swarm_mode"` // there is exactly one voter
-	Causes      []string            `json:"causes"`     // the parts of the message
-	Members     []member            `json:"members"`
-	// Confirmed is [replica.Health.Confirmed].
+	Health      health.State `json:"health"`
+	Message     string       `json:"message"`
+	AuthEnabled bool         `json:"auth_enabled"`
+	SwarmMode   bool         `json:"swarm_mode"` // there is exactly one voter
+	Causes      []string     `json:"causes"`     // the parts of the message
+	Members     []member     `json:"members"`
+	// Confirmed is [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the last restore of tables, null without one, and while authentication is on.
 	Restore *backup.RestoreProgress `json:"restore"`
@@ -28,12 +28,12 @@ type status struct {
 }
 
 type member struct {
-	Name    string              `json:"name"`
-	UID     uint64              `json:"uid"`
-	Address string              `json:"address"`
-	State   replica.MemberState `json:"state"`
-	Leader  bool                `json:"leader"`
-	Voter   bool                `json:"voter"`
+	Name    string             `json:"name"`
+	UID     uint64             `json:"uid"`
+	Address string             `json:"address"`
+	State   health.MemberState `json:"state"`
+	Leader  bool               `json:"leader"`
+	Voter   bool               `json:"voter"`
 }
 
 // serveStatus responds with 200 in every state, because clients could not read "unhealthy" or "unknown" otherwise. With
@@ -54,7 +54,7 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 }
 
 // newStatus describes the cluster. v is the member's applied state, or nil.
-func newStatus(health replica.Health, v *kernel.View) status {
+func newStatus(health health.Report, v *kernel.View) status {
 	s := status{
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},
 		Confirmed: health.Confirmed,

@@ -148,13 +148,13 @@ func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	list, healthy, answering := []serverHealth{}, true, 0
 	for _, s := range servers {
 		n, c, voter := find(nodes, s.ID), m.Contact(s.ID), slices.Contains(voters, s)
-		healthy = healthy && c.Answers
-		if c.Answers && voter {
+		healthy = healthy && c.Responsive
+		if c.Responsive && voter {
 			answering++
 		}
 		list = append(list, serverHealth{
 			ID: formatID(s.ID), Name: n.Name, Address: s.Addr, SerfStatus: n.Status.String(), Version: n.Build, Leader: s.ID == status.LeaderID,
-			LastContact: c.Since.String(), LastTerm: c.Term, LastIndex: c.Index, Healthy: c.Answers, Voter: voter, StableSince: status.LeaderSince.UTC(),
+			LastContact: c.Since.String(), LastTerm: c.Term, LastIndex: c.Index, Healthy: c.Responsive, Voter: voter, StableSince: status.LeaderSince.UTC(),
 		})
 	}
 	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": max(answering-len(voters)/2-1, 0), "Servers": list})

@@ -9,7 +9,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/replica"
+	"holdfast/node/health"
 )
 
 // infoFamilies say what runs, and how it is.
@@ -23,7 +23,7 @@ var infoFamilies = []family{
 		name: "holdfast_health", help: "Cluster health as seen by this node: 1 for the current state, otherwise 0.",
 		kind: prometheus.GaugeValue, labels: []string{"state"},
 		collect: func(s *scrape, emit emit) {
-			for _, state := range replica.HealthStates() {
+			for _, state := range health.States() {
 				emit(boolValue(s.health == state), string(state))
 			}
 		},

@@ -12,7 +12,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/replica"
+	"holdfast/node/health"
 	"holdfast/transport/certs"
 )
 
@@ -53,7 +53,7 @@ func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.Requ
 // scrape is the data for one response.
 type scrape struct {
 	http              httpd.Stats
-	health            replica.HealthState
+	health            health.State
 	member            *node.Metrics // nil without a replica
 	version, revision string
 	sources           Sources

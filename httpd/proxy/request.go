@@ -45,7 +45,7 @@ type Request struct {
 	Cluster string
 	// Origin is the address of the client, or empty.
 	Origin string
-	// Voucher is that of replica.Vouch, or empty.
+	// Voucher is the result of Vouchers.Issue, or empty.
 	Voucher string
 	// OverTLS is set if the request arrived over TLS. It is then never forwarded in clear text.
 	OverTLS bool

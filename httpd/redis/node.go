@@ -9,7 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/bootstrap"
-	"holdfast/node/replica"
+	"holdfast/node/health"
 )
 
 // localNode is local_node_info.
@@ -86,9 +86,9 @@ func (h handler) nodes(state *kernel.View) any {
 	return list
 }
 
-func statusOf(m *replica.MemberHealth) string {
+func statusOf(m *health.Member) string {
 	switch {
-	case m.State == replica.MemberFailed:
+	case m.State == health.MemberFailed:
 		return "down"
 	case !m.Voter:
 		return "provisioning"
@@ -112,10 +112,10 @@ func (h handler) check(_ *kernel.View) any {
 		Result bool   `json:"result"`
 		Error  string `json:"error,omitempty"`
 	}
-	health := h.node.Health()
-	all, list := health.State == replica.Healthy, []result{}
-	for _, m := range health.Members {
-		r := result{UID: m.UID, Result: m.State == replica.MemberAlive}
+	report := h.node.Health()
+	all, list := report.State == health.Healthy, []result{}
+	for _, m := range report.Members {
+		r := result{UID: m.UID, Result: m.State == health.MemberAlive}
 		if !r.Result {
 			r.Error = "the node is " + string(m.State)
 		}

@@ -15,6 +15,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/auth"
 	"holdfast/node/cluster"
+	"holdfast/node/health"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport/fair"
@@ -100,7 +101,7 @@ func (c *Config) now() time.Time {
 // Node is the node on which a Bootstrap acts.
 type Node interface {
 	// Health returns the health of the cluster.
-	Health() replica.Health
+	Health() health.Report
 	// CheckReady returns nil if the node is a voter that serves requests.
 	CheckReady() error
 	// RestoreFile replaces the contents of the store with those of an archive.

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/cluster"
+	"holdfast/node/health"
 	"holdfast/node/replica"
 )
 
@@ -46,22 +47,22 @@ const (
 
 // describeCluster returns what a node checks before it joins the cluster of r. See [cluster.JoinHandler].
 func (b *Bootstrap) describeCluster(r *replica.Replica) ([]byte, error) {
-	health := b.node.Health()
-	if !health.Serves() {
-		return nil, fmt.Errorf("the cluster is not ready: %s", health.Message())
+	report := b.node.Health()
+	if !report.Serves() {
+		return nil, fmt.Errorf("the cluster is not ready: %s", report.Message())
 	}
-	return json.Marshal(b.clusterInfo(r, &health))
+	return json.Marshal(b.clusterInfo(r, &report))
 }
 
-func (b *Bootstrap) clusterInfo(r *replica.Replica, health *replica.Health) *clusterInfo {
+func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clusterInfo {
 	state := r.Applied()
 	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a licence
 	info := &clusterInfo{
 		UnixNano: b.now().UnixNano(), RackAware: state.Label(0, LabelRackAware) != "", StateBytes: r.NewestSnapshotBytes(), Settings: b.Settings,
 		SocketDir: b.SocketDir, MaxNodes: maxNodes,
 	}
-	for _, m := range health.Members {
-		info.Members = append(info.Members, memberInfo{m.UID, m.Name, state.Label(m.ID, kernel.LabelRack), m.State == replica.MemberFailed, m.Voter})
+	for _, m := range report.Members {
+		info.Members = append(info.Members, memberInfo{m.UID, m.Name, state.Label(m.ID, kernel.LabelRack), m.State == health.MemberFailed, m.Voter})
 	}
 	return info
 }

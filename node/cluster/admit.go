@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/replica"
 )
 
@@ -113,7 +114,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 			if n.Replaces == 0 || k.UID != n.Replaces {
 				continue
 			}
-			if slices.ContainsFunc(m.replica.Health().Members, func(h replica.MemberHealth) bool { return h.ID == k.ID && h.State != replica.MemberFailed }) {
+			if slices.ContainsFunc(m.replica.Health().Report().Members, func(h health.Member) bool { return h.ID == k.ID && h.State != health.MemberFailed }) {
 				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced", k.ID, k.UID)
 			}
 		}

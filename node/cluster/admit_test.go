@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -239,7 +240,7 @@ func TestAgentCertificate(t *testing.T) {
 	a.votes(1)
 	web.joins("a")
 	require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
-	require.Equal(t, replica.Healthy, web.Health().State)
+	require.Equal(t, health.Healthy, web.Health().State)
 
 	for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember} {
 		_, _, err := transport.DialProto(t.Context(), web.cfg.Network, "a:2380", proto, a.mux.Identity())

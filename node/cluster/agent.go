@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/health"
 	"holdfast/transport"
 )
 
@@ -23,7 +23,7 @@ type Agent struct {
 	disk   io.Closer
 	mux    *transport.Mux
 	gossip Gossip // nil without
-	health replica.HealthCache
+	health health.Cache
 	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
 	retained        *kernel.Access
 	retainedLineage kernel.Lineage

@@ -33,7 +33,7 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
-		if k.ID == m.id || len(k.ClientURLs) == 0 || m.replica.Answers(k.ID) {
+		if k.ID == m.id || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
 			delete(d.silentSince, k.ID)
 			delete(d.refused, k.ID)
 			continue

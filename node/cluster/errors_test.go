@@ -272,7 +272,7 @@ func TestPeerPortInUse(t *testing.T) {
 	m := start(t, cfg)
 	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
 	for _, addr := range cfg.ListenPeer {
-		info, err := replica.AskClusterInfo(t.Context(), nw, addr)
+		info, err := replica.QueryClusterInfo(t.Context(), nw, addr)
 		require.NoError(t, err)
 		require.Len(t, info.Members, 1)
 	}
@@ -328,7 +328,7 @@ func TestSilentPeer(t *testing.T) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	_, err = replica.AskClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
+	_, err = replica.QueryClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.NoError(t, silent.Close())
 }

@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/replica"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 )
 
 const (
@@ -223,7 +224,7 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if removed, err := replica.AskRemoved(ctx, m.cfg.Network, addr, m.mux.Identity(), m.id); err != nil || removed != replica.Removed {
+	if removed, err := replica.QueryRemoval(ctx, peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}, addr, m.id); err != nil || removed != replica.Removed {
 		return nil // the caller retries
 	}
 	m.fatal(replica.ErrRemoved)

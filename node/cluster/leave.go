@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -78,7 +79,7 @@ func (m *Member) leave(ctx context.Context) error {
 		err = errors.New("the removal may still complete once the other members are running; check with 'holdfast member list' on one of them")
 	}
 	m.leaving.Store(false)
-	if h := m.replica.Health(); h.State == replica.Unhealthy {
+	if h := m.replica.Health().Report(); h.State == health.Unhealthy {
 		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", h.Message(), reasonOf(err))
 	}
 	return reasonOf(err)

@@ -191,7 +191,7 @@ func TestCutOffMemberIsNotUpToDate(t *testing.T) {
 	c.join(first, 2)
 	c.join(first, 3)
 	ask := func() replica.Freshness {
-		info, err := replica.AskClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
+		info, err := replica.QueryClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
 		require.NoError(t, err)
 		return info.Freshness
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -26,7 +27,7 @@ func (m *Member) hasMoved(known string) bool {
 	if m.cfg.PeerURL == known {
 		return false
 	}
-	if replica.ReachedOnlyHere(m.cfg.PeerURL, known) {
+	if members.BecomesLoopback(m.cfg.PeerURL, known) {
 		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.PeerURL)
 		return false
 	}
@@ -42,7 +43,7 @@ func (m *Member) announceMove(ctx context.Context) {
 	reason := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) && ctx.Err() == nil; tries++ {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		err := m.replica.AnnounceMove(asking, []string{m.cfg.PeerURL})
+		err := m.replica.Mover().Announce(asking, []string{m.cfg.PeerURL})
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
 			reason = err.Error()
@@ -60,11 +61,11 @@ func (a *Agent) locateMembers(ctx context.Context) {
 		if m == nil {
 			continue
 		}
-		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.TakeAnnouncedAddresses()
+		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.Addresses().TakeAnnounced()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
 			seen, displaced, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
 			listed = next
-			m.replica.NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+			m.replica.Addresses().NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
 		}
 		hadLeader = hasLeader
 	}
@@ -72,7 +73,7 @@ func (a *Agent) locateMembers(ctx context.Context) {
 
 // sightMembers returns the members that respond, the members at whose configured address another node responds, the
 // addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
-func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []replica.Sighting, displaced []uint64, listed []string, anyLeader bool) {
+func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)...)
 	for _, i := range a.cfg.Initial {
 		if addr, err := hostPort(i.PeerURL); err == nil {
@@ -91,7 +92,7 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	at, registered, reached := map[uint64]string{}, map[uint64]replica.LogEnd{}, map[string]bool{}
+	at, registered, reached := map[uint64]string{}, map[uint64]members.LogPosition{}, map[string]bool{}
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
 		wg.Go(func() {
 			s, err := a.statusOf(ctx, addr)
@@ -116,14 +117,14 @@ func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (se
 			}
 			// A member at its configured address takes precedence over a copy.
 			old, known := configured[s.Member]
-			if !known || at[s.Member] != old && !replica.ReachedOnlyHere("http://"+s.PeerAddr, "http://"+old) {
+			if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
 				at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
 			}
 		})
 	}
 	wg.Wait()
 	for _, id := range slices.Sorted(maps.Keys(at)) {
-		seen = append(seen, replica.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
+		seen = append(seen, members.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
 	}
 	return seen, displaced, listed, anyLeader
 }

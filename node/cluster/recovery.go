@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
@@ -29,7 +30,7 @@ var (
 )
 
 // placeholderAddr is the peer address of a recovered member whose address is unknown. Its next start corrects it.
-const placeholderAddr = replica.PlaceholderAddr
+const placeholderAddr = members.PlaceholderAddr
 
 // Recovery makes a cluster of one from the data directory of a stopped member. It is for a cluster whose
 // majority is lost for good.
@@ -206,7 +207,7 @@ func (r *Recovery) askServers(ctx context.Context, network transport.Network, se
 	var wg sync.WaitGroup
 	for i, s := range servers {
 		wg.Go(func() {
-			info, err := replica.AskClusterInfo(ctx, network, s.Addr)
+			info, err := replica.QueryClusterInfo(ctx, network, s.Addr)
 			switch {
 			case err == nil:
 				answers[i] = info

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/fair"
@@ -77,8 +78,8 @@ type status struct {
 	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
 	Auth, Ready, Leader bool
 	Applied             uint64
-	NoLeader            bool           // the member knows no leader
-	Registered          replica.LogEnd `json:",omitzero"` // only without a leader
+	NoLeader            bool                // the member knows no leader
+	Registered          members.LogPosition `json:",omitzero"` // only without a leader
 
 	dialed string // the address at which the node responded
 }
@@ -251,7 +252,7 @@ func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error)
 	case m == nil:
 		return nil, errors.New("this node is not part of a cluster yet")
 	case q.Op == opHealth:
-		return m.replica.Health(), nil
+		return m.replica.Health().Report(), nil
 	case q.Op != opAdmit && q.Op != opDescribe:
 		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Op)
 	case h == nil && (q.Op == opDescribe || q.Authorization != ""):
@@ -297,7 +298,7 @@ func (a *Agent) status() *status {
 		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
 		s.Auth, s.NoLeader = m.replica.Access().Enabled, m.replica.Status().LeaderID == 0
 		if s.NoLeader {
-			s.Registered = m.replica.Registration()
+			s.Registered = m.replica.Addresses().Registration()
 		}
 		// A joining member has all earlier permissions once it has applied its own client URLs.
 		own := s.in(s.Members)

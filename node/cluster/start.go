@@ -18,6 +18,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/replica"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 	"holdfast/wal"
 )
 
@@ -305,7 +306,7 @@ func (m *Member) checkNotBootstrapped(ctx context.Context, id, cluster uint64, p
 				continue
 			}
 			asking, cancel := context.WithTimeout(ctx, askTimeout)
-			t, err := replica.AskClusterInfo(asking, m.cfg.Network, p.Addr)
+			t, err := replica.QueryClusterInfo(asking, m.cfg.Network, p.Addr)
 			cancel()
 			if err != nil {
 				continue
@@ -321,7 +322,7 @@ func (m *Member) checkNotBootstrapped(ctx context.Context, id, cluster uint64, p
 				return nil
 			case t.Freshness == replica.UpToDate:
 				asking, cancel := context.WithTimeout(ctx, askTimeout)
-				removed, err := replica.AskRemoved(asking, m.cfg.Network, p.Addr, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}, id)
+				removed, err := replica.QueryRemoval(asking, peer.Client{Network: m.cfg.Network, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}, p.Addr, id)
 				cancel()
 				if err == nil && removed != replica.NotRemoved {
 					return m.errRemoved(id)
@@ -379,7 +380,7 @@ func (m *Member) askExisting(ctx context.Context) (id memberIdentity, err error)
 			continue
 		}
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		t, err := replica.AskClusterInfo(asking, m.cfg.Network, addr)
+		t, err := replica.QueryClusterInfo(asking, m.cfg.Network, addr)
 		cancel()
 		if err != nil {
 			failures = append(failures, err.Error())

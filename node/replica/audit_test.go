@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/health"
 )
 
 // A member whose hash differs from that of a majority is wrong. Without a majority nobody knows
@@ -40,9 +42,9 @@ func TestCompare(t *testing.T) {
 			asks := c.live[tt.asks]
 			mine, known := asks.HistoryHashAt(index)
 			require.True(t, known)
-			err := asks.compareHashes(mine)
+			err := asks.auditor.Compare(mine)
 			if tt.wrong {
-				require.ErrorIs(t, err, ErrDiverged)
+				require.ErrorIs(t, err, health.ErrDiverged)
 				return
 			}
 			require.NoError(t, err)

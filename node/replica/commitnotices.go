@@ -7,6 +7,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
+	"holdfast/node/members"
+	"holdfast/transport/raftrpc"
 )
 
 // commitNotices lets a follower apply a committed entry early. Usually it learns of a commit with
@@ -17,6 +19,11 @@ import (
 // A notice is given to raft as an empty AppendEntries request of the same term that ends at that
 // entry. raft itself checks that its log has the entry in that term, and then commits up to there.
 type commitNotices struct {
+	cfg       *Config
+	state     *state
+	raft      *raftHandle
+	transport *raftrpc.Transport
+
 	mu         sync.Mutex
 	index      kernel.LogIndex // the highest index that a notice has named
 	term       uint64          // of the entry there
@@ -32,7 +39,7 @@ func (c *commitNotices) add(index kernel.LogIndex, term uint64) {
 		c.index, c.term = index, term
 	}
 	c.mu.Unlock()
-	c.signal()
+	wait.Signal(c.wake)
 }
 
 // onSynced notes the last entry of this member's log that is durable.
@@ -42,24 +49,19 @@ func (c *commitNotices) onSynced(last uint64) {
 	due := c.due()
 	c.mu.Unlock()
 	if due {
-		c.signal()
+		wait.Signal(c.wake)
 	}
 }
 
 // due reports whether there is a notice that raft can use now. mu is held.
 func (c *commitNotices) due() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
 
-func (c *commitNotices) signal() {
-	wait.Signal(c.wake)
-}
-
-// deliverCommitNotices gives notices to raft until the replica stops.
-func (r *Replica) deliverCommitNotices() {
-	c := &r.commitNotices
+// run gives notices to raft until the replica stops.
+func (c *commitNotices) run() {
 	for {
 		select {
 		case <-c.wake:
-		case <-r.stop:
+		case <-c.state.stop:
 			return
 		}
 		c.mu.Lock()
@@ -68,22 +70,22 @@ func (r *Replica) deliverCommitNotices() {
 			c.delivered = index
 		}
 		c.mu.Unlock()
-		if due && r.state.appliedIndex.Load() < uint64(index) {
-			r.deliverCommitNotice(index, term)
+		if due && c.state.appliedIndex.Load() < uint64(index) {
+			c.deliver(index, term)
 		}
 	}
 }
 
-func (r *Replica) deliverCommitNotice(index kernel.LogIndex, term uint64) {
-	rf := r.currentRaft()
+func (c *commitNotices) deliver(index kernel.LogIndex, term uint64) {
+	rf := c.raft.Load()
 	// The term is read before the leader. raft forgets the leader before it enters a new term, so the
 	// leader is that of this term or of a later one.
 	current := rf.CurrentTerm()
 	addr, id := rf.LeaderWithID()
-	if id == "" || memberID(id) == r.cfg.ID || current != term || rf.CurrentTerm() != term {
+	if id == "" || members.MemberID(id) == c.cfg.ID || current != term || rf.CurrentTerm() != term {
 		return
 	}
-	err := r.transport.HandleLocally(&raft.AppendEntriesRequest{
+	err := c.transport.HandleLocally(&raft.AppendEntriesRequest{
 		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
 		Term:              term,
 		PrevLogEntry:      uint64(index),
@@ -92,6 +94,6 @@ func (r *Replica) deliverCommitNotice(index kernel.LogIndex, term uint64) {
 	})
 	if err != nil {
 		// The leader's next AppendEntries request will bring the commit index.
-		r.warnf("commit notice: %v", err)
+		c.cfg.Log.Warnf("commit notice: %v", err)
 	}
 }

@@ -207,7 +207,7 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
-	s, err := fsm{r, new(atomic.Bool)}.Snapshot()
+	s, err := r.newFSM(new(atomic.Bool)).Snapshot()
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	_, err = s.(fsmSnapshot).WriteTo(&snapshot)
@@ -216,9 +216,9 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 	index, err := r.batcher.appliedReadIndex()
 	require.NoError(t, err)
 	for _, replayed := range []bool{false, true} {
-		require.NoError(t, fsm{r, new(atomic.Bool)}.Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
+		require.NoError(t, r.newFSM(new(atomic.Bool)).Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
 		if replayed { // an entry, of those that follow
-			fsm{r, new(atomic.Bool)}.ApplyBatch([]*raft.Log{{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}})
+			r.newFSM(new(atomic.Bool)).ApplyBatch([]*raft.Log{{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}})
 		}
 		var got error
 		p := proposal{command: encoded(swap("/k", "3", second))}

@@ -3,14 +3,13 @@ package replica
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 )
 
 // Defaults of [Config].
@@ -34,11 +33,8 @@ const (
 	DefaultSnapshotCheck = time.Second
 )
 
-// Server is a server of the raft configuration, this member included.
-type Server struct {
-	ID   uint64 // member id
-	Addr string // host:port of its peer port
-}
+// Server is a server of the raft configuration.
+type Server = members.Server
 
 // Config configures a replica. A field is required unless its comment names a default.
 type Config struct {
@@ -135,13 +131,6 @@ func (c *Config) RequestTimeout() time.Duration {
 	return 5*time.Second + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
 }
 
-func serverID(id uint64) raft.ServerID { return raft.ServerID(strconv.FormatUint(id, 16)) }
-
-func memberID(id raft.ServerID) uint64 {
-	v, _ := strconv.ParseUint(string(id), 16, 64)
-	return v
-}
-
 // Limits of the batcher.
 const (
 	maxQueuedCommands = 65536
@@ -165,3 +154,8 @@ const keptHashes = 4096
 
 // A batch with one more command fits into an entry. A negative difference would not compile.
 const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandBytes)
+
+// peers returns the client for RPCs to other members.
+func (c *Config) peers() peer.Client {
+	return peer.Client{Network: c.Network, Identity: c.Mux.Identity()}
+}

@@ -1,46 +1,32 @@
-// Package replica is one member of a cluster. hashicorp/raft drives the state
-// machine of package kernel. Package wal stores the log, and package transport
-// connects the members.
+// Package replica runs one raft member. hashicorp/raft drives the state machine of package kernel, package wal stores
+// the log, and package transport connects the members. Package cluster starts the replica and determines its identity.
+// APIs use it through package node. The simulator runs the same code under GOOS=wasip1.
 //
-// It promises:
+// # Guarantees
 //
-//   - An acknowledged write is committed, which means that it is in the logs of
-//     a quorum, and applied on this member. It survives the failure of any
-//     minority. After ErrUnknown a write may or may not have been applied. Every
-//     other error says that nothing was done.
-//   - A linearizable read includes every write that was acknowledged anywhere
-//     before the call. A local read returns what this member has applied. It
-//     never goes back in time, not even across a restart.
-//   - A watcher gets the events of its watch in order, each once, without a gap.
-//     Otherwise the watch is refused (code 401) or ends without an error.
+//   - An acknowledged write is in the logs of a quorum and applied on this member. It survives the failure of any
+//     minority. After ErrUnknown a write may or may not have been applied. After any other error it was not applied.
+//   - A linearizable read includes every write that was acknowledged anywhere before the call.
+//   - A local read returns this member's applied state. It never goes back in time, even across a restart.
 //
-// The package knows nothing of HTTP or flags, and does not decide who is a
-// member: see package cluster. The simulator runs this same code under
-// GOOS=wasip1.
+// # Writes
 //
-// # The way of a write
+// Propose passes a command through the changeQueue, which holds back membership changes until package members has
+// checked them, to the batcher. On the leader, the batcher combines waiting commands into one raft entry. On a
+// follower, the forwarder sends the command to the leader's peerServer. raft hands each committed entry to the fsm on
+// every member, which completes the proposals and publishes the events to package watch.
 //
-// Propose gives a command to the batcher. On the leader the batcher combines
-// waiting commands into one raft entry (batcher.go). On a follower the forwarder
-// sends the command to the leader. When the entry is committed, raft hands it
-// to the state machine (fsm.go) on every member. That answers the proposals and
-// publishes the events to the hub, which brings them to the watchers.
+// # Reads
 //
-// # The way of a read
+// Local returns a view of the applied state, if the servingGate allows it. Linearizable first obtains a read index from
+// the leader's readIndexer, and waits until that index is applied.
 //
-// Local returns a view of what is applied. Linearizable gets a read index from
-// the leader first (readindexer.go), and waits until that is applied.
+// # Inconsistent data
 //
-// # Wrong data
-//
-// Four words stand for four different problems:
-//
-//   - conflict: a leader asks this member to delete committed entries, so it has
-//     lost entries or belongs to another cluster. This member does not serve
-//     clients until its log accepts a leader's entries again (raft.go).
-//   - diverged: members have different history hashes at one log index. A member
-//     whose hash differs from that of a majority stops (audit.go).
-//   - broken: a committed entry cannot be applied. This member stops, and applies
-//     nothing after that entry (fsm.go).
-//   - foreign: a peer belongs to another cluster. It is refused (lineage.go).
+//   - Conflict: a leader requests the deletion of committed entries, so it has lost entries or belongs to another
+//     cluster. This member stops serving until its log accepts a leader's entries again (serving.go).
+//   - Diverged: members have different history hashes at one log index. A member whose hash differs from the
+//     majority's stops (package health).
+//   - Broken: a committed entry cannot be applied. This member stops, and applies nothing after it (fsm.go).
+//   - Foreign: a peer belongs to another cluster, and is rejected (peerguard.go).
 package replica

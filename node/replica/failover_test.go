@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/wal"
 )
 
 // A new leader expires the keys that clients of the old one have set.
@@ -48,7 +49,7 @@ func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 	b.mu.Unlock()
 	refused.session.ArchiveRestores++ // entries with another session than that of the state do not move cluster time, either
 	b.setLeadership(&refused)
-	r.reopenSession()
+	r.sessions.reopen()
 	c.eventually("the session is that of the state again", func() bool { return b.session() == opened })
 	before := r.state.view().Clock.Now
 	c.eventually("cluster time goes on", func() bool {
@@ -161,13 +162,13 @@ func TestLeaderWithoutASessionOpensOne(t *testing.T) {
 // If the first start was interrupted between raft's term and its first entry, the next start
 // completes it.
 func TestBootstrapCutOff(t *testing.T) {
-	r := &Replica{cfg: Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t}})}, counters: newCounters()}
-	require.NoError(t, r.openStores())
+	r, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t}})}, newState(nil), wal.Options{Fatal: func(err error) { t.Error(err) }})
+	require.NoError(t, err)
 	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 1))
 	require.True(t, r.bootstrapInterrupted())
 	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 2))
 	require.False(t, r.bootstrapInterrupted(), "a member that has seen an election is not new")
-	r.closeStores()
+	require.NoError(t, r.log.Close())
 }
 
 type testWriter struct{ t *testing.T }

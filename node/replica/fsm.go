@@ -10,18 +10,31 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/members"
+	"holdfast/node/watch"
 )
 
 // fsm is the kernel as raft's state machine. It gets configuration entries, too, so that the
 // kernel's log index reaches the commit index on an idle cluster.
 type fsm struct {
-	r *Replica
+	cfg      *Config
+	state    *state
+	hub      *watch.Hub
+	batcher  *batcher
+	counters *counters
+	fatal    func(error)
+	// adopt is called after each entry and snapshot, before anything later is applied. An error stops the member.
+	adopt func(*kernel.State) error
+	// onJob is called when the restore job may have changed, and onRestore after an archive has replaced the store.
+	onJob     func(*kernel.RestoreJob)
+	onRestore func()
 	// restoringOwnSnapshot is set while raft starts with a snapshot on disk: the next one to be
 	// restored is this member's own. All others come from a leader.
 	restoringOwnSnapshot *atomic.Bool
 }
 
-var _ raft.BatchingFSM = fsm{}
+var _ raft.BatchingFSM = (*fsm)(nil)
 
 // appliedEntry is the result of an entry. raft returns it in the leader's future.
 type appliedEntry struct {
@@ -34,7 +47,7 @@ type appliedEntry struct {
 // ApplyBatch applies committed entries under one lock, and publishes their events in order. An
 // entry that cannot be read stops the member. Nothing is applied after it: otherwise a snapshot
 // could make the gap permanent.
-func (f fsm) ApplyBatch(logs []*raft.Log) []any {
+func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for done := 0; done < len(logs); {
 		done += f.apply(logs[done:], out[done:])
@@ -45,8 +58,8 @@ func (f fsm) ApplyBatch(logs []*raft.Log) []any {
 // apply applies entries up to the first that replaces nodes without events, or users and roles, and returns
 // their number. After the former all watchers end, as after an installed snapshot; after the latter those that
 // have lost their right.
-func (f fsm) apply(logs []*raft.Log, out []any) int {
-	s := f.r.state
+func (f *fsm) apply(logs []*raft.Log, out []any) int {
+	s := f.state
 	began := time.Since(s.start)
 	var events []*kernel.Event
 	var broken error
@@ -55,10 +68,10 @@ func (f fsm) apply(logs []*raft.Log, out []any) int {
 	job, access := s.kernel.Job(), s.kernel.Access()
 	for i, l := range logs {
 		if l.Type == raft.LogConfiguration {
-			c := &committedConfiguration{l.Index, raft.DecodeConfiguration(l.Data).Servers}
-			f.r.configuration.Store(c)
-			if o := f.r.cfg.Observer; o != nil {
-				o.Configured(ConfigurationState{ConfigurationApplied, l.Index, l.Term, c.servers})
+			c := &members.Configuration{Index: l.Index, Servers: raft.DecodeConfiguration(l.Data).Servers}
+			s.configuration.Store(c)
+			if o := f.cfg.Observer; o != nil {
+				o.Configured(ConfigurationState{ConfigurationApplied, l.Index, l.Term, c.Servers})
 			}
 		}
 		if l.Type != raft.LogCommand {
@@ -73,17 +86,17 @@ func (f fsm) apply(logs []*raft.Log, out []any) int {
 			s.broken = broken
 			break
 		}
-		if err := f.r.adoptCluster(s.kernel); err != nil {
+		if err := f.adopt(s.kernel); err != nil {
 			broken, s.broken = err, err
 			break
 		}
 		if level < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
-			f.r.notifyReached(ProbeFeatureLevel)
+			f.cfg.notifyReached(ProbeFeatureLevel)
 		}
 		term, s.lastEntryTerm = l.Term, l.Term
-		s.hashes.put(HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
+		s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
 		out[i] = &appliedEntry{done.Results, kernel.LogIndex(l.Index), l.Term, len(done.Events) > 0}
-		if o := f.r.cfg.Observer; o != nil {
+		if o := f.cfg.Observer; o != nil {
 			seen := newAppliedState(s.kernel, l.Term, done.Events)
 			seen.Swapped = done.Swapped
 			o.Applied(seen)
@@ -99,31 +112,31 @@ func (f fsm) apply(logs []*raft.Log, out []any) int {
 		}
 	}
 	ended := s.publishApplied(term)
-	f.r.counters.applyTime.observeDuration(ended - began)
+	f.counters.applyTime.observeDuration(ended - began)
 	deadlines, changed := hasDeadlines(s.kernel), s.kernel.Access()
 	if now := s.kernel.Job(); now != job {
-		f.r.noticeJob(now)
+		f.onJob(now)
 	}
 	s.mu.Unlock()
-	f.r.hasTTLs.Store(deadlines)
+	s.hasTTLs.Store(deadlines)
 	if swapped != nil {
 		var before []*kernel.Event
 		before, events = aroundSwap(events, swapped)
-		f.r.hub.PublishReset(before)
-		f.r.reopenSession()
+		f.hub.PublishReset(before)
+		f.onRestore()
 	}
-	f.r.hub.Publish(events)
+	f.hub.Publish(events)
 	if changed != access {
-		f.r.hub.AccessChanged(changed)
+		f.hub.AccessChanged(changed)
 	}
 	for i, l := range logs {
 		if done, ok := out[i].(*appliedEntry); ok {
-			f.r.batcher.entryApplied(l.Data, done)
+			f.batcher.entryApplied(l.Data, done)
 		}
 	}
 	if broken != nil {
-		f.r.fatal(broken)
-		<-f.r.stop
+		f.fatal(broken)
+		<-s.stop
 	}
 	return len(logs)
 }
@@ -139,18 +152,18 @@ func aroundSwap(events []*kernel.Event, swapped *kernel.Swapped) (before, after 
 }
 
 // Apply applies one entry.
-func (f fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
+func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // Snapshot copies the state in O(1). raft persists the copy while further entries are applied.
-func (f fsm) Snapshot() (raft.FSMSnapshot, error) {
-	s := f.r.state
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	s := f.state
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.broken != nil {
 		return nil, s.broken
 	}
 	if s.kernel.Restoring().ID != "" {
-		f.r.notifyReached(ProbeSnapshotStaging)
+		f.cfg.notifyReached(ProbeSnapshotStaging)
 	}
 	return fsmSnapshot{s.kernel.Snapshot()}, nil
 }
@@ -168,33 +181,33 @@ func (fsmSnapshot) Release() {}
 
 // Restore replaces the state. Waiting watchers would miss the events in between. So they end without
 // an error, and their clients resume from the event history in the snapshot.
-func (f fsm) Restore(source io.ReadCloser) error {
+func (f *fsm) Restore(source io.ReadCloser) error {
 	k, err := kernel.Restore(source)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if err := f.r.adoptCluster(k); err != nil {
-		f.r.fatal(err)
+	if err := f.adopt(k); err != nil {
+		f.fatal(err)
 		return fmt.Errorf("restore: %w", err)
 	}
-	s := f.r.state
+	s := f.state
 	s.mu.Lock()
 	s.kernel, s.lastEntryTerm = k, 0
-	f.r.configuration.Store(nil) // that of the snapshot is read when it is needed
+	s.configuration.Store(nil) // that of the snapshot is read when it is needed
 	// The snapshot does not contain the term of its last entry. That of its clock session is no later.
 	s.publishApplied(k.ClockSession().Term)
 	deadlines := hasDeadlines(k)
-	if o := f.r.cfg.Observer; o != nil {
+	if o := f.cfg.Observer; o != nil {
 		seen := newAppliedState(k, k.ClockSession().Term, nil)
 		seen.Restored = true
 		o.Applied(seen)
 	}
-	f.r.noticeJob(k.Job())
+	f.onJob(k.Job())
 	s.mu.Unlock()
-	f.r.hasTTLs.Store(deadlines)
-	f.r.hub.EndAll(false)
+	s.hasTTLs.Store(deadlines)
+	f.hub.EndAll(false)
 	if !f.restoringOwnSnapshot.Swap(false) {
-		f.r.counters.snapshotsInstalled.Add(1)
+		f.counters.snapshotsInstalled.Add(1)
 	}
 	return nil
 }

@@ -2,23 +2,24 @@ package replica
 
 import (
 	"errors"
-	"strings"
+	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/members"
 )
 
 // says waits until a member returns a health with this state and these words. The others may notice a
 // change later than a test makes it.
-func (c *trio) says(r *Replica, state HealthState, words string) Health {
+func (c *trio) says(r *Replica, state health.State, words string) health.Report {
 	c.t.Helper()
-	var h Health
+	var h health.Report
 	c.eventually(string(state), func() bool {
-		h = r.Health()
+		h = r.Health().Report()
 		return h.State == state
 	})
 	require.Regexp(c.t, "^"+words+"$", h.Message())
@@ -30,7 +31,7 @@ func TestHealth(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	for _, r := range c.live {
-		h := c.says(r, Healthy, "all 3 voters are reachable and up to date")
+		h := c.says(r, health.Healthy, "all 3 voters are reachable and up to date")
 		require.Equal(t, 3, h.Voters())
 	}
 	leader := c.leader()
@@ -38,17 +39,17 @@ func TestHealth(t *testing.T) {
 	silent := c.peers[last].Addr[:2]
 	c.stop(last)
 	for _, i := range []int{leader, first} {
-		h := c.says(c.live[i], Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
+		h := c.says(c.live[i], health.Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
 		require.True(t, h.Serves())
-		require.Equal(t, MemberFailed, h.Members[last].State)
+		require.Equal(t, health.MemberFailed, h.Members[last].State)
 		require.True(t, h.Members[leader].Leader)
 	}
 	c.stop(leader)
-	h := c.says(c.live[first], Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
+	h := c.says(c.live[first], health.Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
 	require.False(t, h.Serves())
 	c.start(leader)
 	c.start(last)
-	c.says(c.live[leader], Healthy, ".*")
+	c.says(c.live[leader], health.Healthy, ".*")
 }
 
 // The worst condition decides, and all are named, the worst first.
@@ -58,15 +59,18 @@ func TestWorstConditionDecides(t *testing.T) {
 	leader := c.leader()
 	r := c.live[leader]
 	c.stop((leader + 1) % 3)
-	c.says(r, Degraded, ".*")
+	c.says(r, health.Degraded, ".*")
 	other := c.peers[(leader+2)%3]
-	r.diverged.Store(&divergence{time.Now(), 7, []uint64{other.ID}})
-	h := c.says(r, HealthError, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for 0 s \(log index 7\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
+	index := c.put(r, "/k", "v").LogIndex
+	c.eventually("applied", func() bool { return c.live[(leader+2)%3].Status().Applied >= index })
+	mine, _ := r.HistoryHashAt(index)
+	require.NoError(t, r.auditor.Compare(health.HistoryHash{Index: index, Hash: mine.Hash + 1}))
+	h := c.says(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
 	require.Len(t, h.Causes, 2)
-	r.diverged.Store(nil)
-	c.says(r, Degraded, ".*")
-	r.logConflict(errors.New("planted"))
-	c.says(r, HealthError, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
+	require.NoError(t, r.auditor.Compare(mine))
+	c.says(r, health.Degraded, ".*")
+	r.noteConflict(errors.New("planted"))
+	c.says(r, health.Inconsistent, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
 }
 
 // While a restore runs, the cluster is degraded.
@@ -77,31 +81,9 @@ func TestHealthDuringRestore(t *testing.T) {
 	stage := &kernel.StageChunk{RestoreID: "r", Number: 1}
 	_, err := r.Propose(t.Context(), stage)
 	require.NoError(t, err)
-	c.says(r, Degraded, "a restore is in progress: 0 keys and directories received")
+	c.says(r, health.Degraded, "a restore is in progress: 0 keys and directories received")
 	require.NoError(t, r.endRestore(t.Context(), "r"))
-	c.says(r, Healthy, ".*")
-}
-
-// A member that answers may lag. After a change of leader nothing is known yet.
-func TestCheckMember(t *testing.T) {
-	const timeout = 500 * time.Millisecond
-	for _, tt := range []struct {
-		silent, lag time.Duration
-		state       MemberState
-		cause       string
-	}{
-		{0, 0, MemberAlive, ""},
-		{999 * time.Millisecond, lagTime - 1, MemberAlive, ""},
-		{time.Second, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 1 s"},
-		{42 * time.Second, time.Hour, MemberFailed, "member n3 (10.0.0.13) has not responded for 42 s"},
-		{17 * time.Minute, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 17 min"},
-		{50 * time.Hour, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 50 h"},
-		{0, 7 * time.Second, MemberLagging, "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
-	} {
-		m := MemberHealth{Name: "n3", Addr: "10.0.0.13:2380"}
-		require.Equal(t, tt.cause, m.check(tt.silent, tt.lag, timeout))
-		require.Equal(t, tt.state, m.State)
-	}
+	c.says(r, health.Healthy, ".*")
 }
 
 // A member that does not lead refuses to speak as the leader, so that no two members ask each other.
@@ -109,10 +91,10 @@ func TestOnlyTheLeaderAnswersAsLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.leader()
 	for i, r := range c.live {
-		answer := r.answerHealth(frame{frameAskHealth, 1, nil})
-		require.Equal(t, i == leader, answer.kind == frameHealth)
-		h := r.Health()
-		require.Equal(t, Healthy, h.State, h.Message())
+		_, err := rawMethod("health").Call(t.Context(), r.cfg.peers(), r.cfg.Addr, nil)
+		require.Equal(t, i == leader, err == nil, "%v", err)
+		h := r.Health().Report()
+		require.Equal(t, health.Healthy, h.State, h.Message())
 	}
 }
 
@@ -131,10 +113,10 @@ func TestWarningsReachAllMembers(t *testing.T) {
 	leader := c.leader()
 	follower, other := c.live[(leader+1)%3], c.live[(leader+2)%3]
 	warned.Store(follower.cfg.ID)
-	c.says(other, Degraded, `member .*: planted`)
-	c.says(follower, Degraded, `member [^;]*: planted`)
+	c.says(other, health.Degraded, `member .*: planted`)
+	c.says(follower, health.Degraded, `member [^;]*: planted`)
 	warned.Store(0)
-	c.says(other, Healthy, ".*")
+	c.says(other, health.Healthy, ".*")
 }
 
 // A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its promotion.
@@ -148,21 +130,21 @@ func TestLearnerIsNotReady(t *testing.T) {
 			c.propose(r, command)
 		}
 		publish()
-		require.NoError(t, r.currentRaft().DemoteVoter(serverID(learner.cfg.ID), 0, 0).Error())
-		c.eventually("demoted", func() bool { return !learner.Votes() })
-		h := learner.FreshHealth()
+		require.NoError(t, r.currentRaft().DemoteVoter(members.ServerID(learner.cfg.ID), 0, 0).Error())
+		c.eventually("demoted", func() bool { return !learner.Roster().IsVoter() })
+		h := learner.Health().FreshReport()
 		require.True(t, learner.Ready() && h.Serves())
 		require.False(t, h.Confirmed)
-		require.ErrorContains(t, learner.CheckVoter(&h), "not a voter yet")
+		require.ErrorContains(t, learner.Health().CheckVoter(&h), "not a voter yet")
 
 		publish("http://c:1")
-		c.eventually("promoted", learner.Votes)
-		require.ErrorContains(t, learner.CheckVoter(&h), "has not been replicated to all voters")
-		h = learner.FreshHealth()
+		c.eventually("promoted", learner.roster.IsVoter)
+		require.ErrorContains(t, learner.Health().CheckVoter(&h), "has not been replicated to all voters")
+		h = learner.Health().FreshReport()
 		require.True(t, h.Confirmed)
-		require.NoError(t, learner.CheckVoter(&h))
+		require.NoError(t, learner.Health().CheckVoter(&h))
 
 		publish() // neither a name nor client URLs, like a founding member that has just started
-		require.Contains(t, strings.Join(r.confirmMembers(), "; "), "has not published its name yet")
+		require.Contains(t, new(r.Health().FreshReport()).Message(), "has not published its name yet")
 	})
 }

@@ -3,10 +3,14 @@ package replica
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/wait"
+	"holdfast/node/members"
 	"holdfast/transport"
 )
 
@@ -14,9 +18,20 @@ import (
 // each check. A process that exits may close its connections before its listener.
 const firstPause = 5 * time.Millisecond
 
+// exitDetector starts an election early when the leader's process has exited.
+type exitDetector struct {
+	ctx      context.Context //nolint:containedctx // done when the replica stops
+	cfg      *Config
+	raft     *raftHandle
+	roster   *members.Roster
+	stores   *stores
+	wg       *sync.WaitGroup // of the replica
+	checking atomic.Bool
+}
+
 // candidateDelay is how long each voter waits for the one before it, in the order of their ids. It is
 // long enough to win an election.
-func (r *Replica) candidateDelay() time.Duration { return r.cfg.ElectionTimeout / 4 }
+func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
 
 // connectionEnded is called when a connection on which peer sent AppendEntries has ended, whichever
 // side closed it. If the leader's process has exited, the voters need not wait for the election
@@ -30,93 +45,70 @@ func (r *Replica) candidateDelay() time.Duration { return r.cfg.ElectionTimeout 
 //
 // A wrong guess costs one election and nothing else, since votes decide as always. For a leader
 // that hangs or is cut off, voters wait as usual: its connections do not end.
-func (r *Replica) connectionEnded(peer raft.ServerID) {
-	rf := r.currentRaft()
+func (d *exitDetector) connectionEnded(peer raft.ServerID) {
+	rf := d.raft.Load()
 	if rf == nil { // raft is being started
 		return
 	}
-	if _, leader := rf.LeaderWithID(); leader != peer || !r.checkingLeader.CompareAndSwap(false, true) {
+	if _, leader := rf.LeaderWithID(); leader != peer || !d.checking.CompareAndSwap(false, true) {
 		return
 	}
-	r.wg.Add(1) // Close waits for the transport first, and so for this call
-	go r.replaceExitedLeader(rf, peer)
+	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // Close waits for the transport first, and so for this call
 }
 
 // replaceExitedLeader finds out whether the leader's process has exited. If so, the other voters
 // become candidates one after the other, in the order of their ids, until one has won. This
 // function waits for this member's place in that order. A voter before it may have lost because its
 // log is behind. Then there is still no leader, and this member becomes a candidate.
-func (r *Replica) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
-	defer r.wg.Done()
-	defer r.checkingLeader.Store(false)
+func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
+	defer d.checking.Store(false)
 	// A candidate that has this member's vote must not be disturbed.
-	voted := r.lastVoteTerm()
+	voted := d.stores.lastVoteTerm()
 	noNewLeader := func() bool {
 		_, id := rf.LeaderWithID()
-		return (id == leader || id == "") && rf.State() == raft.Follower && r.lastVoteTerm() == voted
+		return (id == leader || id == "") && rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
 	}
-	place, votes := r.placeAmongSuccessors(rf, leader)
+	place, votes := d.placeAmongSuccessors(rf, leader)
 	addr, id := rf.LeaderWithID()
-	if !votes || id != leader || !r.hasExited(string(addr)) {
+	if !votes || id != leader || !d.hasExited(string(addr)) {
 		return
 	}
-	if !r.pause(time.Duration(place)*r.candidateDelay()) || !noNewLeader() {
+	if !wait.Sleep(d.ctx, time.Duration(place)*d.candidateDelay()) || !noNewLeader() {
 		return
 	}
-	r.logf("election: leader %s at %s has exited; starting an election", leader, addr)
-	if err := r.transport.StartElection(noNewLeader); err != nil {
-		r.warnf("election: %v; waiting for the election timeout instead", err)
+	d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader, addr)
+	if err := d.roster.Transport.StartElection(noNewLeader); err != nil {
+		d.cfg.Log.Warnf("election: %v; waiting for the election timeout instead", err)
 	}
-}
-
-// lastVoteTerm returns the term of this member's last vote, 0 if it has never voted.
-func (r *Replica) lastVoteTerm() uint64 {
-	term, err := r.stable.GetUint64(keyVoteTerm)
-	if err != nil { // nothing is stored
-		return 0
-	}
-	return term
 }
 
 // placeAmongSuccessors returns this member's place, from 0, among the voters other than the leader,
 // by id. votes is false if this member is not a voter.
-func (r *Replica) placeAmongSuccessors(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
+func (d *exitDetector) placeAmongSuccessors(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
 	var successors []uint64
-	for _, s := range votersOf(rf.GetConfiguration().Configuration()) {
+	for _, s := range members.Voters(members.Latest(rf)) {
 		if s.ID != leader {
-			successors = append(successors, memberID(s.ID))
+			successors = append(successors, members.MemberID(s.ID))
 		}
 	}
 	slices.Sort(successors)
-	place = slices.Index(successors, r.cfg.ID)
+	place = slices.Index(successors, d.cfg.ID)
 	return place, place >= 0
 }
 
 // hasExited reports whether the leader's host is up, but refuses connections to its address. It
 // checks for candidateDelay. No answer at all proves nothing.
-func (r *Replica) hasExited(addr string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), r.candidateDelay())
+func (d *exitDetector) hasExited(addr string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d.candidateDelay())
 	defer cancel()
 	for pause := firstPause; ; pause *= 2 {
-		c, err := r.cfg.Network.Dial(ctx, addr)
+		c, err := d.cfg.Network.Dial(ctx, addr)
 		if err != nil {
 			return transport.IsRefused(err)
 		}
 		_ = c.Close() // it only showed that the leader listens
-		if !r.pause(pause) || ctx.Err() != nil {
+		if !wait.Sleep(d.ctx, pause) || ctx.Err() != nil {
 			return false
 		}
-	}
-}
-
-// pause waits for d. It returns false at once if the member stops.
-func (r *Replica) pause(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-r.stop:
-		return false
 	}
 }

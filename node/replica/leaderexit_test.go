@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/transport"
 )
 
@@ -85,9 +86,9 @@ func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
 	lead := c.leader()
 	term := c.live[lead].currentRaft().CurrentTerm()
 	for i, r := range c.live {
-		r.connectionEnded(serverID(c.peers[lead].ID))
-		r.connectionEnded(serverID(c.peers[(i+1)%3].ID))
-		c.eventually("looked", func() bool { return !r.checkingLeader.Load() })
+		r.exits.connectionEnded(members.ServerID(c.peers[lead].ID))
+		r.exits.connectionEnded(members.ServerID(c.peers[(i+1)%3].ID))
+		c.eventually("looked", func() bool { return !r.exits.checking.Load() })
 	}
 	c.put(c.live[(lead+1)%3], "/k", "v")
 	require.Equal(t, lead, c.leader())
@@ -129,7 +130,7 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 				close(asked)
 				// A sync that takes longer than a turn, and is done well before
 				// the candidate gives the vote up (raftrpc.DefaultVoteTimeout).
-				time.Sleep(second.candidateDelay() * 5 / 4)
+				time.Sleep(second.exits.candidateDelay() * 5 / 4)
 			})
 		}
 		return false
@@ -138,7 +139,7 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 	<-asked
 	c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
 	term := first.currentRaft().CurrentTerm()
-	c.eventually("the second successor is done", func() bool { return !second.checkingLeader.Load() })
+	c.eventually("the second successor is done", func() bool { return !second.exits.checking.Load() })
 	c.put(second, "/k", "v")
 	require.Equal(t, raft.Leader, first.currentRaft().State())
 	require.Equal(t, term, first.currentRaft().CurrentTerm())
@@ -193,8 +194,8 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 	term := c.live[lead].currentRaft().CurrentTerm()
 	addr.Store(&c.peers[lead].Addr)
 	for _, i := range c.successors(lead) {
-		c.live[i].connectionEnded(serverID(c.peers[lead].ID))
-		c.eventually("looked", func() bool { return !c.live[i].checkingLeader.Load() })
+		c.live[i].exits.connectionEnded(members.ServerID(c.peers[lead].ID))
+		c.eventually("looked", func() bool { return !c.live[i].exits.checking.Load() })
 	}
 	addr.Store(nil)
 	c.put(c.live[lead], "/k", "v")

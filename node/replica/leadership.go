@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // leadership is this member's time as the leader of one term, with the clock session that
@@ -25,78 +27,89 @@ type logAppender interface {
 	await(raft.Future) error
 }
 
-// runLeadership opens a clock session whenever this member becomes the leader, and expires keys
+// sessionManager runs the duties of a leader: clock sessions, key expiry and the supervision of restores.
+type sessionManager struct {
+	cfg      *Config
+	state    *state
+	batcher  *batcher
+	restores *restoreSupervisor
+	ended    chan struct{}  // signals that another clock session must be opened
+	opening  sync.WaitGroup // waits for opening entries
+}
+
+// reopen makes a leader open another clock session. It has no effect on other members.
+func (m *sessionManager) reopen() { wait.Signal(m.ended) }
+
+// run opens a clock session whenever this member becomes the leader, and expires keys
 // while it is.
-func (r *Replica) runLeadership(rf *raftInstance, notify <-chan bool) {
-	defer r.leaderInfo.wg.Done()
-	tick := time.NewTicker(r.cfg.Tick)
+func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
+	defer m.opening.Wait()
+	tick := time.NewTicker(m.cfg.Tick)
 	defer tick.Stop()
 	tick.Stop() // only a leader expires keys
 	for {
 		select {
 		case isLeader := <-notify:
 			if isLeader {
-				tick.Reset(r.cfg.Tick)
-				r.openSession(rf)
+				tick.Reset(m.cfg.Tick)
+				m.openSession(rf)
 			} else {
 				tick.Stop()
-				r.batcher.setLeadership(nil)
+				m.batcher.setLeadership(nil)
 			}
-		case <-r.sessionEnded:
+		case <-m.ended:
 			// A second opening of the same session would only make cluster time late. The session in the state may be that
 			// of an earlier leader: it is not replaced if a restore came before the opening of this one.
-			if rf.State() == raft.Leader && r.batcher.session() != r.nextSession(rf) {
-				r.openSession(rf)
+			if rf.State() == raft.Leader && m.batcher.session() != m.nextSession(rf) {
+				m.openSession(rf)
 			}
 		case <-tick.C:
-			if rf.State() == raft.Leader && !r.batcher.isLeading() {
+			if rf.State() == raft.Leader && !m.batcher.isLeading() {
 				// The opening entry failed, although this member is still the leader.
-				r.openSession(rf)
+				m.openSession(rf)
 			}
-			if r.hasTTLs.Load() {
-				r.batcher.expire()
+			if m.state.hasTTLs.Load() {
+				m.batcher.expire()
 			}
-			r.superviseRestore()
+			m.restores.supervise()
 		case <-rf.stopping:
-			r.batcher.setLeadership(nil)
+			m.batcher.setLeadership(nil)
 			return
 		}
 	}
 }
 
 // nextSession returns the clock session that a leader has to open now.
-func (r *Replica) nextSession(rf *raftInstance) kernel.ClockSession {
-	return kernel.ClockSession{Term: rf.CurrentTerm(), ArchiveRestores: r.state.clockSession().ArchiveRestores}
+func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
+	return kernel.ClockSession{Term: rf.CurrentTerm(), ArchiveRestores: m.state.clockSession().ArchiveRestores}
 }
 
 // openSession proposes the entry that opens a clock session. Batches can be proposed as soon as
 // raft has taken it: they come after it in the log.
-func (r *Replica) openSession(rf *raftInstance) {
-	l := &leadership{raft: rf, session: r.nextSession(rf)}
+func (m *sessionManager) openSession(rf *raftInstance) {
+	l := &leadership{raft: rf, session: m.nextSession(rf)}
 	l.sealedAt = time.Now()
 	if rf.LastIndex() > rf.CommitIndex()+1 { // raft's own first entry of the term is one
-		r.notifyReached(ProbeTailAtOpening)
+		m.cfg.notifyReached(ProbeTailAtOpening)
 	}
 	entry := kernel.AppendOpening(nil, l.session, l.sealedAt.UnixNano())
 	// No timeout: raft's main loop takes the entry in any role.
 	f := rf.ApplyLog(raft.Log{Data: entry}, 0)
-	r.batcher.setLeadership(l)
-	r.leaderInfo.wg.Add(1)
-	go func() {
-		defer r.leaderInfo.wg.Done()
+	m.batcher.setLeadership(l)
+	m.opening.Go(func() {
 		err := rf.await(f)
 		if err == nil {
 			// This member may have lost and regained the leadership between reading the term
 			// and the append. Then the session names the wrong term.
 			done, ok := f.Response().(*appliedEntry)
 			if ok && done.term == l.session.Term {
-				if r.state.clockSession() != l.session {
-					r.reopenSession() // a restore was applied between reading its count and the append
+				if m.state.clockSession() != l.session {
+					m.reopen() // a restore was applied between reading its count and the append
 				}
 				return
 			}
 		}
 		// If this member is still the leader, the next tick opens another session.
-		r.batcher.endLeadership(l)
-	}()
+		m.batcher.endLeadership(l)
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )
@@ -69,7 +70,7 @@ func TestLogConflict(t *testing.T) {
 	require.ErrorIs(t, r.checkServing(), ErrCommitted)
 	_, err := r.Local()
 	require.ErrorIs(t, err, ErrNotReady)
-	r.logConflict(nil) // its own leader goes on
+	r.noteConflict(nil) // its own leader goes on
 	require.NoError(t, r.checkServing())
 }
 
@@ -80,7 +81,7 @@ func TestNoVoteForACopy(t *testing.T) {
 	defer conn.Close()
 	defer other.Close()
 	r := c.live[0]
-	member := raft.RPCHeader{ID: []byte(serverID(c.peers[1].ID)), Addr: []byte(c.peers[1].Addr)}
+	member := raft.RPCHeader{ID: []byte(members.ServerID(c.peers[1].ID)), Addr: []byte(c.peers[1].Addr)}
 	moved := raft.RPCHeader{ID: member.ID, Addr: []byte("elsewhere:2380")}
 	require.NoError(t, r.admit(conn, raftrpc.ClassVote, member))
 	require.ErrorIs(t, r.admit(conn, raftrpc.ClassVote, moved), errOtherAddress)
@@ -92,7 +93,7 @@ func TestNoVoteForACopy(t *testing.T) {
 func TestNoPartWithoutTheLog(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	var saved []uint64
-	notes := &Replica{cfg: Config{SaveHadLog: func(ids []uint64) error { saved = ids; return nil }}}
+	notes := &peerGuard{cfg: &Config{SaveHadLog: func(ids []uint64) error { saved = ids; return nil }}}
 	notes.hadLog.members.Store(new([]uint64))
 	k := kernel.New()
 	apply := func(cmd kernel.Command) {
@@ -147,22 +148,22 @@ func TestForeignLog(t *testing.T) {
 func TestWhenANewAddressVotes(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	r := c.live[0]
-	second, third := Sighting{Server: Server{2, "b:1"}}, Sighting{Server: Server{3, "c:1"}}
+	second, third := members.Sighting{Server: Server{2, "b:1"}}, members.Sighting{Server: Server{3, "c:1"}}
 	for name, test := range map[string]struct {
-		seen              []Sighting
+		seen              []members.Sighting
 		leaderless, votes bool
 	}{
-		"one, whose old address is silent":     {[]Sighting{second}, true, false},
-		"one, whose old address is vacant":     {[]Sighting{{Server: second.Server, Vacated: true}}, true, true},
-		"one, whose newer log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Term: 1 << 40}}}, true, true},
-		"one, whose older log has the address": {[]Sighting{{Server: second.Server, Registered: LogEnd{Index: 1 << 40}}}, true, false},
-		"a majority":                           {[]Sighting{second, third}, true, true},
-		"there is a leader":                    {[]Sighting{{Server: second.Server, Vacated: true}, third}, false, false},
+		"one, whose old address is silent":     {[]members.Sighting{second}, true, false},
+		"one, whose old address is vacant":     {[]members.Sighting{{Server: second.Server, Vacated: true}}, true, true},
+		"one, whose newer log has the address": {[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Term: 1 << 40}}}, true, true},
+		"one, whose older log has the address": {[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Index: 1 << 40}}}, true, false},
+		"a majority":                           {[]members.Sighting{second, third}, true, true},
+		"there is a leader":                    {[]members.Sighting{{Server: second.Server, Vacated: true}, third}, false, false},
 	} {
-		r.NoteSightings(test.seen, nil, test.leaderless)
+		r.Addresses().NoteSightings(test.seen, nil, test.leaderless)
 		require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
 		require.Equal(t, !test.votes, r.checkAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
-		r.NoteSightings([]Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, nil, false)
+		r.Addresses().NoteSightings([]members.Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, nil, false)
 	}
 }
 
@@ -174,11 +175,11 @@ func TestVoteBelongsToAnID(t *testing.T) {
 	r := c.live[0]
 	granted := func(id uint64) bool {
 		const addr = "reused:2380"
-		r.NoteSightings([]Sighting{{Server: Server{id, addr}, Vacated: true}}, nil, true)
+		r.Addresses().NoteSightings([]members.Sighting{{Server: Server{id, addr}, Vacated: true}}, nil, true)
 		ln, err := c.memory.Host("reused").Listen(addr)
 		require.NoError(t, err)
 		candidate, err := raftrpc.New(raftrpc.Config{
-			LocalID: serverID(id), LocalAddr: addr, Listener: ln, AppliedIndex: func() uint64 { return 0 }, VoteTimeout: limit,
+			LocalID: members.ServerID(id), LocalAddr: addr, Listener: ln, AppliedIndex: func() uint64 { return 0 }, VoteTimeout: limit,
 			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 				return r.dial(ctx, addr, transport.ProtoRaft)
 			},
@@ -187,7 +188,7 @@ func TestVoteBelongsToAnID(t *testing.T) {
 		defer candidate.Close()
 		var resp raft.RequestVoteResponse
 		require.NoError(t, candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID(id)), Addr: []byte(addr)},
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(members.ServerID(id)), Addr: []byte(addr)},
 			Term:      1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
 		}, &resp))
 		return resp.Granted

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 )
@@ -36,12 +37,6 @@ type logStore struct {
 	observer           Observer          // may be nil
 	raft               func() *raft.Raft // returns nil while raft is being created
 	used               *[]raft.Server    // the last configuration that the observer was told of here
-}
-
-func (r *Replica) logStore(rf func() *raft.Raft) logStore {
-	return logStore{Log: r.log, emptied: r.logEmptied, appliedSnapshotEnd: r.appliedSnapshotEnd, appliedIndex: r.state.appliedIndex.Load,
-		commitIndex: r.commitIndex, conflict: r.logConflict, unreadable: r.fatal, pending: &r.pendingStore, observer: r.cfg.Observer,
-		raft: rf, used: new([]raft.Server)}
 }
 
 // GetLog returns an entry. If it is the last entry of the newest snapshot, and the log no longer has it,
@@ -90,7 +85,7 @@ func (s logStore) report(logs []*raft.Log) {
 		return
 	}
 	if rf := s.raft(); rf != nil {
-		if used := rf.GetConfiguration().Configuration().Servers; !slices.Equal(used, *s.used) {
+		if used := members.Latest(rf); !slices.Equal(used, *s.used) {
 			*s.used = used
 			s.observer.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: used})
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/transport"
 )
 
@@ -26,8 +27,8 @@ type hadLog struct {
 // noteMembers remembers which members have had a log, also for the next start. A member publishes its
 // client URLs, and that through its own log. While a log is read again, the table lacks members that
 // the list has already.
-func (r *Replica) noteMembers(k *kernel.State) error {
-	h, table := &r.hadLog, k.Members()
+func (g *peerGuard) noteMembers(k *kernel.State) error {
+	h, table := &g.hadLog, k.Members()
 	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // changes copy the table
 		return nil
 	}
@@ -42,7 +43,7 @@ func (r *Replica) noteMembers(k *kernel.State) error {
 	if slices.Equal(ids, known) {
 		return nil
 	}
-	if err := r.cfg.SaveHadLog(ids); err != nil {
+	if err := g.cfg.SaveHadLog(ids); err != nil {
 		return fmt.Errorf("save the list of initialized members: %w", err)
 	}
 	h.members.Store(&ids)
@@ -50,17 +51,17 @@ func (r *Replica) noteMembers(k *kernel.State) error {
 }
 
 // checkPeerLog returns an error if the member at addr, which has sent its identity, has lost its log.
-func (r *Replica) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
+func (g *peerGuard) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
 	none := kernel.Lineage{}
-	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {
+	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {
 		return nil
 	}
-	rf := r.currentRaft()
+	rf := g.raft.Load()
 	if rf == nil {
 		return errRaftStarts
 	}
-	for _, s := range rf.GetConfiguration().Configuration().Servers {
-		if r.locate(s.ID, s.Address) == raft.ServerAddress(addr) && slices.ContainsFunc(*r.hadLog.members.Load(), func(id uint64) bool { return serverID(id) == s.ID }) {
+	for _, s := range members.Latest(rf) {
+		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) && slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
 			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
 		}
 	}

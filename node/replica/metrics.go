@@ -2,12 +2,15 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/members"
 	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
@@ -176,7 +179,7 @@ func (r *Replica) Metrics() Metrics {
 	rf := r.currentRaft()
 	out.LastLogIndex = rf.LastIndex()
 	out.LastContact = lastContact(rf.Raft)
-	due, _ := r.snapshotDue()
+	due, _ := r.snapshotter.snapshotDue()
 	out.LogSinceSnapshot = Gauge{Now: r.log.BytesSince(out.SnapshotIndex), Limit: due}
 	r.state.mu.Lock()
 	out.Store = r.state.kernel.Sizes()
@@ -222,3 +225,63 @@ func lastContact(rf *raft.Raft) time.Duration {
 	}
 	return max(time.Since(last), 0)
 }
+
+// SlowThreshold is the duration from which a request, an fsync or a round trip to a follower is logged, as in etcd.
+const SlowThreshold = 100 * time.Millisecond
+
+func (r *Replica) observeSync(took time.Duration) {
+	r.counters.syncTime.observeDuration(took)
+	if took >= SlowThreshold {
+		r.cfg.Log.Trouble("slow fsync", fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
+	}
+}
+
+func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, took time.Duration) {
+	if took < SlowThreshold {
+		return
+	}
+	m := health.Member{ID: members.MemberID(peer), Addr: string(addr)}
+	table, _, _ := r.Cluster()
+	for i := range table {
+		if table[i].ID == m.ID {
+			m.Name = table[i].Name
+		}
+	}
+	r.cfg.Log.Trouble("slow replication to "+m.Label(), fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
+}
+
+// FollowerMetrics describes the replication from a leader to one other member.
+type FollowerMetrics struct {
+	ID   uint64
+	Name string // empty until the member has started
+	// Appends counts the AppendEntries requests that it has responded to, without heartbeats. AppendSeconds is their total
+	// round-trip time.
+	Appends       uint64
+	AppendSeconds float64
+	// LagEntries is the number of the leader's entries that it has not acknowledged.
+	LagEntries uint64
+}
+
+func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
+	stats := r.transport.PeerStats()
+	for _, m := range r.health.Members() {
+		if m.ID == r.cfg.ID {
+			continue
+		}
+		id := members.ServerID(m.ID)
+		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
+		for _, s := range stats {
+			if s.ID == id {
+				f.Appends, f.AppendSeconds = s.Success, s.Latency.Average*float64(s.Success)
+			}
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// TransportStats returns the counters of the peer transport.
+func (r *Replica) TransportStats() raftrpc.Stats { return r.transport.Stats() }
+
+// PeerStats returns the counters of each follower that this member replicates to.
+func (r *Replica) PeerStats() []raftrpc.PeerStats { return r.transport.PeerStats() }

@@ -121,7 +121,7 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 	c.eventually("another leader is seen", func() bool { return c.live[old].Metrics().LeaderChanges > before.LeaderChanges })
 	require.EqualValues(t, 1, c.live[old].Metrics().Proposals[OutcomeUnknown]-before.Proposals[OutcomeUnknown])
 
-	var l leaderInfo
+	var l leaderTracker
 	for _, one := range []struct {
 		id    raft.ServerID
 		term  uint64

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 )
@@ -84,13 +85,12 @@ func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) Appli
 
 // observeRole reports raft's role and its changes. The filter function runs on raft's own goroutine, so the term
 // belongs to the role.
-func (r *Replica) observeRole(rf *raft.Raft) {
-	o := r.cfg.Observer
+func observeRole(rf *raft.Raft, o Observer) {
 	if o == nil {
 		return
 	}
 	used := func() {
-		o.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: rf.GetConfiguration().Configuration().Servers})
+		o.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: members.Latest(rf)})
 	}
 	used()
 	o.Role(strings.ToLower(rf.State().String()), rf.CurrentTerm())

@@ -17,18 +17,13 @@ type peerServerEnv struct {
 	readIndex       func(context.Context) (kernel.LogIndex, error)
 	lastCommandTerm func() uint64
 	requestTimeout  time.Duration
-	// answer answers a question between members. It returns false for an unknown kind.
-	answer func(frame) (frame, bool)
-	// checkMove returns the command to propose for a member's move, or why the move is rejected.
-	checkMove func(from net.Conn, command []byte) ([]byte, error)
 	// isMember reports whether a peer has identified itself as a member of this cluster.
 	isMember func(net.Conn) bool
 	counters *counters
 	logf     func(format string, args ...any)
 }
 
-// peerServer answers the requests of other members: writes and read indices on the leader,
-// questions about the cluster on any member.
+// peerServer serves the writes and read indexes that followers forward to the leader.
 type peerServer struct {
 	peerServerEnv
 	ln net.Listener
@@ -118,27 +113,17 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 		if err != nil {
 			return
 		}
-		if f.kind != frameAskClusterInfo && f.kind != frameAskRemoved && !s.isMember(nc) {
+		if !s.isMember(nc) {
 			w.write(frame{frameRefused, f.id, []byte("only members of this cluster may send this request")})
 			continue
 		}
 		switch f.kind {
 		case framePropose:
 			s.handlePropose(w, f)
-		case frameMove:
-			if f.body, err = s.checkMove(nc, f.body); err != nil {
-				w.write(frame{frameBusy, f.id, []byte(err.Error())})
-				continue
-			}
-			s.handlePropose(w, f)
 		case frameReadIndex:
 			s.wg.Add(1)
 			go s.handleReadIndex(w, f.id)
 		default:
-			if answer, ok := s.answer(f); ok {
-				w.write(answer)
-				continue
-			}
 			s.logf("forward: closing connection after unknown request type %d; the peer may be running a newer version", f.kind)
 			return
 		}

@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel"
 )
 
-// Members exchange frames beside raft's own protocol: a follower forwards requests to the leader, and
-// members ask each other about the cluster. A frame has a length (4 bytes, of what follows), a kind (1), a
+// A follower forwards requests to the leader in frames, which cost much less than the RPCs of package peer.
+// A frame has a length (4 bytes, of what follows), a kind (1), a
 // request number (8) and a body. Requests are pipelined. Answers come in any order.
 const (
 	frameHeadBytes = 4 + 1 + 8
@@ -18,28 +18,16 @@ const (
 )
 
 const (
-	framePropose        = 1 // body: a command
-	frameReadIndex      = 2 // no body
-	frameAskClusterInfo = 3 // no body
-	frameHash           = 4 // body: a log index (uvarint)
-	frameLastCommitted  = 5 // body: like frameIndex, the last entry that the sender knows to be committed
-	frameAskRemoved     = 6 // body: a member id (8 bytes)
-	frameMove           = 7 // body: a command with the new peer URLs of the sender; answered like framePropose
-	frameAskHealth      = 8 // body: a warningReport in JSON, or none; only the leader responds
-	frameAskVoucher     = 9 // body: a voucher
-	frameResult         = 16
-	frameRefused        = 17 // body: why; nothing was done
-	frameUnknown        = 18 // body: why; the outcome is unknown
-	frameBusy           = 19 // body: why; nothing was done, and an immediate retry would fail, too
-	frameIndex          = 20
-	frameClusterInfo    = 21
-	frameUnreadable     = 22 // body: why; nothing was done
-	frameUnlogged       = 23 // body: an answer, a refusal without an entry
-	frameHashIs         = 24 // body: the history hash at that index (8 bytes)
-	frameCommitNotice   = 25 // sent without a request; body: like frameIndex, a committed entry
-	frameRemoved        = 26 // body: a Removal
-	frameHealth         = 27 // body: a Health in JSON
-	frameVouched        = 28 // body: the name of a user
+	framePropose      = 1 // body: a command
+	frameReadIndex    = 2 // no body
+	frameResult       = 16
+	frameRefused      = 17 // body: why; nothing was done
+	frameUnknown      = 18 // body: why; the outcome is unknown
+	frameBusy         = 19 // body: why; nothing was done, and an immediate retry would fail, too
+	frameIndex        = 20
+	frameUnreadable   = 22 // body: why; nothing was done
+	frameUnlogged     = 23 // body: an answer, a refusal without an entry
+	frameCommitNotice = 25 // sent without a request; body: like frameIndex, a committed entry
 )
 
 var errFrame = errors.New("bad frame")

@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 )
 
 func TestAnswersCrossTheWire(t *testing.T) {
@@ -22,17 +24,6 @@ func TestAnswersCrossTheWire(t *testing.T) {
 		got, err := decodeResult(appendResult(nil, want))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
-	}
-}
-
-func TestTablesCrossTheWire(t *testing.T) {
-	want := ClusterInfo{ClusterID: 7, Freshness: Behind, Members: []kernel.Member{{ID: 1, UID: 1, Name: "a", PeerURLs: []string{"http://a:2380"}}}}
-	got, err := decodeClusterInfo(want.append(nil))
-	require.NoError(t, err)
-	require.Equal(t, want, got)
-	for _, b := range [][]byte{nil, {1, 2, 3}, append(make([]byte, 8), 'x'), append(want.append(nil), 0)} {
-		_, err := decodeClusterInfo(b)
-		require.ErrorIs(t, err, errFrame)
 	}
 }
 
@@ -58,11 +49,6 @@ func FuzzPeerFrames(f *testing.F) {
 			return
 		}
 		require.Equal(t, b[:len(got.body)+frameHeadBytes], appendFrame(nil, got))
-		if table, err := decodeClusterInfo(got.body); err == nil {
-			again, err := decodeClusterInfo(table.append(nil))
-			require.NoError(t, err)
-			require.Equal(t, table, again)
-		}
 		if result, err := decodeResult(got.body); err == nil {
 			again, err := decodeResult(appendResult(nil, result))
 			require.NoError(t, err)
@@ -95,9 +81,27 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	self := r.cfg.Mux.Identity()
 	self.Lineage = kernel.Lineage{1}
 	r.cfg.Mux.SetIdentity(self)
-	for _, kind := range []byte{framePropose, frameReadIndex, frameHash, frameLastCommitted, frameMove, frameAskHealth, frameAskVoucher} {
-		got, _, err := requestOnNewConn(t.Context(), c.memory.Host("other"), c.peers[0].Addr, transport.ClusterIdentity{FeatureLevel: 1}, kind, nil)
+	outsider := peer.Client{Network: c.memory.Host("other"), Identity: transport.ClusterIdentity{FeatureLevel: 1}}
+	for _, name := range []string{"hash", "last-committed", "move", "health", "voucher"} {
+		_, err := rawMethod(name).Call(t.Context(), outsider, c.peers[0].Addr, nil)
+		require.ErrorContains(t, err, "only members of this cluster", name)
+	}
+	info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
+	require.NoError(t, err)
+	require.Equal(t, ClusterInfo{99, self.Lineage, UpToDate, r.Applied().Members}, info)
+
+	nc, _, err := transport.DialProto(t.Context(), outsider.Network, c.peers[0].Addr, transport.ProtoMember, outsider.Identity)
+	require.NoError(t, err)
+	conn := newPeerConn(nc, newCounters(), func(kernel.LogIndex, uint64) {})
+	defer conn.fail(ErrStopped)
+	for _, kind := range []byte{framePropose, frameReadIndex} {
+		got, err := conn.request(t.Context(), kind, nil)
 		require.NoError(t, err)
 		require.ErrorContains(t, got.refusal(), "only members of this cluster", "kind %d", kind)
 	}
+}
+
+// rawMethod returns an RPC between members without its types.
+func rawMethod(name string) peer.Method[any, any] {
+	return peer.Method[any, any]{Service: members.Service, Name: name}
 }

@@ -12,11 +12,6 @@ import (
 // maxAccessRetries bounds how often a command is authorized again because users or roles changed concurrently.
 const maxAccessRetries = 16
 
-// Access returns the users and roles that this member has applied. They may be stale, and are empty on a member that
-// is joining, so they are only good for commands and watches, which are checked again. Use [Replica.CurrentAccess] for
-// any other decision. The result is shared: do not modify it.
-func (r *Replica) Access() *kernel.Access { return r.state.access.Load() }
-
 // CurrentAccess returns the users and roles that are in effect, or nil if this member cannot tell. It may block for
 // three election timeouts. The result is shared: do not modify it.
 //
@@ -30,7 +25,7 @@ func (r *Replica) CurrentAccess() *kernel.Access {
 		r.WaitReady(max(wait, r.cfg.ElectionTimeout))
 	}
 	if hasLeader() {
-		ctx, cancel := r.electionContext()
+		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.ElectionTimeout)
 		defer cancel()
 		if view, err := r.Linearizable(ctx); err == nil {
 			return view.Access
@@ -52,7 +47,7 @@ func (r *Replica) lastKnownAccess() *kernel.Access {
 	if r.caughtUp() {
 		v := r.Applied()
 		a, members = v.Access, v.Members
-	} else if p, complete := r.previewed(&r.fullPreview, math.MaxUint64); complete {
+	} else if p, complete := r.fullPreview.get(r.catchUpTo.Load(), math.MaxUint64); complete {
 		a, members = p.Access(), p.Members()
 	}
 	if !slices.ContainsFunc(members, func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }) {
@@ -94,9 +89,9 @@ func Permitted(ctx context.Context, a *kernel.Access) bool {
 
 // encodeAs encodes a command. For a privileged one, it first checks the caller's permission and sets the access
 // revision that grants it. The applied state may be stale: the state machine then rejects the revision.
-func (r *Replica) encodeAs(ctx context.Context, c kernel.Command) ([]byte, error) {
+func (s *state) encodeAs(ctx context.Context, c kernel.Command) ([]byte, error) {
 	if p, ok := c.(kernel.Privileged); ok {
-		switch a := r.Access(); {
+		switch a := s.Access(); {
 		case !Permitted(ctx, a):
 			return nil, ErrForbidden
 		case callerOf(ctx).internal:

@@ -40,8 +40,8 @@ func Probes() []Probe {
 	}
 }
 
-func (r *Replica) notifyReached(p Probe) {
-	if o := r.cfg.Observer; o != nil {
-		o.Reached(p)
+func (c *Config) notifyReached(p Probe) {
+	if c.Observer != nil {
+		c.Observer.Reached(p)
 	}
 }

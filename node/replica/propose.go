@@ -70,7 +70,7 @@ func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult,
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
 	began := time.Now()
 	w := newWaiter()
-	err := r.submit(proposal{command: command, done: w.done})
+	err := r.changes.submit(proposal{command: command, done: w.done})
 	if err == nil {
 		var result ProposeResult
 		if result, err = w.wait(ctx, r.cfg.RequestTimeout()); !errors.Is(err, ErrNoLeader) {
@@ -91,7 +91,7 @@ func (r *Replica) proposeToLeader(ctx context.Context, command []byte, timeout t
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		changed := r.leaderInfo.nextChange()
+		changed := r.leader.nextChange()
 		result, err := r.proposeOnce(ctx, command)
 		if !errors.Is(err, ErrNoLeader) {
 			return result, err
@@ -106,7 +106,7 @@ func (r *Replica) proposeToLeader(ctx context.Context, command []byte, timeout t
 // since this member may have become the leader meanwhile.
 func (r *Replica) proposeOnce(ctx context.Context, command []byte) (ProposeResult, error) {
 	w := newWaiter()
-	err := r.submit(proposal{command: command, done: w.done})
+	err := r.changes.submit(proposal{command: command, done: w.done})
 	if err == nil {
 		return w.wait(ctx, r.cfg.RequestTimeout())
 	}

@@ -4,13 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/members"
+	"holdfast/wal"
 )
 
 // bootstrap writes the first configuration if the disk is empty. raft stores term 1 before the
@@ -21,7 +23,7 @@ func (r *Replica) bootstrap() error {
 	}
 	var first raft.Configuration
 	for _, p := range r.cfg.Voters {
-		first.Servers = append(first.Servers, raft.Server{ID: serverID(p.ID), Address: raft.ServerAddress(p.Addr)})
+		first.Servers = append(first.Servers, raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
 	}
 	exists, err := raft.HasExistingState(r.log, r.stable, r.snapshots)
 	if err != nil {
@@ -38,18 +40,9 @@ func (r *Replica) bootstrap() error {
 	return nil
 }
 
-// bootstrapInterrupted reports whether the disk contains term 1 and nothing else: no entry, no
-// snapshot, no vote.
-func (r *Replica) bootstrapInterrupted() bool {
-	end, err := r.log.LastIndex()
-	term, termErr := r.stable.GetUint64([]byte("CurrentTerm"))
-	_, voteErr := r.stable.GetUint64([]byte("LastVoteTerm"))
-	return err == nil && termErr == nil && voteErr != nil && end == 0 && term == 1 && r.newestSnapshotIndex() == 0
-}
-
 func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = serverID(r.cfg.ID)
+	c.LocalID = members.ServerID(r.cfg.ID)
 	c.HeartbeatTimeout = r.cfg.ElectionTimeout
 	c.ElectionTimeout = r.cfg.ElectionTimeout
 	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout * 9 / 10
@@ -59,7 +52,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c.CommitTimeout = r.cfg.HeartbeatInterval / 2
 	// Entries are batches of up to a MiB: sixteen of them fill a message.
 	c.MaxAppendEntries = 16
-	// takeSnapshots decides when to take snapshots, by bytes.
+	// The snapshotter decides when to take snapshots, by bytes.
 	c.SnapshotThreshold = math.MaxUint64
 	c.SnapshotInterval = 24 * time.Hour
 	c.NoLegacyTelemetry = true
@@ -71,55 +64,10 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
-// raftInstance is a running raft. restartRaftIfStuck replaces it by another one on the same log,
-// stable store and snapshots.
-type raftInstance struct {
-	*raft.Raft
-	stopping chan struct{} // closed before raft is shut down
-	stopped  chan struct{} // closed when it has stopped
-}
-
-// shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.
-func (rf *raftInstance) shutDown() error {
-	close(rf.stopping)
-	err := rf.Shutdown().Error()
-	close(rf.stopped)
-	return err
-}
-
-// isStopped reports whether shutDown was called. On Close this is the case if a restart of raft was
-// interrupted.
-func (rf *raftInstance) isStopped() bool {
-	select {
-	case <-rf.stopping:
-		return true
-	default:
-		return false
-	}
-}
-
-// await waits for a future. If raft stops between committing an entry and applying it, it forgets
-// the entry's future. Then await returns ErrRaftShutdown, and the outcome is unknown.
-func (rf *raftInstance) await(f raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }() // blocks for ever only if raft has forgotten the future
-	select {
-	case err := <-done:
-		return err
-	case <-rf.stopped:
-	}
-	select {
-	case err := <-done:
-		return err
-	default:
-		return raft.ErrRaftShutdown
-	}
-}
-
 // startRaft starts a raft instance on the stores, and the goroutines that track its leader and its
 // own leadership.
 func (r *Replica) startRaft() error {
-	// raft's main loop blocks until somebody reads a change of leadership. runLeadership does
+	// raft's main loop blocks until somebody reads a change of leadership. The session manager does
 	// nothing else.
 	notify := make(chan bool, 8)
 	var started atomic.Pointer[raft.Raft] // NewRaft sets the term, too, before it returns
@@ -130,7 +78,7 @@ func (r *Replica) startRaft() error {
 	// NewRaft restores the newest snapshot, if there is one.
 	own := new(atomic.Bool)
 	own.Store(r.newestSnapshotIndex() > 0)
-	created, err := raft.NewRaft(r.raftConfig(notify), fsm{r, own}, r.logStore(started.Load), stable, r.snapshots, r.transport.Raft())
+	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), r.logStore(started.Load), stable, r.snapshots, r.transport.Raft())
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -143,16 +91,15 @@ func (r *Replica) startRaft() error {
 		case raft.RaftState, raft.PeerObservation:
 			r.transport.Recheck() // on raft's own goroutine no change is missed
 		case raft.ResumedHeartbeatObservation:
-			r.answersAgain(o.Raft, seen.PeerID)
+			r.raftLog.peerRecovered(o.Raft, seen.PeerID)
 		}
 		return false
 	}))
 	started.Store(rf.Raft)
-	r.observeRole(rf.Raft)
+	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
-	r.leaderInfo.wg.Add(2)
-	go r.runLeadership(rf, notify)
-	go r.trackLeader(rf, seen)
+	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
+	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwarder) })
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers that have one refuse a member without
 		r.transport.AnnounceStart(r.knownPeers(rf))
 	}
@@ -164,7 +111,7 @@ func (r *Replica) startRaft() error {
 
 // knownPeers returns the servers of the configuration. A new member has none yet, and knows only addresses.
 func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
-	servers := rf.GetConfiguration().Configuration().Servers
+	servers := members.Latest(rf)
 	if len(servers) == 0 {
 		for _, addr := range r.cfg.Peers {
 			servers = append(servers, raft.Server{Address: raft.ServerAddress(addr)})
@@ -173,61 +120,141 @@ func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
 	return servers
 }
 
-// commitIndex returns raft's commit index.
-func (r *Replica) commitIndex() uint64 {
-	if rf := r.currentRaft(); rf != nil {
-		return rf.CommitIndex()
-	}
-	return 0 // raft is being started
-}
-
-// contradiction is why the log refuses what a leader sends, and since when.
-type contradiction struct {
-	error
-	since time.Time
-}
-
-// logConflict notes that the log refuses to delete committed entries for a leader or, with nil,
-// that it accepts a leader's entries again. Until then this member does not serve clients: its
-// leader belongs to another cluster, or has lost entries. The member does not stop, or any foreign
-// member could stop it.
-func (r *Replica) logConflict(err error) {
-	if err == nil {
-		if r.conflict.Load() != nil {
-			r.conflict.Store(nil)
-		}
-		return
-	}
-	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/troubleshooting.md", err)
-	since := time.Now()
-	if before := r.conflict.Load(); before != nil {
-		since = before.since
-	}
-	r.conflict.Store(&contradiction{err, since})
-	r.serving.Store(false)
-	r.cfg.Log.Fault("not ready", err)
-}
-
-// replicates reports whether this member is the leader of term, and the peer at addr belongs to its
-// cluster. Then raft replicates the log to the peer.
-func (r *Replica) replicates(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
-	rf := r.currentRaft()
-	if rf == nil || rf.State() != raft.Leader || rf.CurrentTerm() != term {
-		return false
-	}
-	return slices.ContainsFunc(rf.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
-		return s.ID == peer && s.Address == addr
-	})
-}
-
 // electSoleVoter makes a sole voter stand for election at once, since there can be no other leader.
 // raft checks its heartbeat timer when the timeout is reduced.
 func (r *Replica) electSoleVoter(rf *raft.Raft) error {
-	voters := votersOf(rf.GetConfiguration().Configuration())
-	if len(voters) != 1 || voters[0].ID != serverID(r.cfg.ID) {
+	voters := members.Voters(members.Latest(rf))
+	if len(voters) != 1 || voters[0].ID != members.ServerID(r.cfg.ID) {
 		return nil
 	}
 	rc := rf.ReloadableConfig()
 	rc.HeartbeatTimeout = r.cfg.ElectionTimeout * 19 / 20
 	return rf.ReloadConfig(rc)
 }
+
+func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
+	return &fsm{
+		cfg: &r.cfg, state: r.state, hub: r.hub, batcher: r.batcher, counters: r.counters, fatal: r.fatal,
+		adopt: r.adoptCluster, onJob: r.restores.noticeJob, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
+	}
+}
+
+func (r *Replica) logStore(rf func() *raft.Raft) logStore {
+	return logStore{
+		Log: r.log, emptied: func() { wait.Signal(r.logEmptied) }, appliedSnapshotEnd: r.appliedSnapshotEnd, appliedIndex: r.state.appliedIndex.Load,
+		commitIndex: r.raft.commitIndex, conflict: r.noteConflict, unreadable: r.fatal, pending: &r.pendingStore, observer: r.cfg.Observer,
+		raft: rf, used: new([]raft.Server),
+	}
+}
+
+// restartRaftAfterInstalls checks after each snapshot install whether raft must be restarted.
+func (r *Replica) restartRaftAfterInstalls() {
+	defer close(r.raftRestartsDone)
+	for {
+		select {
+		case <-r.logEmptied:
+			if err := r.restartRaftIfStuck(); err != nil {
+				r.fatal(fmt.Errorf("restart raft after installing a snapshot: %w", err))
+				return
+			}
+		case <-r.stop:
+			return
+		}
+	}
+}
+
+// restartRaftIfStuck replaces raft by a new instance on the same stores if it is stuck: see
+// isStuck.
+func (r *Replica) restartRaftIfStuck() error {
+	rf := r.currentRaft()
+	// VerifyLeader serves as a barrier: raft's main loop handles it after the install. Its result
+	// is not used.
+	_ = rf.await(rf.VerifyLeader())
+	if stuck, err := r.isStuck(rf.Raft); err != nil || !stuck {
+		return err
+	}
+	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references", rf.LastIndex())
+	// The new instance restores the snapshot once more. Until this member has caught up again,
+	// local reads would go back in time.
+	r.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
+	r.serving.Store(false)
+	r.transport.Retire()
+	if err := rf.shutDown(); err != nil {
+		return fmt.Errorf("stop previous raft instance: %w", err)
+	}
+	r.raftTasks.Wait()
+	select {
+	case <-r.stop:
+		return nil
+	default:
+	}
+	if err := wal.Reconcile(r.log, r.snapshots); err != nil {
+		return fmt.Errorf("reconcile log and snapshots: %w", err)
+	}
+	if err := r.startRaft(); err != nil {
+		return err
+	}
+	r.counters.raftRestarts.Add(1)
+	r.cfg.notifyReached(ProbeRaftRestart)
+	return nil
+}
+
+// installCheck is how often AwaitProgress looks whether raft takes over a snapshot.
+const installCheck = time.Second
+
+// AwaitProgress returns when this member has shown that it works: its state can be read, and raft's main
+// loop takes requests. If one of them hangs, AwaitProgress does not return before the member has stopped.
+//
+// While raft takes over a leader's snapshot, it takes no requests, and may do so for minutes. package raftrpc
+// ends that if it makes no progress.
+func (r *Replica) AwaitProgress() {
+	r.StoreStats() // needs the lock of the state
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		rf := r.currentRaft()
+		_ = rf.await(rf.VerifyLeader()) // the result does not matter
+	}()
+	tick := time.NewTicker(installCheck)
+	defer tick.Stop()
+	for {
+		select {
+		case <-done:
+			return
+		case <-tick.C:
+			if r.transport.Installing() {
+				return
+			}
+		}
+	}
+}
+
+// RaftStats returns raft's own view of its state, under the keys that Consul shows, too.
+func (r *Replica) RaftStats() map[string]string { return r.currentRaft().Stats() }
+
+// TransferLeadership makes another voter the leader: the one with an id, or, for 0, the one that has most
+// of the log. It returns ErrNoLeader if this member does not lead.
+func (r *Replica) TransferLeadership(id uint64) error {
+	rf := r.currentRaft()
+	if rf.State() != raft.Leader {
+		return ErrNoLeader
+	}
+	current := &members.Configuration{Servers: members.Latest(rf)}
+	to, ok := r.roster.Successor(current.Servers)
+	if id != 0 {
+		i := current.Find(id)
+		if ok = i >= 0 && current.Servers[i].Suffrage == raft.Voter; ok {
+			to = current.Servers[i]
+		}
+	}
+	if !ok {
+		return members.ErrNoSuccessor
+	}
+	if err := rf.await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
+		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
+	}
+	return nil
+}
+
+// SetSnapshotEntries changes Config.SnapshotEntries. 0 stands for its default.
+func (r *Replica) SetSnapshotEntries(entries uint64) { r.snapshotter.entries.Store(entries) }

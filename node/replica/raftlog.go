@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/node/logs"
+	"holdfast/node/members"
 )
 
 // raftLog is what raft logs to. Much of what raft calls a warning is normal: elections, and members that
@@ -48,15 +49,15 @@ func (l raftLog) Error(text string, args ...any) {
 	if err, ok := cause.(error); ok && (errors.Is(err, errLacksCommitted) || errors.Is(err, raft.ErrNotLeader)) {
 		return // this member did not send the request: checkCampaign has logged why, or it was deposed
 	}
-	if addr, asked := askedMember(text, args); asked {
-		l.log.Trouble(silent(addr), cause)
+	if addr, found := unreachablePeer(text, args); found {
+		l.log.Trouble(unreachableText(addr), cause)
 		return
 	}
 	l.log.Fault(text, strings.TrimPrefix(detail.String(), " "))
 }
 
-// askedMember returns the address of the member that does not answer, if a line says that.
-func askedMember(text string, args []any) (addr raft.ServerAddress, asked bool) {
+// unreachablePeer returns the address of the member that does not answer, if a line says that.
+func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bool) {
 	switch text {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries", "failed to make requestVote RPC":
 	default:
@@ -71,16 +72,16 @@ func askedMember(text string, args []any) (addr raft.ServerAddress, asked bool) 
 	return "", false
 }
 
-// silent is the fault of a member that does not answer.
-func silent(addr raft.ServerAddress) string {
+// unreachableText is the fault of a member that does not answer.
+func unreachableText(addr raft.ServerAddress) string {
 	return fmt.Sprintf("peer %s is unreachable", addr)
 }
 
-// answersAgain ends the fault of a member that did not answer.
-func (r *Replica) answersAgain(rf *raft.Raft, id raft.ServerID) {
-	for _, s := range rf.GetConfiguration().Configuration().Servers {
+// peerRecovered logs that an unreachable member responds again.
+func (l raftLog) peerRecovered(rf *raft.Raft, id raft.ServerID) {
+	for _, s := range members.Latest(rf) {
 		if s.ID == id {
-			r.raftLog.log.Recovered(silent(s.Address), fmt.Sprintf("peer %s is reachable again", s.Address))
+			l.log.Recovered(unreachableText(s.Address), fmt.Sprintf("peer %s is reachable again", s.Address))
 		}
 	}
 }

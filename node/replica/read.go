@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/node/watch"
 )
 
@@ -16,56 +17,6 @@ import (
 type View struct {
 	*kernel.View
 	Term uint64
-}
-
-// checkServing returns nil once this member serves clients. It begins to serve when it has applied
-// an entry of the current leader's term, and the log up to catchUpTo. From then on it serves, also
-// without a leader, until raft is restarted, the log has a conflict, or the member is about to leave.
-//
-// The cluster must be set up before, too, so that a client's first write gets the same index as in
-// etcd.
-func (r *Replica) checkServing() error {
-	select {
-	case <-r.stop:
-		return ErrStopped
-	default:
-	}
-	select {
-	case <-r.state.removed: // it may have confirmed writes that it has not applied, see forwarder.propose
-		return errRemovedStops
-	default:
-	}
-	if r.serving.Load() {
-		return nil
-	}
-	if conflict := r.conflict.Load(); conflict != nil {
-		return fmt.Errorf("%w: %w", ErrNotReady, conflict.error)
-	}
-	if r.retired.Load() {
-		return ErrNotReady
-	}
-	rf := r.currentRaft()
-	if _, id := rf.LeaderWithID(); id == "" || !r.caughtUp() {
-		return ErrNotReady
-	}
-	// Setting up a cluster ends with the cluster version.
-	if r.state.lastCommandTerm.Load() != rf.CurrentTerm() || r.state.view().ClusterVersion == "" {
-		return ErrNotReady
-	}
-	r.startServing()
-	if r.conflict.Load() != nil || r.retired.Load() { // set since the check above
-		r.serving.Store(false)
-		return ErrNotReady
-	}
-	return nil
-}
-
-// caughtUp reports whether this member has applied the log up to catchUpTo. An entry of a later
-// term comes after that one. In the same term the index decides: a replay of the log begins with
-// old entries of that term.
-func (r *Replica) caughtUp() bool {
-	applied := logPosition{term: r.state.lastCommandTerm.Load(), index: r.state.appliedIndex.Load()}
-	return !applied.before(*r.catchUpTo.Load())
 }
 
 // Local returns the applied state. It may be older than the leader's, but it never goes back in time. Only the first
@@ -114,7 +65,7 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 		return r.viewAt(index)
 	}
 	for {
-		changed := r.leaderInfo.nextChange()
+		changed := r.leader.nextChange()
 		index, err := r.readIndex(ctx)
 		if err == nil {
 			err = r.state.waitApplied(ctx, index)
@@ -213,3 +164,42 @@ func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
 
 // Watchers returns the number of waiting watchers.
 func (r *Replica) Watchers() int { return r.hub.Len() }
+
+// AllowProxiedAnswer must be called before a client of this member gets another member's answer. After
+// an error the client must not get it, since later answers might be older.
+func (r *Replica) AllowProxiedAnswer(ctx context.Context) error {
+	r.proxied.mu.Lock()
+	serving := r.serving.Load()
+	if !serving {
+		r.proxied.count.Add(1)
+	}
+	r.proxied.mu.Unlock()
+	if !serving {
+		return nil
+	}
+	_, err := r.Linearizable(ctx)
+	return err
+}
+
+// catchUpWithProxied makes the local state at least as new as every proxied answer.
+func (r *Replica) catchUpWithProxied() error {
+	n := r.proxied.count.Load()
+	if n == 0 {
+		return nil
+	}
+	if _, err := r.Linearizable(context.Background()); err != nil {
+		return err
+	}
+	r.proxied.count.CompareAndSwap(n, 0)
+	return nil
+}
+
+// catchUpAtStart makes this member ready for local reads without waiting for the first client. Later there may be no
+// leader.
+func (r *Replica) catchUpAtStart() {
+	for !r.WaitReady(r.cfg.ElectionTimeout) || r.catchUpWithProxied() != nil {
+		if !wait.Sleep(r.ctx, r.cfg.Tick) {
+			return
+		}
+	}
+}

@@ -10,6 +10,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/node/members"
+	"holdfast/wal"
 )
 
 // StoppedMember is the log, the snapshots and the vote of a member that does not run. It is used when the
@@ -28,8 +30,8 @@ type StoppedMember struct {
 	// earlier configurations.
 	Servers, Voters, Former []Server
 
-	stores *Replica // only its stores are open
-	term   uint64   // the member's current term
+	stores *stores
+	term   uint64 // the member's current term
 }
 
 // OpenStopped opens the files in dir with the same checks and repairs as [Open], and reads all of them.
@@ -49,8 +51,9 @@ func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
 }
 
 func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*StoppedMember, error) {
-	stores := &Replica{cfg: Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true}), Fatal: func(error) {}}, counters: newCounters()}
-	if err := stores.openStores(); err != nil {
+	cfg := &Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true})}
+	stores, err := openStores(cfg, newState(nil), wal.Options{Fatal: func(err error) { cfg.Log.Errorf("fatal: %v", err) }})
+	if err != nil {
 		return nil, err
 	}
 	m := &StoppedMember{stores: stores}
@@ -76,12 +79,12 @@ func (m *StoppedMember) read() error {
 	_, err = applyLog(m.State, m.stores.log, func(l *raft.Log) error {
 		m.LastTerm = l.Term
 		if l.Type == raft.LogConfiguration {
-			m.Former = append(m.Former, serversOf(latest.Servers)...)
+			m.Former = append(m.Former, members.ServersOf(latest.Servers)...)
 			latest = raft.DecodeConfiguration(l.Data)
 		}
 		return nil
 	})
-	m.Servers, m.Voters = serversOf(latest.Servers), serversOf(votersOf(latest))
+	m.Servers, m.Voters = members.ServersOf(latest.Servers), members.ServersOf(members.Voters(latest.Servers))
 	return err
 }
 
@@ -114,7 +117,7 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())
-	sole := raft.Configuration{Servers: []raft.Server{{ID: serverID(self.ID), Address: raft.ServerAddress(self.Addr)}}}
+	sole := raft.Configuration{Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}}}
 	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, end, m.term, sole, end, nil)
 	if err != nil {
 		return err

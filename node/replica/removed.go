@@ -2,13 +2,13 @@ package replica
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/transport"
+	"holdfast/node/members"
+	"holdfast/transport/peer"
 )
 
 // ErrRemoved says that this member was removed from its cluster.
@@ -17,38 +17,46 @@ var ErrRemoved = errors.New("the member has been permanently removed from the cl
 // errRemovedStops is the error for requests to a member that knows that it was removed.
 var errRemovedStops = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
 
-// A member without a leader asks whether it was removed after two ticks of manageMembers, which is an
+// A member without a leader asks whether it was removed after two ticks of changeQueue.run, which is an
 // election timeout, and then every leaderlessTicks.
 const leaderlessTicks = 8
+
+// removalDetector finds out whether this member was removed, and responds to the same query from others.
+type removalDetector struct {
+	cfg       *Config
+	roster    *members.Roster
+	addresses *members.AddressBook
+	gate      *servingGate
+}
 
 // stopIfRemoved stops this member if the others have removed it. A removed member may not learn that
 // from the log, since the leader sends it no further entries. So it asks, if it is missing in the
 // table or in the configuration, or has no leader for long. It must not stop before its removal from
 // the configuration is committed: until then its vote may be needed.
-func (r *Replica) stopIfRemoved(leaderless int) bool {
-	table, _, _ := r.Cluster()
-	servers := r.Servers()
-	isSelf := func(s Server) bool { return s.ID == r.cfg.ID }
-	addrs := r.otherAddresses()
-	if len(table) == 0 && r.catchUpTo.Load().index <= 1 { // a new member
+func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) bool {
+	table, _ := d.roster.Table()
+	servers := d.roster.Servers()
+	isSelf := func(s Server) bool { return s.ID == d.cfg.ID }
+	addrs := d.addresses.Others()
+	if len(table) == 0 && d.gate.catchUpTo.Load().Index <= 1 { // a new member
 		if len(servers) > 0 {
 			return false // of a new cluster
 		}
-		addrs = r.cfg.Peers // it can be removed before a leader has sent it anything
+		addrs = d.cfg.Peers // it can be removed before a leader has sent it anything
 	}
-	missing := len(table) > 0 && !slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == r.cfg.ID }) ||
+	missing := len(table) > 0 && !slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID }) ||
 		len(servers) > 0 && !slices.ContainsFunc(servers, isSelf)
 	if !missing && leaderless%leaderlessTicks != 2 {
 		return false
 	}
-	ctx, cancel := r.electionContext()
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.ElectionTimeout)
 	defer cancel()
 	for _, addr := range addrs {
-		if removed, err := AskRemoved(ctx, r.cfg.Network, addr, r.cfg.Mux.Identity(), r.cfg.ID); err == nil && removed == Removed {
-			r.serving.Store(false) // others answer for this member until it has ended
-			close(r.state.removed)
+		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {
+			d.gate.serving.Store(false) // others answer for this member until it has ended
+			close(d.gate.state.removed)
 			// Not by fatal: the process may go on for a while, and a failure in that time must still be reported.
-			r.cfg.Fatal(fmt.Errorf("member %x: %w", r.cfg.ID, ErrRemoved))
+			d.cfg.Fatal(fmt.Errorf("member %x: %w", d.cfg.ID, ErrRemoved))
 			return true
 		}
 	}
@@ -67,29 +75,19 @@ const (
 	Removed Removal = 2
 )
 
-// AskRemoved asks the member at addr whether the member with an id was removed from its cluster.
-func AskRemoved(ctx context.Context, nw transport.Network, addr string, self transport.ClusterIdentity, id uint64) (Removal, error) {
-	got, _, err := requestOnNewConn(ctx, nw, addr, self, frameAskRemoved, binary.BigEndian.AppendUint64(nil, id))
-	if err != nil {
-		return NotRemoved, err
-	}
-	if got.kind != frameRemoved || len(got.body) != 1 {
-		return NotRemoved, fmt.Errorf("query %s: unexpected response type %d: %w", addr, got.kind, errFrame)
-	}
-	return Removal(got.body[0]), nil
+var removalMethod = peer.Method[uint64, Removal]{Service: members.Service, Name: "removal", Access: peer.Servers}
+
+// QueryRemoval queries the member at addr whether the member with an ID was removed from its cluster.
+func QueryRemoval(ctx context.Context, client peer.Client, addr string, id uint64) (Removal, error) {
+	return removalMethod.Call(ctx, client, addr, id)
 }
 
-// answerRemoved answers frameAskRemoved.
-func (r *Replica) answerRemoved(f frame) frame {
-	answer := NotRemoved
-	if len(f.body) == 8 {
-		id := binary.BigEndian.Uint64(f.body)
-		if r.state.view().MemberRemoved(id) {
-			answer = Leaving
-			if current, err := r.committedConfiguration(); err == nil && current.find(id) < 0 {
-				answer = Removed
-			}
-		}
+func (d *removalDetector) serveRemoval(_ context.Context, _ peer.Caller, id uint64) (Removal, error) {
+	if !d.roster.Applied().MemberRemoved(id) {
+		return NotRemoved, nil
 	}
-	return frame{frameRemoved, f.id, []byte{byte(answer)}}
+	if current, err := d.roster.Committed(); err == nil && current.Find(id) < 0 {
+		return Removed, nil
+	}
+	return Leaving, nil
 }

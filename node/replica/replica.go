@@ -5,83 +5,75 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/members"
 	"holdfast/node/watch"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 )
 
-// Replica is one member. Its methods may be called from any goroutine.
+// Replica is one member. It connects its parts, each of which has its own state and lock. Its methods may be called
+// from any goroutine.
 type Replica struct {
-	cfg     Config
-	raftLog raftLog
+	*state
+	*stores
+	*servingGate
+	*peerGuard
 
-	state     *state
+	cfg       Config
 	counters  *counters
-	hub       *watch.Hub
-	log       *wal.Log
-	stable    *wal.Stable
-	snapshots *wal.Snapshots
+	raft      raftHandle
+	raftLog   raftLog
 	transport *raftrpc.Transport
-
-	raft atomic.Pointer[raftInstance] // replaced by restartRaftIfStuck
-
-	batcher       *batcher
-	readIndexer   *readIndexer
-	forwarder     *forwarder
-	peerServer    *peerServer
-	leaderInfo    leaderInfo
-	commitNotices commitNotices
-	hasTTLs       atomic.Bool // some node has a time to live
-	serving       atomic.Bool // this member serves clients, see checkServing
-	retired       atomic.Bool // it will not serve them again, see StopServing
-	// catchUpTo is the end of the log when this member started or raft was restarted. Clients may
-	// have seen the effects of all entries up to there, so this member serves clients only when it
-	// has applied them again.
-	catchUpTo atomic.Pointer[logPosition]
-	proxied   proxiedAnswers
-	// preview is for Members, which must be fast and skips a long log. fullPreview is for CurrentAccess.
-	preview, fullPreview logPreview
-	opened               time.Time // when Open had read the disk
-	// checkingLeader is set while connectionEnded checks whether the leader's process has exited.
-	checkingLeader atomic.Bool
-	newestSnapshot newestSnapshot
-	// snapshotEntries is Config.SnapshotEntries, unless it was changed since the start.
-	snapshotEntries atomic.Uint64
-	hadLog          hadLog
-	reportedCommit  reportedCommit
-	memberChanges   memberChanges
-	addresses       addressBook
-	configuration   atomic.Pointer[committedConfiguration] // nil after a restore
-	diverged        atomic.Pointer[divergence]             // nil unless members have different states, see compareHashes
-	health          HealthCache
-	warnings        warningReports
-	freshHealth     HealthCache
-	voteReplicated  atomic.Bool // see CheckVoter
-	vouchers        vouchers
-	// conflict is set while the log refuses what a leader sends, see logConflict.
-	conflict atomic.Pointer[contradiction]
-	// pendingStore knows whether the disk of a leader has stopped to answer.
+	// pendingStore detects a hung disk on the leader.
 	pendingStore pendingStore
 
-	ownJob              chan struct{} // see OwnRestoreJob
-	sessionEnded        chan struct{} // gets a token when the leader has to open another clock session
-	raftRestartRequests chan struct{}
-	raftRestartsDone    chan struct{} // closed when raft will not be restarted again
+	// The paths of writes, reads and watches.
+	changes     *changeQueue
+	batcher     *batcher
+	readIndexer *readIndexer
+	forwarder   *forwarder
+	peerServer  *peerServer
+	notices     *commitNotices
+	hub         *watch.Hub
+	vouchers    *Vouchers
+	// preview is for Members, which must be fast and skips a long log. fullPreview is for CurrentAccess.
+	preview, fullPreview *logPreview
 
-	started   time.Time
-	stop      chan struct{}
-	stopOnce  sync.Once
-	fatalOnce sync.Once
-	wg        sync.WaitGroup
+	// Membership and health.
+	roster    *members.Roster
+	addresses *members.AddressBook
+	mover     *Mover
+	removal   *removalDetector
+	campaigns *campaignGuard
+	health    *health.Checker
+	auditor   *health.Auditor
+
+	// Background work.
+	leader      *leaderTracker
+	exits       *exitDetector
+	sessions    *sessionManager
+	restores    *restoreSupervisor
+	snapshotter *snapshotter
+
+	logEmptied       chan struct{}  // signals the last step of a snapshot install
+	raftRestartsDone chan struct{}  // closed when raft will not be restarted again
+	raftTasks        sync.WaitGroup // the goroutines of the current raft instance
+
+	started, opened time.Time       // before and after Open read the disk
+	ctx             context.Context //nolint:containedctx // done when the replica stops
+	cancel          context.CancelFunc
+	stopOnce        sync.Once
+	fatalOnce       sync.Once
+	wg              sync.WaitGroup
 }
 
 // Open starts the member. It repairs and reconciles log, snapshots and vote on disk (see package
@@ -92,106 +84,31 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, counters: newCounters(), started: time.Now(), pendingStore: pendingStore{base: time.Now()}, vouchers: newVouchers(),
-		stop: make(chan struct{}), ownJob: make(chan struct{}, 1), sessionEnded: make(chan struct{}, 1), raftRestartRequests: make(chan struct{}, 1), raftRestartsDone: make(chan struct{}),
+		cfg: cfg, counters: newCounters(), started: time.Now(), pendingStore: pendingStore{base: time.Now()},
+		raftLog: newRaftLog(cfg.Log.Module("raft")), logEmptied: make(chan struct{}, 1), raftRestartsDone: make(chan struct{}),
 	}
-	r.proxied.count.Store(1) // there may have been some before the restart
-	r.hadLog.members.Store(&cfg.HadLog)
-	r.snapshotEntries.Store(cfg.SnapshotEntries)
-	r.state = newState(r.stop)
-	r.hub = watch.NewHub(r.state, r.currentTerm)
-	r.leaderInfo.changed = make(chan struct{})
-	r.commitNotices.wake = make(chan struct{}, 1)
-	r.memberChanges.wake = make(chan struct{}, 1)
-	r.raftLog = newRaftLog(cfg.Log.Module("raft"))
-	if err := r.openStores(); err != nil {
-		r.hub.Close()
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.state = newState(r.ctx.Done())
+	if r.stores, err = openStores(&r.cfg, r.state, wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync}); err != nil {
+		r.cancel()
 		return nil, err
 	}
+	r.hub = watch.NewHub((*hubStore)(r.state), r.raft.term)
 	if err := r.start(); err != nil {
-		r.closeStores()
+		r.cancel()
 		r.hub.Close()
-		return nil, err
+		return nil, errors.Join(err, r.log.Close())
 	}
 	return r, nil
 }
 
-func (r *Replica) openStores() (err error) {
-	logf := r.cfg.Log.Module("wal").Warnf
-	dir := r.cfg.Dir
-	if r.log, err = wal.Open(filepath.Join(dir, "log"), wal.Options{
-		SegmentBytes: r.cfg.SegmentBytes, Fatal: r.fatal, ObserveSync: r.observeSync, Logf: logf,
-	}); err != nil {
-		return err
-	}
-	if !r.log.HadWatermark() {
-		r.notifyReached(ProbeNoWatermark)
-	}
-	if r.stable, err = wal.OpenStable(filepath.Join(dir, "stable")); err != nil {
-		return errors.Join(fmt.Errorf("load raft term and vote: %w", err), r.log.Close())
-	}
-	if r.snapshots, err = wal.OpenSnapshots(filepath.Join(dir, "snapshots"), keptSnapshots); err != nil {
-		return errors.Join(err, r.log.Close())
-	}
-	r.snapshots.LogTo(logf)
-	if err = wal.Reconcile(r.log, r.snapshots); err == nil {
-		err = r.initCatchUpTo()
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("verify raft state on disk: %w", err), r.log.Close())
-	}
-	return nil
-}
-
-// initCatchUpTo sets catchUpTo to the end of the log, or of the newest snapshot. It returns an
-// error if there is one, but term and vote are missing: a member that has forgotten its vote could
-// vote twice in one term.
-func (r *Replica) initCatchUpTo() error {
-	var end logPosition
-	last, err := r.log.LastIndex()
-	if err != nil {
-		return err
-	}
-	if last > 0 {
-		var l raft.Log
-		if err := r.log.GetLog(last, &l); err != nil {
-			return fmt.Errorf("read last log entry: %w", err)
-		}
-		end = logPosition{last, l.Term}
-	}
-	list, err := r.snapshots.List()
-	if err != nil {
-		return fmt.Errorf("list snapshots: %w", err)
-	}
-	if len(list) > 0 && list[0].Index > last {
-		end = logPosition{list[0].Index, list[0].Term}
-	}
-	r.catchUpTo.Store(&end)
-	if end.index > 0 {
-		return r.checkStable(end.index)
-	}
-	return nil
-}
-
-func (r *Replica) checkStable(end uint64) error {
-	if _, err := r.stable.GetUint64([]byte("CurrentTerm")); err != nil {
-		return fmt.Errorf("%s: the raft term and vote are missing, but the log has entries up to index %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
-			filepath.Join(r.cfg.Dir, "stable"), end, err)
-	}
-	return nil
-}
-
-func (r *Replica) closeStores() {
-	if err := r.log.Close(); err != nil {
-		r.warnf("close log: %v", err)
-	}
-}
-
 func (r *Replica) start() error {
+	r.connectMembership()
 	if err := r.startTransport(); err != nil {
 		return err
 	}
-	r.connectParts()
+	r.connectRequestPaths()
+	r.connectBackgroundWork()
 	if err := r.bootstrap(); err != nil {
 		return errors.Join(err, r.transport.Close())
 	}
@@ -200,37 +117,103 @@ func (r *Replica) start() error {
 	}
 	r.opened = time.Now()
 	r.peerServer = newPeerServer(peerServerEnv{
-		submit: r.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
-		requestTimeout: r.cfg.RequestTimeout(), answer: r.answerMember, checkMove: r.checkMove, isMember: r.isMember, counters: r.counters, logf: r.warnf,
+		submit: r.changes.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
+		requestTimeout: r.cfg.RequestTimeout(), isMember: r.isMember, counters: r.counters, logf: r.warnf,
 	}, r.cfg.Mux.Listener(transport.ProtoMember))
+	rpc := r.newRPCServer()
 	for _, run := range []func(){
-		r.batcher.run, r.readIndexer.run, r.takeSnapshots, r.restartRaftWhenAsked, r.deliverCommitNotices, r.audit, r.exchangeCommitted, r.manageMembers, r.catchUpAtStart,
+		r.batcher.run, r.readIndexer.run, r.snapshotter.run, r.notices.run, r.restartRaftAfterInstalls, r.catchUpAtStart,
+		func() { rpc.Serve(r.ctx) },
+		func() { r.campaigns.exchange(r.ctx) },
+		func() { r.changes.run(r.ctx, r.checkMembership) },
+		func() {
+			if err := r.auditor.Run(r.ctx); err != nil {
+				r.fatal(err)
+			}
+		},
 	} {
 		r.wg.Go(run)
 	}
 	if r.cfg.Warnings != nil {
-		r.wg.Go(r.reportWarnings)
+		r.wg.Go(r.health.SendWarnings)
 	}
 	return nil
 }
 
+// newRPCServer returns the server for all RPCs between members.
+func (r *Replica) newRPCServer() *peer.Server {
+	s := peer.NewServer(members.Service, r.cfg.Mux, 2*r.cfg.RequestTimeout())
+	clusterInfoMethod.Handle(s, r.serveClusterInfo)
+	removalMethod.Handle(s, r.removal.serveRemoval)
+	lastCommittedMethod.Handle(s, r.campaigns.serveLastCommitted)
+	moveMethod.Handle(s, r.mover.serveMove)
+	voucherMethod.Handle(s, r.vouchers.serveVoucher)
+	r.health.Register(s)
+	r.auditor.Register(s)
+	return s
+}
+
+// checkMembership runs periodically on a follower, which may have been removed or registered at another address. It
+// reports whether this member still belongs to the cluster.
+func (r *Replica) checkMembership(leaderless int) bool {
+	if r.removal.stopIfRemoved(r.ctx, leaderless) {
+		return false
+	}
+	if leaderless > 0 && leaderless%leaderlessTicks == 0 {
+		r.mover.reclaimAddress(r.ctx)
+	}
+	return true
+}
+
+// connectMembership creates the parts that the transport calls.
+func (r *Replica) connectMembership() {
+	cfg := &r.cfg
+	r.servingGate = newServingGate(r.state, &r.raft, r.endAtOpen, cfg.Log)
+	r.roster = &members.Roster{
+		Self: Server{ID: cfg.ID, Addr: cfg.Addr}, ElectionTimeout: cfg.ElectionTimeout, Raft: r.raft.forRoster,
+		Table: r.state.table, Applied: r.state.view, Committed: r.committedConfiguration, LastCommandTerm: r.state.lastCommandTerm.Load,
+	}
+	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
+	r.peerGuard = &peerGuard{cfg: cfg, raft: &r.raft, roster: r.roster, addresses: r.addresses}
+	r.hadLog.members.Store(&cfg.HadLog)
+	r.campaigns = &campaignGuard{cfg: cfg, stores: r.stores, raft: &r.raft, guard: r.peerGuard}
+	r.removal = &removalDetector{cfg: cfg, roster: r.roster, addresses: r.addresses, gate: r.servingGate}
+	r.leader = &leaderTracker{self: cfg.ID, raft: &r.raft, counters: r.counters, changed: make(chan struct{})}
+}
+
+// connectBackgroundWork creates the parts that depend on the request paths.
+func (r *Replica) connectBackgroundWork() {
+	cfg := &r.cfg
+	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.batcher.isLeading, r.changes.submit, r.Propose}
+	r.restores = &restoreSupervisor{cfg, r.state, r.batcher, r.roster, r.leader, make(chan struct{}, 1)}
+	r.sessions = &sessionManager{cfg: cfg, state: r.state, batcher: r.batcher, restores: r.restores, ended: make(chan struct{}, 1)}
+	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
+	r.snapshotter.entries.Store(cfg.SnapshotEntries)
+	r.auditor = health.NewAuditor(r.roster, cfg.peers, r.HistoryHashAt, cfg.Log)
+	r.health = health.NewChecker(r.ctx, r.roster, health.Env{
+		Name: cfg.Name, Started: r.started, Peers: cfg.peers, Auditor: r.auditor, Ready: func() bool { return r.checkServing() == nil },
+		Conflict: r.currentConflict, LeaderChanged: r.leader.lastChange, Usage: r.Usage, Warnings: cfg.Warnings,
+	})
+}
+
 func (r *Replica) startTransport() (err error) {
+	r.exits = &exitDetector{ctx: r.ctx, cfg: &r.cfg, raft: &r.raft, roster: r.roster, stores: r.stores, wg: &r.wg}
 	r.transport, err = raftrpc.New(raftrpc.Config{
-		LocalID: serverID(r.cfg.ID), LocalAddr: raft.ServerAddress(r.cfg.Addr),
+		LocalID: members.ServerID(r.cfg.ID), LocalAddr: raft.ServerAddress(r.cfg.Addr),
 		Listener: r.cfg.Mux.Listener(transport.ProtoRaft),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.dial(ctx, addr, transport.ProtoRaft)
 		},
-		Locate:           r.locate,
+		Locate:           r.addresses.Locate,
 		Admit:            r.admit,
-		CheckCampaign:    r.checkCampaign,
+		CheckCampaign:    r.campaigns.checkCampaign,
 		CheckAppend:      func() error { return r.pendingStore.check(r.cfg.ElectionTimeout) },
-		CurrentTerm:      r.currentTerm,
+		CurrentTerm:      r.raft.term,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
-		OnDisconnect:     r.connectionEnded,
-		Replicates:       r.replicates,
+		OnDisconnect:     r.exits.connectionEnded,
+		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		OnFault: func(peer net.Addr, cause error) {
 			r.cfg.Log.Trouble("connection from "+hostOf(peer)+" closed", cause)
@@ -239,39 +222,61 @@ func (r *Replica) startTransport() (err error) {
 	if err != nil {
 		return fmt.Errorf("start peer transport: %w", err)
 	}
+	r.roster.Transport = r.transport
 	return nil
 }
 
-// connectParts makes the batcher, the read indexer and the forwarder, and gives each the functions
-// that it needs of the others.
-func (r *Replica) connectParts() {
+// connectRequestPaths creates the parts that serve writes and reads.
+func (r *Replica) connectRequestPaths() {
+	r.notices = &commitNotices{cfg: &r.cfg, state: r.state, raft: &r.raft, transport: r.transport, wake: make(chan struct{}, 1)}
+	r.vouchers = &Vouchers{ctx: r.ctx, cfg: &r.cfg, roster: r.roster, users: map[string]string{}}
+	r.preview, r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}, &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = newReadIndexer(readIndexerEnv{
-		self: serverID(r.cfg.ID), electionTimeout: r.cfg.ElectionTimeout, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
+		self: members.ServerID(r.cfg.ID), electionTimeout: r.cfg.ElectionTimeout, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
 		raft: func() leaderRaft { return r.currentRaft() }, lastCommandTerm: r.state.lastCommandTerm.Load,
 		lastAppend: r.transport.LastRequestNumber, heartbeatAfter: r.transport.ForceHeartbeats,
-		counters: r.counters, notifyReached: r.notifyReached,
+		counters: r.counters, notifyReached: r.cfg.notifyReached,
 	})
 	r.batcher = newBatcher(batcherEnv{
 		state: r.state, counters: r.counters, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
 		soleVoterIndex: r.readIndexer.soleVoterIndex, readIndex: r.readIndexer.readIndex,
 		notifyCommitted: func(index kernel.LogIndex, term uint64) { r.peerServer.notifyCommitted(index, term) },
-		notifyReached:   r.notifyReached,
+		notifyReached:   r.cfg.notifyReached,
 	})
+	r.changes = &changeQueue{
+		state: r.state, raft: &r.raft, batcher: r.batcher, wake: make(chan struct{}, 1),
+		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.Log),
+	}
 	r.forwarder = newForwarder(forwarderEnv{
-		leader: r.otherLeader,
+		leader: r.leader.otherLeader,
 		dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.dial(ctx, addr, transport.ProtoMember)
 		},
 		dialTimeout: r.cfg.ElectionTimeout, // after that there may be another leader
-		onCommitted: r.commitNotices.add, state: r.state, counters: r.counters, notifyReached: r.notifyReached,
+		onCommitted: r.notices.add, state: r.state, counters: r.counters, notifyReached: r.cfg.notifyReached,
 	})
 	r.transport.OnConfirmed(r.readIndexer.appendAnswered)
 	r.cfg.Mux.OnRefusal(r.logRefusedPeer)
 	r.log.OnSync(func(last uint64) {
 		r.batcher.onSynced()
-		r.commitNotices.onSynced(last)
+		r.notices.onSynced(last)
 	})
 }
+
+// Health returns the checker of the cluster's health.
+func (r *Replica) Health() *health.Checker { return r.health }
+
+// Roster returns this member's view of the other members. The caller must not modify it.
+func (r *Replica) Roster() *members.Roster { return r.roster }
+
+// Addresses returns the addresses at which this member has found members that moved.
+func (r *Replica) Addresses() *members.AddressBook { return r.addresses }
+
+// Mover returns the part that announces a change of this member's address.
+func (r *Replica) Mover() *Mover { return r.mover }
+
+// Vouchers returns the part that identifies the users of proxied requests.
+func (r *Replica) Vouchers() *Vouchers { return r.vouchers }
 
 // Done is closed when the member begins to stop.
 func (r *Replica) Done() <-chan struct{} { return r.stop }
@@ -280,7 +285,7 @@ func (r *Replica) Done() <-chan struct{} { return r.stop }
 // error, and the log and the peer port are closed. The member stays in the cluster.
 func (r *Replica) Close() error {
 	r.stopOnce.Do(func() {
-		close(r.stop)
+		r.cancel()
 		// Connections to the peer port must be refused before the first one ends. Then the other
 		// voters see that this member has exited, and need not wait until its files are closed.
 		if err := r.cfg.Mux.Close(); err != nil {
@@ -301,9 +306,11 @@ func (r *Replica) Close() error {
 			r.warnf("stop peer transport: %v", err)
 		}
 		r.wg.Wait()
-		r.leaderInfo.wg.Wait()
+		r.raftTasks.Wait()
 		r.hub.Close()
-		r.closeStores()
+		if err := r.log.Close(); err != nil {
+			r.warnf("close log: %v", err)
+		}
 	})
 	return nil
 }
@@ -316,46 +323,7 @@ func (r *Replica) fatal(err error) {
 	})
 }
 
-func (r *Replica) logf(format string, args ...any)  { r.cfg.Log.Infof(format, args...) }
 func (r *Replica) warnf(format string, args ...any) { r.cfg.Log.Warnf(format, args...) }
 
 // currentRaft returns the running raft instance, or nil while the first is being started.
 func (r *Replica) currentRaft() *raftInstance { return r.raft.Load() }
-
-// currentTerm returns raft's term; 0 while its first instance starts.
-func (r *Replica) currentTerm() uint64 {
-	if rf := r.currentRaft(); rf != nil {
-		return rf.CurrentTerm()
-	}
-	return 0
-}
-
-// StoreStats returns the kernel's counters.
-func (r *Replica) StoreStats() kernel.Stats {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	return r.state.kernel.Stats()
-}
-
-// TransportStats returns the counters of the peer transport.
-func (r *Replica) TransportStats() raftrpc.Stats { return r.transport.Stats() }
-
-// PeerStats returns the counters of each follower that this member replicates to.
-func (r *Replica) PeerStats() []raftrpc.PeerStats { return r.transport.PeerStats() }
-
-// HistoryHashAt returns the history hash at a log index, if that is among the last 4,096 that this
-// member has applied. Index 0 stands for the latest.
-func (r *Replica) HistoryHashAt(index kernel.LogIndex) (HistoryHash, bool) {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	return r.state.hashes.get(index)
-}
-
-// StateHash returns a digest of everything that clients can see, and its log index. It reads the
-// whole state, and does not block writes meanwhile.
-func (r *Replica) StateHash() (string, kernel.LogIndex) {
-	r.state.mu.Lock()
-	sn := r.state.kernel.Snapshot()
-	r.state.mu.Unlock()
-	return sn.StateHash(), sn.AppliedIndex()
-}

@@ -185,7 +185,7 @@ func TestSnapshotsByBytes(t *testing.T) {
 	for i := range 200 {
 		c.put(r, "/small", fmt.Sprint(i))
 	}
-	r.snapshotIfDue(r.newestSnapshotIndex())
+	r.snapshotter.snapshotIfDue(r.newestSnapshotIndex())
 	require.Zero(t, r.newestSnapshotIndex(), "200 small entries are below 256 KiB")
 	large := strings.Repeat("x", 32<<10)
 	c.eventually("a snapshot, and the log cut", func() bool {
@@ -217,23 +217,23 @@ func TestSnapshotsBySize(t *testing.T) {
 	})
 	r := c.live[0]
 	due := func() [2]uint64 {
-		bytes, entries := r.snapshotDue()
+		bytes, entries := r.snapshotter.snapshotDue()
 		require.Equal(t, bytes, r.Metrics().LogSinceSnapshot.Limit)
 		return [2]uint64{bytes, entries}
 	}
 	require.Equal(t, [2]uint64{least, DefaultSnapshotEntries}, due())
 	c.put(r, "/a", strings.Repeat("x", 3*least))
-	r.snapshotIfDue(r.newestSnapshotIndex())
+	r.snapshotter.snapshotIfDue(r.newestSnapshotIndex())
 	size := r.newestSnapshotEnd().size
 	require.Greater(t, size, uint64(3*least))
 	require.Equal(t, [2]uint64{size, size / least * DefaultSnapshotEntries}, due())
 
 	first := r.newestSnapshotIndex()
 	c.put(r, "/b", strings.Repeat("x", 2*least))
-	r.snapshotIfDue(first)
+	r.snapshotter.snapshotIfDue(first)
 	require.Equal(t, first, r.newestSnapshotIndex(), "less than was written for the last")
 	c.put(r, "/b", strings.Repeat("x", 10*least))
-	r.snapshotIfDue(first)
+	r.snapshotter.snapshotIfDue(first)
 	require.Greater(t, r.newestSnapshotIndex(), first)
 	require.Equal(t, [2]uint64{maxLogFactor * least, maxLogFactor * DefaultSnapshotEntries}, due())
 	c.stop(0)

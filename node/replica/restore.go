@@ -94,7 +94,7 @@ func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
 		}
 		unknown = unknown || errors.Is(err, ErrUnknown)
 		invalid := errors.Is(err, ErrUnreadable) || errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed)
-		if invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil || !r.pause(restoreRetryPause) {
+		if invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil || !wait.Sleep(r.ctx, restoreRetryPause) {
 			if unknown && !errors.Is(err, ErrUnknown) {
 				err = fmt.Errorf("%w (%w)", ErrUnknown, err)
 			}
@@ -118,35 +118,6 @@ func stepError(c kernel.Command, refusal *kernel.Error, unknown bool) error {
 	return refusal
 }
 
-// reopenSession makes the leader open another clock session. On other members it has no effect.
-func (r *Replica) reopenSession() {
-	wait.Signal(r.sessionEnded)
-}
-
-// superviseRestore runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
-// that has staged nothing for restoreIdleTime, which frees its memory and allows the next one. The age is replicated, so a
-// new leader does not start over.
-func (r *Replica) superviseRestore() {
-	r.state.mu.Lock()
-	staged, idle, job := r.state.kernel.Restoring(), r.state.kernel.StagingIdle(), r.state.kernel.Job()
-	isMember := job == nil
-	if !isMember {
-		_, isMember = r.state.kernel.Member(job.Member)
-	}
-	r.state.mu.Unlock()
-	r.takeOverJob(job, isMember)
-	if staged.ID == "" {
-		return
-	}
-	if time.Duration(idle) < restoreIdleTime {
-		r.batcher.expire() // only entries advance cluster time
-		return
-	}
-	r.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {
-		if err != nil {
-			r.warnf("restore: %v; will retry", err)
-		} else if result.Err == nil {
-			r.warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
-		}
-	})
-}
+// OwnRestoreJob returns a channel that gets a token when this member has become the one that carries out a
+// [kernel.RestoreJob], and after a start if it is.
+func (r *Replica) OwnRestoreJob() <-chan struct{} { return r.restores.ownJob }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 )
 
 // A restore of tables belongs to one member. If that does not answer, the leader carries the restore on, but not
@@ -28,10 +29,10 @@ func TestRestoreJobIsTakenOver(t *testing.T) {
 		if !anywhere {
 			// The leader has found it silent for long enough to take over another restore.
 			c.eventually("the member is silent", func() bool {
-				return c.live[lead].Health().Members[other].State == MemberFailed
+				return c.live[lead].Health().Report().Members[other].State == health.MemberFailed
 			})
-			health := c.live[lead].Health()
-			require.Contains(t, health.Message(), "is waiting for member")
+			report := c.live[lead].Health().Report()
+			require.Contains(t, report.Message(), "is waiting for member")
 			require.Equal(t, c.peers[other].ID, owner())
 			c.start(other)
 			<-c.live[other].OwnRestoreJob()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/members"
 )
 
 // state guards the kernel. Only raft's apply goroutine applies entries. Others hold mu to read the
@@ -28,6 +30,9 @@ type state struct {
 	waiters                       applyWaiters
 	stop                          <-chan struct{} // closed when the replica stops
 	removed                       chan struct{}   // closed when this member gets no further entries, see stopIfRemoved
+
+	hasTTLs       atomic.Bool                           // some key has a TTL
+	configuration atomic.Pointer[members.Configuration] // the last applied one; nil after a restore
 
 	start     time.Time
 	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start
@@ -124,24 +129,18 @@ func (s *state) expiryDue() bool {
 	return ok && next <= s.kernel.Now()
 }
 
-// HistoryHash is the hash of everything that was applied up to a log index.
-type HistoryHash struct {
-	Index kernel.LogIndex
-	Hash  uint64
-}
-
 // hashRing stores the history hashes of the last keptHashes log indices.
 type hashRing struct {
-	at   [keptHashes]HistoryHash
-	last HistoryHash
+	at   [keptHashes]health.HistoryHash
+	last health.HistoryHash
 }
 
-func (r *hashRing) put(h HistoryHash) {
+func (r *hashRing) put(h health.HistoryHash) {
 	r.at[h.Index%keptHashes] = h
 	r.last = h
 }
 
-func (r *hashRing) get(index kernel.LogIndex) (HistoryHash, bool) {
+func (r *hashRing) get(index kernel.LogIndex) (health.HistoryHash, bool) {
 	if index == 0 {
 		return r.last, r.last.Index != 0
 	}
@@ -149,11 +148,12 @@ func (r *hashRing) get(index kernel.LogIndex) (HistoryHash, bool) {
 	return h, h.Index == index
 }
 
-// Acquire implements [watch.Store].
-func (s *state) Acquire() *kernel.State {
+// hubStore is the state as a [watch.Store].
+type hubStore state
+
+func (s *hubStore) Acquire() *kernel.State {
 	s.mu.Lock()
 	return s.kernel
 }
 
-// Release implements [watch.Store].
-func (s *state) Release() { s.mu.Unlock() }
+func (s *hubStore) Release() { s.mu.Unlock() }

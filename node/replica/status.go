@@ -1,14 +1,12 @@
 package replica
 
 import (
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
-	"holdfast/transport/raftrpc"
+	"holdfast/node/members"
+	"holdfast/transport"
 )
 
 // Status is what a member knows about itself and its cluster.
@@ -35,55 +33,49 @@ func (r *Replica) Status() Status {
 	rf := r.currentRaft()
 	_, leader := rf.LeaderWithID()
 	s := Status{
-		ID: r.cfg.ID, ClusterID: r.cfg.ClusterID, Name: r.cfg.Name, LeaderID: memberID(leader),
+		ID: r.cfg.ID, ClusterID: r.cfg.ClusterID, Name: r.cfg.Name, LeaderID: members.MemberID(leader),
 		State: strings.ToLower(rf.State().String()), Term: rf.CurrentTerm(),
 		Applied: kernel.LogIndex(r.state.appliedIndex.Load()), Commit: kernel.LogIndex(rf.CommitIndex()),
-		Started: r.started, Ready: r.checkServing() == nil, Diverged: r.diverged.Load() != nil,
+		Started: r.started, Ready: r.checkServing() == nil, Diverged: r.auditor.Diverged(),
 	}
 	if leader != "" {
-		s.LeaderSince = r.leaderInfo.lastChange()
+		s.LeaderSince = r.leader.lastChange()
 	}
 	return s
 }
 
 // Servers returns the members of the latest configuration, whether or not they vote.
 func (r *Replica) Servers() []Server {
-	return serversOf(r.currentRaft().GetConfiguration().Configuration().Servers)
+	return members.ServersOf(members.Latest(r.currentRaft()))
 }
 
 // Voters returns the voters of the latest configuration.
 func (r *Replica) Voters() []Server {
-	return serversOf(votersOf(r.currentRaft().GetConfiguration().Configuration()))
+	return members.ServersOf(members.Voters(members.Latest(r.currentRaft())))
 }
 
-func votersOf(c raft.Configuration) []raft.Server {
-	return slices.DeleteFunc(slices.Clone(c.Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+// NeedsProxy reports whether other members should answer the clients of this one: it has not caught
+// up, and as far as it knows the others belong to its cluster and agree on its log. Without a
+// lineage it cannot tell them from the members of another cluster with the same ID.
+func (r *Replica) NeedsProxy() bool {
+	return !r.Ready() && r.conflict.Load() == nil && r.Identity().Lineage != [16]byte{}
 }
 
-func serversOf(servers []raft.Server) []Server {
-	var list []Server
-	for _, s := range servers {
-		list = append(list, Server{ID: memberID(s.ID), Addr: string(raftrpc.HostPort(s.Address))})
+// Identity returns what this member tells other members about its cluster.
+func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
+
+// RequestTimeout returns the longest time that a request waits for the cluster.
+func (r *Replica) RequestTimeout() time.Duration { return r.cfg.RequestTimeout() }
+
+// Members returns the members and the version of the cluster, whether or not this member serves
+// clients. Until it has caught up they come from its snapshot and log on disk, since raft does not
+// apply the log before there is a leader. Both results are empty on a member that has never heard
+// from its cluster.
+func (r *Replica) Members() (members []kernel.Member, version string) {
+	if r.caughtUp() {
+		members, version, _ = r.Cluster()
+		return members, version
 	}
-	return list
-}
-
-// Cluster returns what this member has applied of the cluster's own state, whether or not it serves
-// clients.
-func (r *Replica) Cluster() (members []kernel.Member, version string, settings kernel.Settings) {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	k := r.state.kernel
-	return k.Members(), k.ClusterVersion(), k.Settings()
-}
-
-// Applied returns what this member has applied, whether or not it serves clients. After a start it may be
-// older than what the member has served before.
-func (r *Replica) Applied() *kernel.View { return r.state.view() }
-
-// Usage returns the size and the quota of the applied state. Unlike Applied, it does not make later writes copy pages.
-func (r *Replica) Usage() kernel.Usage {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	return r.state.kernel.Usage()
+	p, _ := r.preview.get(r.catchUpTo.Load(), r.cfg.SnapshotBytes)
+	return p.Members(), p.ClusterVersion()
 }

@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"holdfast/node/members"
+	"holdfast/transport/peer"
 )
 
 // A member sometimes lets another one answer its clients, at the port for clients. If a client has proved with a
@@ -19,20 +22,19 @@ import (
 // errNoVoucher refuses a voucher. Its request may be sent again.
 var errNoVoucher = errors.New("cannot verify the origin of the request: the request was not processed; try again")
 
-// vouchers are those of the requests that other members answer now.
-type vouchers struct {
+// Vouchers identifies the users of requests that one member proxies to another.
+type Vouchers struct {
+	ctx    context.Context //nolint:containedctx // done when the replica stops
+	cfg    *Config
+	roster *members.Roster
+
 	mu    sync.Mutex
 	users map[string]string // by voucher
 }
 
-func newVouchers() vouchers {
-	return vouchers{users: map[string]string{}}
-}
-
-// Vouch returns a voucher for a request of a user, which is good until done is called.
-func (r *Replica) Vouch(user string) (voucher string, done func()) {
-	v := &r.vouchers
-	voucher = strconv.FormatUint(r.cfg.ID, 16) + "/" + rand.Text()
+// Issue returns a voucher for a request of a user, which is good until done is called.
+func (v *Vouchers) Issue(user string) (voucher string, done func()) {
+	voucher = strconv.FormatUint(v.cfg.ID, 16) + "/" + rand.Text()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.users[voucher] = user
@@ -43,43 +45,33 @@ func (r *Replica) Vouch(user string) (voucher string, done func()) {
 	}
 }
 
-// VouchedUser asks the member that has made a voucher for its user. Each call opens a connection, and any client
+// Verify asks the member that has made a voucher for its user. Each call opens a connection, and any client
 // can forge a voucher, so the caller must limit concurrent calls.
-func (r *Replica) VouchedUser(voucher string) (string, error) {
+func (v *Vouchers) Verify(voucher string) (string, error) {
 	text, _, _ := strings.Cut(voucher, "/")
 	id, err := strconv.ParseUint(text, 16, 64)
-	servers := r.Servers()
+	servers := v.roster.Servers()
 	i := slices.IndexFunc(servers, func(s Server) bool { return s.ID == id })
-	if err != nil || i < 0 || id == r.cfg.ID {
+	if err != nil || i < 0 || id == v.cfg.ID {
 		return "", errNoVoucher
 	}
-	ctx, cancel := r.electionContext()
+	ctx, cancel := context.WithTimeout(v.ctx, v.cfg.ElectionTimeout)
 	defer cancel()
-	user, err := r.askVoucher(ctx, servers[i].Addr, voucher)
+	user, err := voucherMethod.Call(ctx, v.cfg.peers(), servers[i].Addr, voucher)
 	if err != nil {
 		return "", fmt.Errorf("%w (%w)", errNoVoucher, err)
 	}
-	return user, nil
+	return string(user), nil
 }
 
-func (r *Replica) askVoucher(ctx context.Context, addr, voucher string) (string, error) {
-	got, _, err := requestOnNewConn(ctx, r.cfg.Network, addr, r.cfg.Mux.Identity(), frameAskVoucher, []byte(voucher))
-	if err == nil {
-		err = got.refusal()
-	}
-	if err == nil && got.kind != frameVouched {
-		err = errFrame
-	}
-	return string(got.body), err
-}
+// The user name is sent as bytes, because a JSON string cannot hold invalid UTF-8.
+var voucherMethod = peer.Method[string, []byte]{Service: members.Service, Name: "voucher"}
 
-// answerVoucher answers frameAskVoucher.
-func (r *Replica) answerVoucher(f frame) frame {
-	v := &r.vouchers
+func (v *Vouchers) serveVoucher(_ context.Context, _ peer.Caller, voucher string) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if user, ok := v.users[string(f.body)]; ok {
-		return frame{frameVouched, f.id, []byte(user)}
+	if user, ok := v.users[voucher]; ok {
+		return []byte(user), nil
 	}
-	return frame{frameRefused, f.id, []byte("the request did not originate from this member")}
+	return nil, errors.New("the request did not originate from this member")
 }

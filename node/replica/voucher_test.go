@@ -10,17 +10,17 @@ import (
 // A member confirms whose requests it has passed on, as long as they last, and nothing else.
 func TestVoucher(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	voucher, done := c.live[0].Vouch("ann")
-	user, err := c.live[1].VouchedUser(voucher)
+	voucher, done := c.live[0].Vouchers().Issue("ann")
+	user, err := c.live[1].Vouchers().Verify(voucher)
 	require.NoError(t, err)
 	assert.Equal(t, "ann", user)
 	for _, wrong := range []string{"", "x", "/", voucher + "x", "ffff" + voucher} {
-		_, err := c.live[1].VouchedUser(wrong)
+		_, err := c.live[1].Vouchers().Verify(wrong)
 		assert.ErrorIs(t, err, errNoVoucher, wrong)
 	}
-	_, err = c.live[0].VouchedUser(voucher)
+	_, err = c.live[0].Vouchers().Verify(voucher)
 	assert.ErrorIs(t, err, errNoVoucher, "its own")
 	done()
-	_, err = c.live[1].VouchedUser(voucher)
+	_, err = c.live[1].Vouchers().Verify(voucher)
 	assert.ErrorIs(t, err, errNoVoucher)
 }

@@ -1,6 +1,8 @@
 package mutant
 
-import "holdfast/sim/patch"
+import (
+	"holdfast/sim/patch"
+)
 
 var expiry = []Mutant{
 	{
@@ -21,7 +23,7 @@ var expiry = []Mutant{
 			{
 				File: "node/replica/leadership.go",
 				Old:  "		case <-tick.C:\n",
-				New:  "		case <-tick.C:\n			if rf.State() != raft.Leader {\n				r.state.expireHere()\n				continue\n			}\n",
+				New:  "		case <-tick.C:\n			if rf.State() != raft.Leader {\n				m.state.expireHere()\n				continue\n			}\n",
 			},
 			{
 				File: "node/replica/state.go",

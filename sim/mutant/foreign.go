@@ -19,8 +19,8 @@ var foreign = []Mutant{
 		Fault: "a copy of a member's data directory that runs at another address receives votes as that member",
 		Known: "synthetic: an operator assumes that a member is lost and starts its backup on another machine",
 		Edits: []patch.Edit{{
-			File: "node/replica/lineage.go",
-			Old:  "s.ID == id && r.locate(id, s.Address) != addr {\n",
+			File: "node/replica/peerguard.go",
+			Old:  "s.ID == id && g.addresses.Locate(id, s.Address) != addr {\n",
 			New:  "s.ID == id && s.Address == \"\" {\n",
 		}},
 	},
@@ -30,8 +30,8 @@ var foreign = []Mutant{
 		Known: "Holdfast, before members tracked which peers had a log: entries were committed on a disk that was attached by mistake",
 		Edits: []patch.Edit{{
 			File: "node/replica/lostlog.go",
-			Old:  "	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {\n",
-			New:  "	if r.cfg.Mux.Identity().Lineage == none || peer.Lineage != none || addr != \"\" {\n",
+			Old:  "	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {\n",
+			New:  "	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none || addr != \"\" {\n",
 		}},
 	},
 }

@@ -29,7 +29,7 @@ var formation = []Mutant{
 		Fault: "members that restart at new addresses do not use these addresses to elect a leader",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "node/replica/addresses.go",
+			File: "node/members/addresses.go",
 			Old:  "moved[id] = newAddress{a.from, a.to, true}",
 			New:  "moved[id] = newAddress{a.from, a.to, false}",
 		}},

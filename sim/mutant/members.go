@@ -20,18 +20,18 @@ var members = []Mutant{
 				New: "	return r.configurationChangeCh\n",
 			},
 			{
-				File: "node/replica/memberchanges.go",
-				Old:  "		current, err := r.committedConfiguration()\n",
-				New:  "		current, err := &committedConfiguration{servers: rf.GetConfiguration().Configuration().Servers}, error(nil)\n",
+				File: "node/members/reconciler.go",
+				Old:  "		current, err := r.roster.Committed()\n",
+				New:  "		current, err := &Configuration{Servers: Latest(rf)}, error(nil)\n",
 			},
 			{
-				File: "node/replica/memberchanges.go",
+				File: "node/members/reconciler.go",
 				Old:  "		if err := r.changeConfiguration(rf, step, current); err != nil {\n",
 				New: `		made := make(chan error, 1)
 		go func() { made <- r.changeConfiguration(rf, step, current) }()
 		select {
 		case err = <-made:
-		case <-time.After(alignPause):
+		case <-time.After(pollInterval):
 		}
 		if err != nil {
 `,
@@ -69,7 +69,7 @@ var members = []Mutant{
 		Fault: "a leader removes a member even if the remaining reachable members do not form a majority",
 		Known: "synthetic: the quorum check before a membership change",
 		Edits: []patch.Edit{{
-			File: "node/replica/memberchecks.go",
+			File: "node/members/quorum.go",
 			Old:  "	return missingQuorum(\"without this member,\", others, len(others), responded)\n",
 			New:  "	return \"\"\n",
 		}},

@@ -87,13 +87,13 @@ var reads = []Mutant{
 		Hard: "A client that has already seen newer data must read from a member right after that member restarts. Runs with " +
 			"more restarts would help.",
 		Edits: []patch.Edit{{
-			File: "node/replica/read.go",
-			Old:  "id == \"\" || !r.caughtUp() {\n",
+			File: "node/replica/serving.go",
+			Old:  "id == \"\" || !g.caughtUp() {\n",
 			New:  "id == \"\" {\n",
 		}, { // the linearizable read at the start would hide the fault
-			File: "node/replica/replica.go",
-			Old:  "r.proxied.count.Store(1)",
-			New:  "r.proxied.count.Store(0)",
+			File: "node/replica/serving.go",
+			Old:  "g.proxied.count.Store(1)",
+			New:  "g.proxied.count.Store(0)",
 		}},
 	},
 	{

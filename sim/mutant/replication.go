@@ -1,6 +1,8 @@
 package mutant
 
-import "holdfast/sim/patch"
+import (
+	"holdfast/sim/patch"
+)
 
 var replication = []Mutant{
 	{
@@ -147,7 +149,7 @@ var replication = []Mutant{
 		Edits: []patch.Edit{
 			{
 				File: "node/replica/replica.go",
-				Old:  "		Replicates:       r.replicates,\n",
+				Old:  "		Replicates:       r.raft.replicates,\n",
 				New:  "",
 			},
 			{

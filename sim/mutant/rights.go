@@ -41,8 +41,8 @@ var rights = []Mutant{
 		Edits: []patch.Edit{
 			{
 				File: "node/replica/permission.go",
-				Old:  "r.previewed(&r.fullPreview, math.MaxUint64); complete {",
-				New:  "r.previewed(&r.fullPreview, 0*math.MaxUint64); complete || p != nil {",
+				Old:  "r.fullPreview.get(r.catchUpTo.Load(), math.MaxUint64); complete {",
+				New:  "r.fullPreview.get(r.catchUpTo.Load(), 0*math.MaxUint64); complete || p != nil {",
 			},
 			{
 				File: "node/snapshot.go",

@@ -64,9 +64,9 @@ var snapshots = []Mutant{
 			"log that is longer than the snapshot it receives. More seeds of this kind would help.",
 		Edits: []patch.Edit{
 			{
-				File: "node/replica/logstore.go",
-				Old:  "emptied: r.logEmptied,",
-				New:  "emptied: func() {},",
+				File: "node/replica/raft.go",
+				Old:  "emptied: func() { wait.Signal(r.logEmptied) },",
+				New:  "emptied: func() { wait.Signal(nil) },",
 			},
 			// With two entries inflight a deposed leader has so few uncommitted ones that an installed snapshot hardly ever ends among them.
 			{File: "node/replica/batcher.go", Old: "*inflightEntry, maxInflight)", New: "*inflightEntry, 64)"},

@@ -29,8 +29,8 @@ var watches = []Mutant{
 		Known: "synthetic; etcd#15271 and etcd#20221 involve watches across snapshots",
 		Edits: []patch.Edit{{
 			File: "node/replica/fsm.go",
-			Old:  "	f.r.hasTTLs.Store(deadlines)\n	f.r.hub.EndAll(false)\n",
-			New:  "	f.r.hasTTLs.Store(deadlines)\n",
+			Old:  "	s.hasTTLs.Store(deadlines)\n	f.hub.EndAll(false)\n",
+			New:  "	s.hasTTLs.Store(deadlines)\n",
 		}},
 	},
 	{

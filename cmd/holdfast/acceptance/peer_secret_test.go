@@ -60,7 +60,7 @@ func TestChangeOfSecret(t *testing.T) {
 			{knowing(first), transport.ErrOtherSecret, "the peer uses a different --encrypt key"},
 			{knowing(second), nil, ""},
 		} {
-			_, err := replica.AskClusterInfo(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
+			_, err := replica.QueryClusterInfo(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
 			require.ErrorIs(t, err, from.told)
 			require.Contains(t, m.LogTail(), from.logged)
 		}
@@ -90,7 +90,7 @@ func TestForeignPeers(t *testing.T) {
 
 	recorded := new(bytes.Buffer)
 	friend := transport.Secret(recorder{transport.TCP(), recorded}, transport.SecretConfig{Keys: [][]byte{key}})
-	_, err = replica.AskClusterInfo(t.Context(), friend, at)
+	_, err = replica.QueryClusterInfo(t.Context(), friend, at)
 	require.NoError(t, err)
 	for _, row := range []struct {
 		who, at      string
@@ -102,7 +102,7 @@ func TestForeignPeers(t *testing.T) {
 		{"TLS", at, transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}), "this node uses TLS, but the peer does not", ""},
 		{"somebody in the middle", relay(t, at), friend, "the connection between the two nodes is being relayed or intercepted", "the connection between the two nodes is being relayed or intercepted"},
 	} {
-		_, err := replica.AskClusterInfo(t.Context(), row.network, row.at)
+		_, err := replica.QueryClusterInfo(t.Context(), row.network, row.at)
 		require.ErrorContains(t, err, row.told, row.who)
 		require.Contains(t, m.LogTail(), row.logged, row.who)
 	}

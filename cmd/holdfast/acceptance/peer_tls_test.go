@@ -38,7 +38,7 @@ func TestChangeToPeerTLS(t *testing.T) {
 	}
 	w.stop(ctx, t, c)
 	for _, m := range c.Members {
-		_, err := replica.AskClusterInfo(ctx, transport.TCP(), strings.TrimPrefix(m.PeerURL, "http://"))
+		_, err := replica.QueryClusterInfo(ctx, transport.TCP(), strings.TrimPrefix(m.PeerURL, "http://"))
 		require.Error(t, err)
 		require.Contains(t, m.LogTail(), "the peer does not use TLS; start it with --peer-cert-file")
 	}

@@ -17,7 +17,6 @@ var pending = []string{
 	"kernel.State:",
 	"node/cluster.Agent:",
 	"node/cluster.Member:",
-	"node/replica.Replica:",
 	"sim.nemesis:",
 	"sim.world:",
 	"transport/raftrpc.Transport:",

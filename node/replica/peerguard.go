@@ -10,23 +10,34 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )
 
+// peerGuard keeps this member from exchanging log entries and votes with the wrong peers: members of another cluster,
+// copies of a member's data directory, and members that have lost their log.
+type peerGuard struct {
+	cfg       *Config
+	raft      *raftHandle
+	roster    *members.Roster
+	addresses *members.AddressBook
+	hadLog    hadLog
+}
+
 // adoptCluster stores what this member has to know of its cluster before it can read its log.
-func (r *Replica) adoptCluster(k *kernel.State) error {
-	if err := r.AdoptLineage(k.Lineage()); err != nil {
+func (g *peerGuard) adoptCluster(k *kernel.State) error {
+	if err := g.AdoptLineage(k.Lineage()); err != nil {
 		return err
 	}
-	return r.noteMembers(k)
+	return g.noteMembers(k)
 }
 
 // AdoptLineage stores a committed lineage in raft/id and for new connections. The replica calls it before it applies
 // any entry after the one that sets the lineage. From then on this member rejects members of other lineages, also
 // after a restart. The zero lineage has no effect, and one that differs from the stored lineage is an error.
-func (r *Replica) AdoptLineage(l kernel.Lineage) error {
-	self := r.cfg.Mux.Identity()
+func (g *peerGuard) AdoptLineage(l kernel.Lineage) error {
+	self := g.cfg.Mux.Identity()
 	switch {
 	case l == self.Lineage || l == kernel.Lineage{}:
 		return nil
@@ -34,27 +45,27 @@ func (r *Replica) AdoptLineage(l kernel.Lineage) error {
 		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
 			l, self.Lineage)
 	}
-	if err := r.cfg.SaveLineage(l); err != nil {
+	if err := g.cfg.SaveLineage(l); err != nil {
 		return fmt.Errorf("save lineage ID: %w", err)
 	}
 	self.Lineage = l
-	r.cfg.Mux.SetIdentity(self)
-	r.transport.DropIdle() // their preambles said that this member has no lineage
+	g.cfg.Mux.SetIdentity(self)
+	g.roster.Transport.DropIdle() // their preambles said that this member has no lineage
 	return nil
 }
 
 // dial opens a connection to a peer and sends it this member's identity.
-func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
-	c, peer, err := transport.DialProto(ctx, r.cfg.Network, addr, proto, r.cfg.Mux.Identity())
+func (g *peerGuard) dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
+	c, peer, err := transport.DialProto(ctx, g.cfg.Network, addr, proto, g.cfg.Mux.Identity())
 	if errors.Is(err, transport.ErrForeign) {
-		logForeign(r.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
+		logForeign(g.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
 	}
 	if err != nil || proto != transport.ProtoRaft {
 		return c, err
 	}
-	if err := r.checkPeerLog(addr, peer); err != nil {
+	if err := g.checkPeerLog(addr, peer); err != nil {
 		if errors.Is(err, errLostLog) {
-			logForeign(r.cfg.Log, "not replicating to peer "+addr, err)
+			logForeign(g.cfg.Log, "not replicating to peer "+addr, err)
 		}
 		return nil, errors.Join(err, c.Close())
 	}
@@ -62,40 +73,40 @@ func (r *Replica) dial(ctx context.Context, addr string, proto transport.Proto) 
 }
 
 // isMember reports whether the peer of an accepted connection has sent this cluster's ID.
-func (r *Replica) isMember(c net.Conn) bool {
-	return r.cfg.Mux.Peer(c).Cluster == r.cfg.Mux.Identity().Cluster
+func (g *peerGuard) isMember(c net.Conn) bool {
+	return g.cfg.Mux.Peer(c).Cluster == g.cfg.Mux.Identity().Cluster
 }
 
 // logRefusedPeer logs that a peer was refused.
-func (r *Replica) logRefusedPeer(peer net.Addr, cause error) {
-	logForeign(r.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
+func (g *peerGuard) logRefusedPeer(peer net.Addr, cause error) {
+	logForeign(g.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
 }
 
 // admit refuses raft's requests from members of other clusters. It also refuses to vote for a copy of a
 // member's directory that runs at another address: the copy and the member could both vote in one term.
-func (r *Replica) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
-	if err := r.cfg.Mux.Check(c); err != nil {
-		r.logRefusedPeer(c.RemoteAddr(), err)
+func (g *peerGuard) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
+	if err := g.cfg.Mux.Check(c); err != nil {
+		g.logRefusedPeer(c.RemoteAddr(), err)
 		return err
 	}
 	if class != raftrpc.ClassVote {
 		return nil
 	}
-	err := r.checkAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
+	err := g.checkAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
 	if err != nil {
-		logForeign(r.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
+		logForeign(g.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
 	}
 	return err
 }
 
 // checkAddress returns an error if raft reaches the member at another address.
-func (r *Replica) checkAddress(id raft.ServerID, addr raft.ServerAddress) error {
-	rf := r.currentRaft()
+func (g *peerGuard) checkAddress(id raft.ServerID, addr raft.ServerAddress) error {
+	rf := g.raft.Load()
 	if rf == nil { // raft is being started
 		return nil
 	}
-	for _, s := range rf.GetConfiguration().Configuration().Servers {
-		if s.ID == id && r.locate(id, s.Address) != addr {
+	for _, s := range members.Latest(rf) {
+		if s.ID == id && g.addresses.Locate(id, s.Address) != addr {
 			return fmt.Errorf("%w: member %s is at %s, not at %s", errOtherAddress, id, s.Address, addr)
 		}
 	}

@@ -1,4 +1,4 @@
-package replica
+package members
 
 import (
 	"maps"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/logs"
 	"holdfast/transport/raftrpc"
 )
 
@@ -24,42 +25,47 @@ type Sighting struct {
 	Server
 	// Vacated is set if the configured address refuses connections, or a process that advertises another address or ID responds there.
 	Vacated bool
-	// Registered is the result of that member's [Replica.Registration].
-	Registered LogEnd
+	// Registered is the result of that member's [AddressBook.Registration].
+	Registered LogPosition
 }
-
-// LogEnd is the term and index of the last entry of a log.
-type LogEnd struct{ Term, Index uint64 }
 
 // Registration returns the end of this member's log if its configuration lists it at its current address, and zero otherwise. A
 // member with an older log then learns that it has missed the address change.
-func (r *Replica) Registration() LogEnd {
-	end := r.logEnd() // first, so that the configuration is at least as new
-	if !slices.Contains(r.Servers(), Server{r.cfg.ID, r.cfg.Addr}) {
-		return LogEnd{}
+func (b *AddressBook) Registration() LogPosition {
+	end := b.logEnd() // first, so that the configuration is at least as new
+	if !slices.Contains(b.roster.Servers(), b.roster.Self) {
+		return LogPosition{}
 	}
-	return LogEnd{end.term, end.index}
+	return end
 }
 
 // logEnd returns the position of the last entry, which may be in a snapshot.
-func (r *Replica) logEnd() (end logPosition) {
-	stats := r.currentRaft().Stats()
+func (b *AddressBook) logEnd() (end LogPosition) {
+	stats := b.roster.Raft().Stats()
 	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
 		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // raft formats both from integers
 		index, _ := strconv.ParseUint(stats[prefix+"index"], 10, 64)
-		if last := (logPosition{index: index, term: term}); end.before(last) {
+		if last := (LogPosition{Index: index, Term: term}); end.Before(last) {
 			end = last
 		}
 	}
 	return end
 }
 
-// addressBook has the members that were seen at an address other than the configured one.
-type addressBook struct {
+// AddressBook has the members that were seen at an address other than the configured one.
+type AddressBook struct {
+	roster *Roster
+	log    *logs.Logger
+
 	mu    sync.Mutex
 	moved map[raft.ServerID]newAddress
-	// announced has the unverified addresses from recent calls of AnnounceMove.
+	// announced has the unverified addresses that members have recently announced.
 	announced map[uint64]string
+}
+
+// NewAddressBook returns an address book in which no member has moved.
+func NewAddressBook(roster *Roster, log *logs.Logger) *AddressBook {
+	return &AddressBook{roster: roster, log: log, announced: map[uint64]string{}}
 }
 
 type newAddress struct {
@@ -70,14 +76,13 @@ type newAddress struct {
 // NoteSightings records where members have responded. displaced has the IDs of members at whose configured address
 // another node has responded. With leaderless, which the caller sets when neither this member nor
 // any that responded has had a leader for some time, raft may start to use the new addresses.
-func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless bool) {
-	servers := r.currentRaft().GetConfiguration().Configuration().Servers
+func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderless bool) {
+	servers := Latest(b.roster.Raft())
 	configured := map[raft.ServerID]raft.ServerAddress{}
 	for _, s := range servers {
 		configured[s.ID] = raftrpc.HostPort(s.Address)
 	}
-	end := r.logEnd()
-	b := &r.addresses
+	end := b.logEnd()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	moved := map[raft.ServerID]newAddress{}
@@ -86,30 +91,29 @@ func (r *Replica) NoteSightings(seen []Sighting, displaced []uint64, leaderless 
 			moved[id] = a
 		}
 	}
-	for _, s := range append(slices.Clip(seen), Sighting{Server: Server{r.cfg.ID, r.cfg.Addr}}) {
-		if id, to := serverID(s.ID), raft.ServerAddress(s.Addr); to == configured[id] {
+	for _, s := range append(slices.Clip(seen), Sighting{Server: b.roster.Self}) {
+		if id, to := ServerID(s.ID), raft.ServerAddress(s.Addr); to == configured[id] {
 			delete(moved, id)
 		} else if moved[id].to != to {
 			moved[id] = newAddress{from: configured[id], to: to}
 		}
 	}
 	b.moved = moved
-	voters := votersOf(raft.Configuration{Servers: servers})
+	voters := Voters(servers)
 	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
-		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return serverID(id) == s.ID })
+		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
 	})
 	for _, s := range seen {
-		id, recorded := serverID(s.ID), end.before(logPosition{index: s.Registered.Index, term: s.Registered.Term})
+		id, recorded := ServerID(s.ID), end.Before(s.Registered)
 		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || recorded || len(stayed) <= len(voters)/2) {
 			moved[id] = newAddress{a.from, a.to, true}
-			r.logf("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
+			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}
 	}
 }
 
-// TakeAnnouncedAddresses returns the addresses to which members have claimed to move since the last call.
-func (r *Replica) TakeAnnouncedAddresses() []string {
-	b := &r.addresses
+// TakeAnnounced returns the addresses to which members have claimed to move since the last call.
+func (b *AddressBook) TakeAnnounced() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	addrs := slices.Sorted(maps.Values(b.announced))
@@ -117,56 +121,52 @@ func (r *Replica) TakeAnnouncedAddresses() []string {
 	return addrs
 }
 
-// noteAnnounced records the address that a member of the configuration has announced.
-func (r *Replica) noteAnnounced(id uint64, addr raft.ServerAddress) {
-	if !slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == id }) {
+// NoteAnnounced records the address that a member of the configuration has announced.
+func (b *AddressBook) NoteAnnounced(id uint64, addr raft.ServerAddress) {
+	if !slices.ContainsFunc(b.roster.Servers(), func(s Server) bool { return s.ID == id }) {
 		return
 	}
-	b := &r.addresses
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.announced == nil {
-		b.announced = map[uint64]string{}
-	}
 	b.announced[id] = string(addr)
 }
 
-func (b *addressBook) get(id raft.ServerID) newAddress {
+func (b *AddressBook) get(id raft.ServerID) newAddress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.moved[id]
 }
 
-// locate returns the address at which raft reaches the server with an ID and a configured address.
-func (r *Replica) locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+// Locate returns the address at which raft reaches the server with an ID and a configured address.
+func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	configured = raftrpc.HostPort(configured)
-	if a := r.addresses.get(id); a.votes && a.from == configured {
+	if a := b.get(id); a.votes && a.from == configured {
 		return a.to
 	}
 	return configured
 }
 
-// currentAddress is locate for any server of the configuration, including this one.
-func (r *Replica) currentAddress(s raft.Server) raft.ServerAddress {
-	if s.ID == serverID(r.cfg.ID) {
-		return raft.ServerAddress(r.cfg.Addr)
+// current is Locate for any server of the configuration, including this one.
+func (b *AddressBook) current(s raft.Server) raft.ServerAddress {
+	if s.ID == ServerID(b.roster.Self.ID) {
+		return raft.ServerAddress(b.roster.Self.Addr)
 	}
-	return r.locate(s.ID, s.Address)
+	return b.Locate(s.ID, s.Address)
 }
 
-// otherAddresses returns the addresses at which the other members were last seen, or else their configured ones.
-func (r *Replica) otherAddresses() (addrs []string) {
+// Others returns the addresses at which the other members were last seen, or else their configured ones.
+func (b *AddressBook) Others() (addrs []string) {
 	at := map[raft.ServerID]string{}
-	for _, s := range r.Servers() {
-		at[serverID(s.ID)] = s.Addr
+	for _, s := range b.roster.Servers() {
+		at[ServerID(s.ID)] = s.Addr
 	}
-	r.addresses.mu.Lock()
-	defer r.addresses.mu.Unlock()
-	for id, a := range r.addresses.moved {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id, a := range b.moved {
 		if string(a.from) == at[id] {
 			at[id] = string(a.to)
 		}
 	}
-	delete(at, serverID(r.cfg.ID))
+	delete(at, ServerID(b.roster.Self.ID))
 	return slices.Sorted(maps.Values(at))
 }

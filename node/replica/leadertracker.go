@@ -5,15 +5,20 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/node/members"
 )
 
-// leaderInfo is what this member knows about the cluster's leader.
-type leaderInfo struct {
+// leaderTracker records the changes of the cluster's leader.
+type leaderTracker struct {
+	self     uint64
+	raft     *raftHandle
+	counters *counters
+
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at every change
 	since   time.Time     // when the current leader was first seen, or the last one lost
 	last    leaderTerm    // the last leader that was seen
-	wg      sync.WaitGroup
 }
 
 // leaderTerm is a leader and its term.
@@ -24,7 +29,7 @@ type leaderTerm struct {
 
 // isNew reports whether a leader differs from the last one seen, and remembers it. After a restart
 // of raft the same leader is found again.
-func (l *leaderInfo) isNew(seen leaderTerm) bool {
+func (l *leaderTracker) isNew(seen leaderTerm) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seen.id == "" || seen == l.last {
@@ -35,21 +40,21 @@ func (l *leaderInfo) isNew(seen leaderTerm) bool {
 }
 
 // nextChange returns a channel that is closed at the next change of leader.
-func (l *leaderInfo) nextChange() <-chan struct{} {
+func (l *leaderTracker) nextChange() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changed
 }
 
 // lastChange returns when this member last found or lost a leader, zero if it never had one.
-func (l *leaderInfo) lastChange() time.Time {
+func (l *leaderTracker) lastChange() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.since
 }
 
 // noteChange wakes everybody who waits for a change of leader.
-func (l *leaderInfo) noteChange() {
+func (l *leaderTracker) noteChange() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Now()
@@ -58,34 +63,31 @@ func (l *leaderInfo) noteChange() {
 }
 
 // otherLeader returns the address of the leader, or "" if there is none or it is this member.
-func (r *Replica) otherLeader() string {
-	addr, id := r.currentRaft().LeaderWithID()
-	if memberID(id) == r.cfg.ID {
+func (l *leaderTracker) otherLeader() string {
+	addr, id := l.raft.Load().LeaderWithID()
+	if members.MemberID(id) == l.self {
 		return ""
 	}
 	return string(addr)
 }
 
-// trackLeader notes changes of leader, and keeps this member connected to the leader.
-func (r *Replica) trackLeader(rf *raftInstance, seen <-chan raft.Observation) {
-	defer r.leaderInfo.wg.Done()
+// track notes changes of leader, and keeps this member connected to the leader.
+func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f *forwarder) {
 	check := time.NewTicker(time.Second)
 	defer check.Stop()
 	for {
 		select {
 		case <-check.C:
-			r.forwarder.keepConnected()
+			f.keepConnected()
 		case o := <-seen:
 			leader := o.Data.(raft.LeaderObservation)
-			if r.leaderInfo.isNew(leaderTerm{leader.LeaderID, rf.CurrentTerm()}) {
-				r.counters.leaderChanges.Add(1)
+			if l.isNew(leaderTerm{leader.LeaderID, rf.CurrentTerm()}) {
+				l.counters.leaderChanges.Add(1)
 			}
-			r.leaderInfo.noteChange()
-			r.forwarder.setLeader(string(leader.LeaderAddr))
-			r.forwarder.keepConnected()
+			l.noteChange()
+			f.setLeader(string(leader.LeaderAddr))
+			f.keepConnected()
 		case <-rf.stopping:
-			return
-		case <-r.stop:
 			return
 		}
 	}

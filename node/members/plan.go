@@ -1,8 +1,7 @@
-package replica
+package members
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -11,35 +10,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/transport/raftrpc"
 )
-
-// committedConfiguration is a configuration of raft with the index of its entry. raft itself tells
-// neither that index nor whether its latest configuration is committed.
-type committedConfiguration struct {
-	index   uint64
-	servers []raft.Server
-}
-
-func (c *committedConfiguration) find(id uint64) int {
-	return slices.IndexFunc(c.servers, func(s raft.Server) bool { return s.ID == serverID(id) })
-}
-
-// committedConfiguration returns the last configuration that this member has applied. After a
-// restore it is that of the snapshot.
-func (r *Replica) committedConfiguration() (*committedConfiguration, error) {
-	if c := r.configuration.Load(); c != nil {
-		return c, nil
-	}
-	list, err := r.snapshots.List()
-	if err != nil {
-		return nil, fmt.Errorf("read snapshot configuration: %w", err)
-	}
-	if len(list) == 0 || list[0].Index > r.state.appliedIndex.Load() {
-		return &committedConfiguration{}, nil
-	}
-	c := &committedConfiguration{list[0].ConfigurationIndex, list[0].Configuration.Servers}
-	r.configuration.CompareAndSwap(nil, c)
-	return c, nil
-}
 
 // configurationStep is one change of raft's configuration.
 type configurationStep struct {
@@ -60,15 +30,15 @@ const (
 	stepWait // with the removal or demotion of a voter, until the cluster can spare it
 )
 
-// crowds returns for each member how many voters are in its rack.
-func crowds(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
+// rackSizes returns for each member how many voters are in its rack.
+func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
 	racks, voters := map[raft.ServerID]string{}, map[string]int{}
 	for _, l := range labels {
 		if l.Name == kernel.LabelRack {
-			racks[serverID(l.Member)] = strings.ToLower(l.Value)
+			racks[ServerID(l.Member)] = strings.ToLower(l.Value)
 		}
 	}
-	for _, s := range votersOf(raft.Configuration{Servers: servers}) {
+	for _, s := range Voters(servers) {
 		voters[racks[s.ID]]++
 	}
 	of := map[raft.ServerID]int{}
@@ -101,10 +71,10 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	}
 	removed, promoted, waiting := configurationStep{}, configurationStep{}, configurationStep{}
 	for _, s := range servers {
-		i := slices.IndexFunc(table, func(m kernel.Member) bool { return serverID(m.ID) == s.ID })
+		i := slices.IndexFunc(table, func(m kernel.Member) bool { return ServerID(m.ID) == s.ID })
 		var addrs []raft.ServerAddress
 		if i >= 0 {
-			addrs = peerAddrs(&table[i])
+			addrs = PeerAddrs(&table[i])
 		}
 		// raft rejects two servers at one address. If two members swap theirs, the first gets a qualified one for a while.
 		wanted := s.Address
@@ -141,11 +111,11 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		return removed
 	}
 	for i := range table {
-		addrs := peerAddrs(&table[i])
+		addrs := PeerAddrs(&table[i])
 		// raft refuses two servers at one address. A removed voter may still be where the new member will be.
-		known := func(s raft.Server) bool { return s.ID == serverID(table[i].ID) || s.Address == addrs[0] }
+		known := func(s raft.Server) bool { return s.ID == ServerID(table[i].ID) || s.Address == addrs[0] }
 		if len(addrs) > 0 && !slices.ContainsFunc(servers, known) {
-			return configurationStep{stepAdd, raft.Server{Suffrage: raft.Nonvoter, ID: serverID(table[i].ID), Address: addrs[0]}}
+			return configurationStep{stepAdd, raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]}}
 		}
 	}
 	if promoted.kind != stepNone {
@@ -154,22 +124,15 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	return waiting
 }
 
-// peerAddrs returns the host:port of a member's peer URLs.
-func peerAddrs(m *kernel.Member) []raft.ServerAddress {
-	var addrs []raft.ServerAddress
-	for _, text := range m.PeerURLs {
-		if addr := peerAddr(text); addr != "" {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
-}
-
-// peerAddr returns the host:port of a URL, or "" if it has none.
-func peerAddr(text string) raft.ServerAddress {
-	u, err := url.Parse(text)
-	if err != nil {
-		return ""
-	}
-	return raft.ServerAddress(u.Host)
+// String describes the step for the log.
+func (s configurationStep) String() string {
+	format := map[stepKind]string{
+		stepTransfer: "transferring leadership because this member (%s at %s) was removed",
+		stepRemove:   "removing %s at %s",
+		stepDemote:   "demoting %s (previously at %s) to learner until it catches up at its new address",
+		stepAddress:  "changing the address of %s to %s",
+		stepAdd:      "adding %s at %s as a learner until it catches up",
+		stepPromote:  "promoting %s at %s to voter",
+	}[s.kind]
+	return fmt.Sprintf(format, s.server.ID, s.server.Address)
 }

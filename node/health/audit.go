@@ -1,0 +1,125 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/logs"
+	"holdfast/node/members"
+	"holdfast/transport/peer"
+)
+
+// auditInterval is how often a member compares its state with the other members, if it has changed.
+const auditInterval = 10 * time.Second
+
+// ErrDiverged says that this member has applied the same log as the others with a different result.
+var ErrDiverged = errors.New("this member's state differs from the majority")
+
+// divergence says that members have had different states at a log index.
+type divergence struct {
+	since  time.Time
+	index  kernel.LogIndex
+	others []uint64 // the members whose state differs from that of this one
+}
+
+// HistoryHash is the hash of everything that was applied up to a log index.
+type HistoryHash struct {
+	Index kernel.LogIndex
+	Hash  uint64
+}
+
+// Auditor compares this member's history hash with the hashes of the other voters.
+type Auditor struct {
+	roster   *members.Roster
+	peers    func() peer.Client
+	hashAt   func(kernel.LogIndex) (HistoryHash, bool)
+	log      *logs.Logger
+	diverged atomic.Pointer[divergence] // nil unless members have different states
+}
+
+// NewAuditor returns an auditor. hashAt returns the hash at a recent log index, or the latest hash for index 0.
+func NewAuditor(roster *members.Roster, peers func() peer.Client, hashAt func(kernel.LogIndex) (HistoryHash, bool), log *logs.Logger) *Auditor {
+	return &Auditor{roster: roster, peers: peers, hashAt: hashAt, log: log}
+}
+
+var hashMethod = peer.Method[kernel.LogIndex, uint64]{Service: members.Service, Name: "hash"}
+
+// Register makes s serve the queries of other auditors.
+func (a *Auditor) Register(s *peer.Server) {
+	hashMethod.Handle(s, func(_ context.Context, _ peer.Caller, index kernel.LogIndex) (uint64, error) {
+		if h, known := a.hashAt(index); known && index > 0 {
+			return h.Hash, nil
+		}
+		return 0, errors.New("no hash is available for the requested index")
+	})
+}
+
+// Diverged reports whether members have different states at one log index, and no majority agrees.
+func (a *Auditor) Diverged() bool { return a.diverged.Load() != nil }
+
+// Run compares hashes periodically. It returns nil when ctx is done, or an error that wraps ErrDiverged.
+func (a *Auditor) Run(ctx context.Context) error {
+	var last kernel.LogIndex
+	for wait.Sleep(ctx, auditInterval) {
+		mine, known := a.hashAt(0)
+		// Without a lineage, the other members might belong to another cluster with the same ID.
+		if !known || mine.Index == last || a.peers().Identity.Lineage == (kernel.Lineage{}) {
+			continue
+		}
+		last = mine.Index
+		if !wait.Sleep(ctx, a.roster.ElectionTimeout) { // the other members apply the entry meanwhile
+			break
+		}
+		if err := a.Compare(mine); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Compare queries the voters for their hash at the log index of mine. If a majority has another
+// hash, this member's state is wrong, and the error is ErrDiverged. If there are different hashes and
+// none has a majority, the correct one is unknown, and [Auditor.Diverged] returns true.
+func (a *Auditor) Compare(mine HistoryHash) error {
+	ctx, cancel := context.WithTimeout(context.Background(), a.roster.ElectionTimeout)
+	defer cancel()
+	voters := a.roster.Voters()
+	have := map[uint64]int{mine.Hash: 0} // number of voters by hash
+	var others []uint64
+	for _, p := range voters {
+		history, err := mine.Hash, error(nil)
+		if p.ID != a.roster.Self.ID {
+			history, err = hashMethod.Call(ctx, a.peers(), p.Addr, mine.Index)
+		}
+		if err == nil {
+			have[history]++
+		}
+		if history != mine.Hash && err == nil {
+			others = append(others, p.ID)
+		}
+	}
+	agreed := have[mine.Hash] > len(voters)/2
+	for history, members := range have {
+		if history != mine.Hash && members > len(voters)/2 {
+			return fmt.Errorf("log index %d: %w: history hash is %016x, expected %016x; the cause may be faulty memory, a faulty disk or a bug on this member, or another member running from an old copy of its data directory; see docs/troubleshooting.md",
+				mine.Index, ErrDiverged, mine.Hash, history)
+		}
+	}
+	if len(others) == 0 || agreed {
+		a.diverged.Store(nil)
+		return nil
+	}
+	since := time.Now()
+	if before := a.diverged.Load(); before != nil {
+		since = before.since
+	} else {
+		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md", mine.Index)
+	}
+	a.diverged.Store(&divergence{since, mine.Index, others})
+	return nil
+}

@@ -1,0 +1,251 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/members"
+	"holdfast/transport/peer"
+)
+
+// Env is what a [Checker] needs from its member, in addition to the roster. All fields except Warnings are required.
+type Env struct {
+	Name    string
+	Started time.Time
+	Peers   func() peer.Client
+	Auditor *Auditor
+	// Ready reports whether the member serves clients.
+	Ready func() bool
+	// Conflict returns why, and since when, the log rejects the leader's entries. The error is nil if it accepts them.
+	Conflict func() (since time.Time, err error)
+	// LeaderChanged returns when the member last found or lost a leader.
+	LeaderChanged func() time.Time
+	Usage         func() kernel.Usage
+	// Warnings returns the problems of this node that need an operator's attention.
+	Warnings func() []string
+}
+
+// Checker reports the health of a member's cluster. Its methods may be called from any goroutine.
+type Checker struct {
+	ctx    context.Context //nolint:containedctx // done when the member stops
+	roster *members.Roster
+	env    Env
+
+	cached, fresh  Cache
+	warnings       warningReports
+	voteReplicated atomic.Bool // see CheckVoter
+}
+
+// NewChecker returns a checker whose queries end when ctx is done.
+func NewChecker(ctx context.Context, roster *members.Roster, env Env) *Checker {
+	return &Checker{ctx: ctx, roster: roster, env: env}
+}
+
+// request is a follower's query to the leader. It also delivers the follower's warnings.
+type request struct {
+	Member   uint64   `json:"member"`
+	Warnings []string `json:"warnings"`
+	Fresh    bool     `json:"fresh,omitempty"` // see FreshReport
+}
+
+var healthMethod = peer.Method[request, Report]{Service: members.Service, Name: "health"}
+
+// Register makes s serve the queries of followers. Only the leader responds, so queries never form a cycle.
+func (c *Checker) Register(s *peer.Server) {
+	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q request) (Report, error) {
+		if c.roster.Leader() != c.roster.Self.ID {
+			return Report{}, members.ErrNotLeader
+		}
+		c.recordWarnings(q.Member, q.Warnings)
+		return c.asLeader(q.Fresh), nil
+	})
+}
+
+// Report returns the health of the cluster, cached for 250 ms. It takes at most an election timeout.
+func (c *Checker) Report() Report { return c.cached.Get(func() Report { return c.find(false) }) }
+
+// FreshReport is Report without a cache, and with a new response from every member: see Report.Confirmed. It takes at
+// most a few election timeouts.
+func (c *Checker) FreshReport() Report {
+	return c.fresh.getFresh(func() Report { return c.find(true) })
+}
+
+func (c *Checker) find(fresh bool) Report {
+	var h Report
+	leader, ready := c.roster.Leader(), c.env.Ready()
+	switch leader {
+	case 0:
+		h = c.withoutLeader()
+	case c.roster.Self.ID:
+		h = c.asLeader(fresh)
+	default:
+		h = c.fromLeader(leader, fresh)
+	}
+	h.Confirmed = h.Confirmed && ready
+	c.addOwnConditions(&h, !ready && leader != 0)
+	switch voters := h.Voters(); {
+	case h.State != "":
+	case voters == 1:
+		h.add(Healthy, "the only voter is healthy")
+	default:
+		h.add(Healthy, "all %d voters are reachable and up to date", voters)
+	}
+	return h
+}
+
+// addOwnConditions adds what this member knows itself, or what only this one may have noticed.
+func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
+	if d := c.env.Auditor.diverged.Load(); d != nil {
+		var others []string
+		for i := range h.Members {
+			if m := &h.Members[i]; slices.Contains(d.others, m.ID) {
+				others = append(others, m.Label())
+			}
+		}
+		h.add(Inconsistent, "state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
+			c.env.Name, strings.Join(others, " and "), span(time.Since(d.since)), d.index)
+	}
+	since, conflict := c.env.Conflict()
+	if conflict != nil {
+		h.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v", c.env.Name, span(time.Since(since)), conflict)
+	}
+	if v := c.roster.Applied(); v.Restoring.ID != "" {
+		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)
+	} else if v.Job.Running() {
+		h.add(Degraded, "%s", h.jobCause(v.Job))
+	}
+	if u := c.env.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
+		h.add(Degraded, "the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set", 100*u.Size/u.Quota, u.Size, u.Quota)
+	}
+	if catchingUp && conflict == nil {
+		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet", c.env.Name, span(time.Since(c.env.Started)))
+	}
+}
+
+// asLeader returns what the leader knows about the members.
+func (c *Checker) asLeader(fresh bool) Report {
+	var unconfirmed []string
+	if fresh {
+		unconfirmed = c.confirmMembers()
+	}
+	h := Report{Members: c.Members(), Confirmed: fresh && len(unconfirmed) == 0, Replicated: c.roster.Raft().CommitIndex()}
+	for _, cause := range unconfirmed {
+		h.add(Degraded, "%s", cause)
+	}
+	since := c.env.LeaderChanged()
+	for i := range h.Members {
+		m := &h.Members[i]
+		if m.Leader = m.ID == c.roster.Self.ID; m.Leader {
+			continue
+		}
+		// What happened before this member became the leader it does not know.
+		p := c.roster.Progress(m.ID)
+		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout); cause != "" && m.Voter {
+			h.add(Degraded, "%s", cause)
+		}
+		if m.Voter && m.State != MemberFailed {
+			h.Replicated = min(h.Replicated, max(p.Match, 1))
+		}
+	}
+	c.addWarnings(&h)
+	return h
+}
+
+// Members returns the members of the table and of raft's configuration, which follows the table. All are
+// taken to be alive.
+func (c *Checker) Members() []Member {
+	table, _ := c.roster.Table()
+	servers, voters := c.roster.Servers(), c.roster.Voters()
+	var list []Member
+	for i := range table {
+		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, State: MemberAlive}
+		if len(table[i].PeerURLs) > 0 {
+			m.Addr = string(members.PeerAddr(table[i].PeerURLs[0]))
+		}
+		list = append(list, m)
+	}
+	for _, s := range servers {
+		i := slices.IndexFunc(list, func(m Member) bool { return m.ID == s.ID })
+		if i < 0 {
+			i, list = len(list), append(list, Member{ID: s.ID, State: MemberAlive})
+		}
+		list[i].Addr, list[i].Voter = s.Addr, slices.Contains(voters, s)
+	}
+	slices.SortFunc(list, func(a, b Member) int { return cmp.Or(cmp.Compare(a.UID, b.UID), cmp.Compare(a.ID, b.ID)) })
+	return list
+}
+
+// fromLeader returns what the leader knows about the members.
+func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
+	h := Report{Members: c.Members()}
+	i := slices.IndexFunc(h.Members, func(m Member) bool { return m.ID == leader })
+	if i < 0 {
+		h.add(Degraded, "this member (%s) has not received the leader's address yet", c.env.Name)
+		return h
+	}
+	timeout := c.roster.ElectionTimeout
+	if fresh {
+		timeout *= 2 // the leader waits, too
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	defer cancel()
+	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{c.roster.Self.ID, c.ownWarnings(), fresh})
+	var failed *peer.Error
+	switch {
+	case err == nil && (report.State == "" || severity(report.State) >= 0):
+		return report
+	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0: // it runs, but may have lost its leadership
+		h.Members[i].Leader = true
+		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
+	default:
+		h.Members[i].State = MemberFailed
+		h.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", h.Members[i].Label(), c.env.Name)
+		h.addSettingsError(&h.Members[i], err)
+	}
+	c.addWarnings(&h)
+	return h
+}
+
+// withoutLeader returns what is left to know without a leader: which members answer this one now.
+func (c *Checker) withoutLeader() Report {
+	h := Report{Members: c.Members()}
+	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout)
+	defer cancel()
+	var others []*Member
+	var addrs []string
+	for i := range h.Members {
+		if m := &h.Members[i]; m.ID != c.roster.Self.ID {
+			others, addrs = append(others, m), append(addrs, m.Addr)
+		}
+	}
+	failures := make([]error, len(others))
+	for reply := range peer.Gather(ctx, addrs, c.env.Peers().Handshake) {
+		if failures[reply.Index] = reply.Err; reply.Err != nil {
+			others[reply.Index].State = MemberFailed
+		}
+	}
+	var silent []string
+	for i := range h.Members {
+		if m := &h.Members[i]; m.Voter && m.State == MemberFailed {
+			silent = append(silent, m.Label())
+		}
+	}
+	cause := fmt.Sprintf("no leader for %s", span(time.Since(wait.Later(c.env.LeaderChanged(), c.env.Started))))
+	if voters := h.Voters(); len(silent) > 0 {
+		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s", voters/2+1, voters, strings.Join(silent, " and "))
+	}
+	h.add(Unhealthy, "%s", cause)
+	for i, err := range failures {
+		h.addSettingsError(others[i], err)
+	}
+	c.addWarnings(&h)
+	return h
+}

@@ -1,0 +1,64 @@
+package health
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/members"
+)
+
+// CheckVoter returns nil if the cluster can rely on this member's vote: its promotion is committed, and has reached all
+// responding voters. A voter that lacks it would reject this member as a candidate. h is the result of Report.
+func (c *Checker) CheckVoter(h *Report) error {
+	current, err := c.roster.Committed()
+	switch {
+	case err != nil:
+		return err
+	case !current.IsVoter(c.roster.Self.ID):
+		c.voteReplicated.Store(false)
+		return errors.New("this member is not a voter yet")
+	case h.Replicated >= current.Index:
+		c.voteReplicated.Store(true) // later changes concern other members
+	case !c.voteReplicated.Load():
+		return errors.New("this member's promotion to voter has not been replicated to all voters yet")
+	}
+	return nil
+}
+
+// confirmMembers waits on the leader until all members vote, have published their names and addresses, have responded to a
+// new request, and have what is committed now. After an election timeout it returns what is missing.
+func (c *Checker) confirmMembers() (missing []string) {
+	rf := c.roster.Raft()
+	term, commit, responded := rf.CurrentTerm(), rf.CommitIndex(), c.roster.Poll()
+	c.roster.Await(c.ctx, func() bool {
+		current, err := c.roster.Committed()
+		if err != nil || rf.State() != raft.Leader || c.roster.LastCommandTerm() != term {
+			missing = []string{"a leader change is in progress"}
+			return false
+		}
+		missing = nil
+		table, _ := c.roster.Table()
+		for _, m := range c.Members() {
+			switch p := c.roster.Progress(m.ID); {
+			case c.roster.Applied().MemberRemoved(m.ID):
+				missing = append(missing, m.Label()+" is being removed")
+			case !m.Voter || !current.IsVoter(m.ID):
+				missing = append(missing, m.Label()+" is not a voter yet")
+			case m.Name == "" && !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
+				missing = append(missing, m.Label()+" has not published its name yet")
+			case m.ID == c.roster.Self.ID && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
+				missing = append(missing, m.Label()+" has not published its address yet")
+			case m.ID == c.roster.Self.ID:
+			case !responded(members.ServerID(m.ID)) || p.Term != term:
+				missing = append(missing, m.Label()+" did not respond to the latest heartbeat")
+			case p.Match < max(commit, current.Index):
+				missing = append(missing, m.Label()+" has not caught up")
+			}
+		}
+		return len(missing) == 0
+	})
+	return missing
+}

@@ -1,0 +1,120 @@
+package members
+
+import (
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
+)
+
+// PlaceholderAddr is the address of a member that was restored or recovered offline, until it starts and publishes its own.
+const PlaceholderAddr = "127.0.0.1:2380"
+
+// Server is a server of the raft configuration.
+type Server struct {
+	ID   uint64 // member ID
+	Addr string // host:port of its peer port
+}
+
+// ServerID returns raft's ID of a member.
+func ServerID(id uint64) raft.ServerID { return raft.ServerID(strconv.FormatUint(id, 16)) }
+
+// MemberID is the inverse of ServerID. It returns 0 for an empty ID.
+func MemberID(id raft.ServerID) uint64 {
+	v, _ := strconv.ParseUint(string(id), 16, 64)
+	return v
+}
+
+// ServersOf converts the servers of a configuration.
+func ServersOf(servers []raft.Server) (list []Server) {
+	for _, s := range servers {
+		list = append(list, Server{MemberID(s.ID), string(raftrpc.HostPort(s.Address))})
+	}
+	return list
+}
+
+// Addrs returns the addresses of the servers, except for the one with the ID skip.
+func Addrs(servers []Server, skip uint64) (addrs []string) {
+	for _, s := range servers {
+		if s.ID != skip {
+			addrs = append(addrs, s.Addr)
+		}
+	}
+	return addrs
+}
+
+// Latest returns the servers of raft's latest configuration, which may be uncommitted.
+func Latest(rf interface {
+	GetConfiguration() raft.ConfigurationFuture
+}) []raft.Server {
+	return rf.GetConfiguration().Configuration().Servers
+}
+
+// Voters returns the servers that vote.
+func Voters(servers []raft.Server) []raft.Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+}
+
+// Configuration is a committed raft configuration with the log index of its entry. raft reports neither that index
+// nor whether its latest configuration is committed.
+type Configuration struct {
+	Index   uint64
+	Servers []raft.Server
+}
+
+// Find returns the position of a member in Servers, or -1.
+func (c *Configuration) Find(id uint64) int {
+	return slices.IndexFunc(c.Servers, func(s raft.Server) bool { return s.ID == ServerID(id) })
+}
+
+// IsVoter reports whether a member votes in the configuration.
+func (c *Configuration) IsVoter(id uint64) bool {
+	i := c.Find(id)
+	return i >= 0 && c.Servers[i].Suffrage == raft.Voter
+}
+
+// LogPosition identifies a log entry.
+type LogPosition struct{ Index, Term uint64 }
+
+// Before compares positions as raft does for votes: by term, then by index.
+func (p LogPosition) Before(q LogPosition) bool {
+	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
+}
+
+// PeerAddrs returns the host:port of a member's peer URLs.
+func PeerAddrs(m *kernel.Member) []raft.ServerAddress {
+	var addrs []raft.ServerAddress
+	for _, text := range m.PeerURLs {
+		if addr := PeerAddr(text); addr != "" {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// PeerAddr returns the host:port of a URL, or "" if it has none.
+func PeerAddr(text string) raft.ServerAddress {
+	u, err := url.Parse(text)
+	if err != nil {
+		return ""
+	}
+	return raft.ServerAddress(u.Host)
+}
+
+// BecomesLoopback reports whether other hosts cannot reach a peer URL although they can reach the known one.
+// Probably a flag was forgotten then.
+func BecomesLoopback(peerURL, known string) bool { return isLoopback(peerURL) && !isLoopback(known) }
+
+func isLoopback(peerURL string) bool {
+	u, err := url.Parse(peerURL)
+	if err != nil {
+		return false
+	}
+	ip := net.ParseIP(u.Hostname())
+	return u.Hostname() == "localhost" || ip != nil && ip.IsLoopback()
+}

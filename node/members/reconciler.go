@@ -1,0 +1,201 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/logs"
+	"holdfast/transport/raftrpc"
+)
+
+// ErrNotLeader means that a change was not checked because this member is not the leader.
+var ErrNotLeader = errors.New("this member is not the leader")
+
+// Reconciler checks membership changes, and updates raft's configuration to match the member table. It has no
+// effect on a follower. Only one goroutine may use it, which serializes the changes.
+type Reconciler struct {
+	ctx       context.Context //nolint:containedctx // done when the member stops
+	roster    *Roster
+	addresses *AddressBook
+	timeout   time.Duration
+	log       *logs.Logger
+	rounds    map[raft.ServerID]catchUpRound // of the learners
+}
+
+// NewReconciler returns a reconciler that stops waiting when ctx is done. timeout bounds how long raft may take to
+// accept a configuration change.
+func NewReconciler(ctx context.Context, roster *Roster, addresses *AddressBook, timeout time.Duration, log *logs.Logger) *Reconciler {
+	return &Reconciler{ctx, roster, addresses, timeout, log, map[raft.ServerID]catchUpRound{}}
+}
+
+// Interval returns how long the caller should wait before the next Reconcile. settled is the last result.
+func (r *Reconciler) Interval(settled bool) time.Duration {
+	switch {
+	case len(r.rounds) > 0 && r.roster.Raft().State() == raft.Leader:
+		return pollInterval // the sooner a learner votes, the sooner the cluster tolerates another failure
+	case settled:
+		return 2 * r.roster.ElectionTimeout
+	}
+	return r.roster.ElectionTimeout / 2
+}
+
+// Check decides whether a membership change may be proposed now. Every change passes through it, whichever API or
+// background task requested it. It waits up to two election timeouts for the previous change to complete and for the
+// voters to respond, as long as leading returns true.
+//
+// It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
+func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
+	member := c.Target()
+	deadline, responded := time.Now().Add(2*r.roster.ElectionTimeout), r.roster.Poll()
+	for {
+		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
+		if possible, _ := r.Reconcile(); possible {
+			current, err := r.roster.Committed()
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrNotLeader, err)
+			}
+			table, _ := r.roster.Table()
+			// If a member was seen at an address, the table's owner of that address has left it.
+			seen := r.addresses.get(ServerID(member.ID)).to
+			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
+				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
+			}
+			if reason = unsafeChange(c, current.Servers, r.addresses.current, responded); reason == "" {
+				return nil
+			}
+		}
+		switch {
+		case !leading():
+			return ErrNotLeader
+		case time.Now().After(deadline):
+			return &kernel.Error{Code: kernel.CodeUnsafeChange, Cause: reason}
+		case !wait.Sleep(r.ctx, pollInterval):
+			return r.ctx.Err()
+		}
+	}
+}
+
+// AwaitMove reconciles until a member no longer votes at its old address. It returns false after two election timeouts.
+func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
+	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout); r.votesAtOldAddress(m); r.Reconcile() {
+		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+// Reconcile makes raft's configuration follow the table of members. possible reports whether members can be changed
+// further: nothing is left to do but to promote members that have not caught up, and to remove or move voters that the cluster cannot
+// spare, which may wait for just that change. settled reports that there are no such voters, either.
+func (r *Reconciler) Reconcile() (possible, settled bool) {
+	for {
+		rf := r.roster.Raft()
+		term := rf.CurrentTerm()
+		// The entries of earlier terms are applied, when one of this term is.
+		if rf.State() != raft.Leader || r.roster.LastCommandTerm() != term {
+			return false, false
+		}
+		current, err := r.roster.Committed()
+		if err != nil {
+			r.log.Warnf("members: %v", err)
+			return false, false
+		}
+		table, setUp := r.roster.Table()
+		if !setUp {
+			return false, false
+		}
+		r.forgetRounds(current.Servers)
+		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID), rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
+			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
+			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
+		if step.kind == stepNone || step.kind == stepWait {
+			return true, step.kind == stepNone
+		}
+		if err := r.changeConfiguration(rf, step, current); err != nil {
+			if rf.State() == raft.Leader {
+				r.log.Warnf("members: %s: %v; retrying", step, err)
+			}
+			return false, false
+		}
+		r.log.Infof("members: %s", step)
+		if step.kind == stepTransfer {
+			return false, false
+		}
+	}
+}
+
+// changeConfiguration makes one change and waits until it is committed. raft refuses it if the
+// configuration is no longer the current one.
+func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, current *Configuration) error {
+	s, timeout := step.server, r.timeout
+	switch {
+	case step.kind == stepTransfer:
+		successor, ok := r.roster.Successor(current.Servers)
+		if !ok {
+			return ErrNoSuccessor
+		}
+		return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
+	case step.kind == stepRemove:
+		return rf.Await(rf.RemoveServer(s.ID, current.Index, timeout))
+	case step.kind == stepDemote:
+		return rf.Await(rf.DemoteVoter(s.ID, current.Index, timeout))
+	case step.kind == stepAddress:
+		defer r.roster.Transport.ChangingAddress(s)()
+	}
+	if step.kind == stepPromote || s.Suffrage == raft.Voter {
+		return rf.Await(rf.AddVoter(s.ID, s.Address, current.Index, timeout))
+	}
+	return rf.Await(rf.AddNonvoter(s.ID, s.Address, current.Index, timeout))
+}
+
+// votesAtOldAddress reports whether the committed configuration has a member as a voter at none of its addresses.
+func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
+	current, err := r.roster.Committed()
+	return err != nil || len(PeerAddrs(m)) > 0 && slices.ContainsFunc(current.Servers, func(s raft.Server) bool {
+		return s.ID == ServerID(m.ID) && s.Suffrage == raft.Voter && !slices.Contains(PeerAddrs(m), raftrpc.HostPort(s.Address))
+	})
+}
+
+// canSpare repeats the quorum check immediately before a voter is demoted or removed.
+func (r *Reconciler) canSpare(id raft.ServerID, servers []raft.Server) bool {
+	if whyNeeded(id, servers, r.roster.responsive) != "" {
+		return false // waiting for a voter that is known to be down would delay promotions
+	}
+	responded := r.roster.Poll()
+	return r.roster.Await(r.ctx, func() bool { return whyNeeded(id, servers, responded) == "" })
+}
+
+// catchUpRound is an attempt of a non-voter to catch up: it has to acknowledge within an election
+// timeout what was committed when the round began (Raft dissertation, section 4.2.1).
+type catchUpRound struct {
+	target uint64
+	began  time.Time
+}
+
+// followerCaughtUp reports whether a non-voter has caught up in this term.
+func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
+	id := s.ID
+	round, known := r.rounds[id]
+	if !known || time.Since(round.began) > r.roster.ElectionTimeout {
+		round = catchUpRound{r.roster.Raft().CommitIndex(), time.Now()}
+		r.rounds[id] = round
+	}
+	p := r.roster.Transport.Progress(id)
+	return p.Term == term && p.Addr == s.Address && p.Match >= round.target && r.roster.responsive(id)
+}
+
+// forgetRounds forgets the rounds of all but the non-voters among servers.
+func (r *Reconciler) forgetRounds(servers []raft.Server) {
+	maps.DeleteFunc(r.rounds, func(id raft.ServerID, _ catchUpRound) bool {
+		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter })
+	})
+}

@@ -1,0 +1,127 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+	"holdfast/transport/raftrpc"
+)
+
+// The transport tracks the progress of every member. A negative difference does not compile.
+const _ = uint(raftrpc.MaxProgress - kernel.MaxMembers)
+
+// pollInterval is the pause before a leader checks again whether a membership change is possible.
+const pollInterval = 20 * time.Millisecond
+
+// ErrNoSuccessor means that no other voter can take over the leadership.
+var ErrNoSuccessor = errors.New("no other voter is reachable")
+
+// Raft is a running raft instance.
+type Raft struct {
+	*raft.Raft
+	// Await waits for a future, or until the instance has stopped.
+	Await func(raft.Future) error
+}
+
+// Roster is one member's view of the cluster: the table, the configuration and, on the leader, the progress of the
+// followers. All fields are required. Its methods may be called from any goroutine once raft has started.
+type Roster struct {
+	Self            Server
+	ElectionTimeout time.Duration
+	// Raft returns the current instance, which is replaced when raft restarts.
+	Raft      func() Raft
+	Transport *raftrpc.Transport
+	// Table returns the applied member table, and whether the cluster has been set up.
+	Table func() (table []kernel.Member, setUp bool)
+	// Applied returns the applied state, and Committed the applied configuration.
+	Applied   func() *kernel.View
+	Committed func() (*Configuration, error)
+	// LastCommandTerm returns the term of the last applied entry with commands.
+	LastCommandTerm func() uint64
+}
+
+// Servers returns the members of the latest configuration, including learners.
+func (r *Roster) Servers() []Server { return ServersOf(Latest(r.Raft())) }
+
+// Voters returns the voters of the latest configuration.
+func (r *Roster) Voters() []Server { return ServersOf(Voters(Latest(r.Raft()))) }
+
+// Leader returns the member ID of the leader, or 0 if none is known.
+func (r *Roster) Leader() uint64 {
+	_, id := r.Raft().LeaderWithID()
+	return MemberID(id)
+}
+
+// IsVoter reports whether this member has applied a configuration in which it votes.
+func (r *Roster) IsVoter() bool {
+	current, err := r.Committed()
+	return err == nil && current.IsVoter(r.Self.ID)
+}
+
+// Progress returns what a follower has acknowledged to this leader.
+func (r *Roster) Progress(id uint64) raftrpc.Progress { return r.Transport.Progress(ServerID(id)) }
+
+// Responsive reports whether a member has responded to this leader within two election timeouts.
+func (r *Roster) Responsive(id uint64) bool {
+	return id == r.Self.ID || time.Since(r.Progress(id).Answered) < 2*r.ElectionTimeout
+}
+
+func (r *Roster) responsive(id raft.ServerID) bool { return r.Responsive(MemberID(id)) }
+
+// Contact is a leader's information about a member.
+type Contact struct {
+	Since       time.Duration // since its last response; 0 for the leader itself
+	Term, Index uint64        // of the last entry that it has acknowledged
+	Responsive  bool
+}
+
+// Contact returns this leader's information about a member.
+func (r *Roster) Contact(id uint64) Contact {
+	if rf := r.Raft(); id == r.Self.ID {
+		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
+	}
+	p := r.Progress(id)
+	return Contact{time.Since(p.Answered), p.Term, p.Match, r.Responsive(id)}
+}
+
+// Poll makes this leader send heartbeats now. The result reports whether a server has accepted a request that was
+// sent after the call. Older responses prove nothing: a voter may have died a moment ago.
+func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
+	since := time.Now()
+	r.Transport.ForceHeartbeats(r.Transport.LastRequestNumber())
+	r.Raft().VerifyLeader() // only for its heartbeats
+	return func(id raft.ServerID) bool {
+		return id == ServerID(r.Self.ID) || !r.Transport.Progress(id).Answered.Before(since)
+	}
+}
+
+// Await waits up to an election timeout for a condition, and reports whether it holds.
+func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
+	for deadline := time.Now().Add(r.ElectionTimeout); !holds(); {
+		if time.Now().After(deadline) || !wait.Sleep(ctx, pollInterval/4) {
+			return false
+		}
+	}
+	return true
+}
+
+// Successor returns the responsive voter among servers, other than this leader, that has the longest log.
+func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
+	longest := uint64(0)
+	for _, s := range Voters(servers) {
+		if match := r.Transport.Progress(s.ID).Match; s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) && match >= longest {
+			best, longest, ok = s, match, true
+		}
+	}
+	return best, ok
+}
+
+// Service has the RPCs between members. Peers with the certificate of a client agent cannot connect to it.
+var Service = peer.Service{Proto: transport.ProtoControl, MaxRequestBytes: 256 << 10, MaxResponseBytes: 4 << 20}

@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/members"
+	"holdfast/transport/peer"
+)
+
+// A member that comes back with an old copy of its directory lacks entries that it has
+// acknowledged. Together with a member that was down when those were written, it can form a
+// majority that never saw them and elects a leader without them.
+//
+// The running members know which entries are committed. So when a member starts, it and the others
+// tell each other the last entry that they know to be committed. A member whose own log ends before
+// that does not stand for election. In a cluster that has lost nothing such a candidate could not
+// win anyway (Leader Completeness), so no election fails because of this.
+//
+// If all members that have the entries are down, nobody can tell.
+
+// campaignGuard keeps a member from campaigning while its log lacks entries that others report as committed.
+type campaignGuard struct {
+	cfg    *Config
+	stores *stores
+	raft   *raftHandle
+	guard  *peerGuard
+
+	mu   sync.Mutex
+	last members.LogPosition // the last committed entry that other members have reported
+}
+
+var lastCommittedMethod = peer.Method[members.LogPosition, members.LogPosition]{Service: members.Service, Name: "last-committed"}
+
+func (c *campaignGuard) get() members.LogPosition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last
+}
+
+func (c *campaignGuard) note(at members.LogPosition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last.Before(at) {
+		c.last = at
+	}
+}
+
+// exchange reports the last committed entry to all other members, and records theirs. A member without a lineage
+// neither sends nor accepts reports, because it may be about to join another cluster.
+func (c *campaignGuard) exchange(ctx context.Context) {
+	if c.cfg.Mux.Identity().Lineage == (kernel.Lineage{}) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ElectionTimeout)
+	defer cancel()
+	others := members.Addrs(members.ServersOf(members.Latest(c.raft.Load())), c.cfg.ID)
+	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.lastCommitted()) {
+		if reply.Err == nil { // a member that is down calls when it starts
+			c.note(reply.Value)
+		}
+	}
+}
+
+func (c *campaignGuard) serveLastCommitted(_ context.Context, _ peer.Caller, theirs members.LogPosition) (members.LogPosition, error) {
+	if c.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) {
+		c.note(theirs)
+	}
+	return c.lastCommitted(), nil
+}
+
+// lastCommitted returns the last entry that this member knows to be committed, from its own log or
+// from others.
+func (c *campaignGuard) lastCommitted() members.LogPosition {
+	var known members.LogPosition
+	known.Index, known.Term = c.stores.appliedSnapshotEnd()
+	staged, err := c.stores.log.GetCommitIndex()
+	index := max(staged, c.raft.commitIndex())
+	var e raft.Log
+	if err == nil && index > known.Index && c.stores.log.GetLog(index, &e) == nil { // else the snapshot's end is used
+		known = members.LogPosition{Index: index, Term: e.Term}
+	}
+	if at := c.get(); known.Before(at) {
+		return at
+	}
+	return known
+}
+
+var errLacksCommitted = errors.New("this member's log is missing committed entries")
+
+// checkCampaign is called before this member asks for votes, with the end of its log. It returns an error if
+// committed entries are missing there.
+func (c *campaignGuard) checkCampaign(index, term uint64) error {
+	at := c.get()
+	if !(members.LogPosition{Index: index, Term: term}).Before(at) {
+		return nil
+	}
+	if c.guard.checkAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {
+		return nil // the other members will refuse the vote, and both sides log the reason
+	}
+	c.cfg.Log.Fault("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
+		errLacksCommitted, index, at.Index))
+	return errLacksCommitted
+}

@@ -1,0 +1,152 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/members"
+)
+
+// changeQueue routes proposals to the batcher. It serializes membership changes, and checks each of them first.
+type changeQueue struct {
+	state      *state
+	raft       *raftHandle
+	batcher    *batcher
+	reconciler *members.Reconciler
+
+	mu      sync.Mutex
+	waiting []proposal
+	closed  bool
+	wake    chan struct{}
+}
+
+// maxMemberChanges limits the changes of members that wait.
+const maxMemberChanges = 16
+
+// submit gives a proposal to the batcher. In a cluster that is set up, a change of members waits for
+// its turn before.
+func (c *changeQueue) submit(p proposal) error {
+	if !kernel.ChangesMembers(p.command) || c.state.view().ClusterVersion == "" {
+		return c.batcher.submit(p)
+	}
+	if !c.batcher.isLeading() {
+		return ErrNoLeader
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		return ErrStopped
+	case len(c.waiting) >= maxMemberChanges:
+		return ErrBusy
+	}
+	c.waiting = append(c.waiting, p)
+	wait.Signal(c.wake)
+	return nil
+}
+
+// next takes the oldest waiting change.
+func (c *changeQueue) next() (p proposal, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.waiting) == 0 {
+		return p, false
+	}
+	p = c.waiting[0]
+	c.waiting = c.waiting[1:]
+	return p, true
+}
+
+func (c *changeQueue) close() {
+	c.mu.Lock()
+	c.closed = true
+	refused := c.waiting
+	c.waiting = nil
+	c.mu.Unlock()
+	failAll(refused, ErrStopped)
+}
+
+// run makes membership changes while this member is the leader, until ctx is done. On a follower it calls onFollower
+// with the number of consecutive ticks without a leader, and stops if that returns false.
+func (c *changeQueue) run(ctx context.Context, onFollower func(leaderless int) bool) {
+	defer c.close()
+	tick := time.NewTicker(time.Hour)
+	defer tick.Stop()
+	settled := false // there was nothing to do at the last tick
+	for leaderless := 0; ; {
+		tick.Reset(c.reconciler.Interval(settled))
+		select {
+		case <-c.wake:
+			for p, ok := c.next(); ok; p, ok = c.next() {
+				c.execute(p)
+			}
+			settled = false
+		case <-tick.C:
+			if c.raft.Load().State() == raft.Leader {
+				leaderless = 0
+				_, settled = c.reconciler.Reconcile()
+				continue
+			}
+			if _, leader := c.raft.Load().LeaderWithID(); leader != "" {
+				leaderless = 0
+			} else {
+				leaderless++
+			}
+			if settled = leaderless == 0; !onFollower(leaderless) {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// execute makes or rejects one membership change.
+func (c *changeQueue) execute(p proposal) {
+	decoded, err := kernel.DecodeCommand(p.command)
+	change, ok := decoded.(kernel.MemberChange)
+	if !ok {
+		p.done(ProposeResult{}, errors.Join(ErrUnreadable, err))
+		return
+	}
+	// A member is usually moved as soon as its update succeeds. Until the configuration has followed, its vote may be needed.
+	_, moves := change.(*kernel.UpdateMember)
+	applied := make(chan proposalOutcome, 1)
+	var rejection *kernel.Error
+	switch err = c.reconciler.Check(change, c.batcher.isLeading); {
+	case errors.As(err, &rejection):
+		p.done(c.state.reject(rejection))
+		return
+	case errors.Is(err, members.ErrNotLeader):
+		err = fmt.Errorf("%w (%w)", ErrNoLeader, err)
+	case err != nil:
+		err = ErrStopped
+	default:
+		err = c.batcher.submit(proposal{command: p.command, done: func(result ProposeResult, err error) {
+			if !moves {
+				p.done(result, err)
+			}
+			applied <- proposalOutcome{result, err}
+		}})
+	}
+	if err != nil {
+		p.done(ProposeResult{}, err)
+		return
+	}
+	o := <-applied
+	c.reconciler.Reconcile()
+	if !moves {
+		return
+	}
+	if o.err == nil && o.result.Err == nil && !c.reconciler.AwaitMove(new(change.Target())) {
+		o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
+	}
+	p.done(o.result, o.err)
+}

@@ -1,0 +1,148 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+)
+
+// newRemovableCluster starts a cluster whose members may be removed. The channel gets the id of one that stops because of that.
+func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
+	stopped = make(chan uint64, 1)
+	return newCluster(t, n, func(cfg *Config) {
+		fatal, id := cfg.Fatal, cfg.ID
+		cfg.Fatal = func(err error) {
+			if errors.Is(err, ErrRemoved) {
+				stopped <- id
+				return
+			}
+			fatal(err)
+		}
+	}), stopped
+}
+
+// A removed member goes on until it has answered its clients. If its disk fails meanwhile, that is still fatal. Otherwise
+// raft would panic.
+func TestFailureAfterRemovalIsFatal(t *testing.T) {
+	t.Parallel()
+	reported := make(chan error, 2)
+	c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
+	leader := c.leader()
+	removed := c.live[(leader+1)%3]
+	command := &kernel.RemoveMember{ID: removed.cfg.ID}
+	c.eventually("the removal is reported", func() bool {
+		_, _ = c.live[leader].Propose(t.Context(), command) // refused until all have answered, and after it is done
+		return len(reported) > 0
+	})
+	require.ErrorIs(t, <-reported, ErrRemoved)
+
+	failure := errors.New("the disk has failed")
+	removed.fatal(failure)
+	require.Len(t, reported, 1)
+	require.Equal(t, failure, <-reported)
+}
+
+// A member is removed from the table, and then another one fails, before the leader has taken the vote of the first. The
+// two that are left still need it. It goes when the failed one is back.
+func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
+	t.Parallel()
+	c, stopped := newRemovableCluster(t, 3)
+	leader := c.leader()
+	r, removed, failed := c.live[leader], c.peers[(leader+1)%3], (leader+2)%3
+	c.stop(failed)
+	c.eventually("the leader notices that one does not answer", func() bool { return !r.roster.Responsive(c.peers[failed].ID) })
+	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
+	require.NoError(t, err)
+	inTable := make(chan error, 1)
+	// Past the check, which would refuse it.
+	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
+	require.NoError(t, <-inTable)
+	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // some rounds of manageMembers
+		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
+	}
+	require.True(t, slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID }), "it still votes")
+
+	c.start(failed)
+	select {
+	case id := <-stopped:
+		require.Equal(t, removed.ID, id)
+	case <-time.After(limit):
+		t.Fatal("the removed member does not stop")
+	}
+	c.put(c.live[c.leader()], "/after", "1")
+}
+
+// The leader is killed when a removal is in the table and not yet in the configuration. The next
+// leader completes it. The removed member votes until then, and stops afterwards.
+func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
+	c, stopped := newRemovableCluster(t, 4)
+	leader := c.leader()
+	r, removed := c.live[leader], c.peers[(leader+1)%4]
+	has := func(r *Replica) bool {
+		return slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID })
+	}
+
+	// An unreadable change is refused by the goroutine that would change the configuration.
+	held, release := make(chan struct{}), make(chan struct{})
+	require.NoError(t, r.changes.submit(proposal{command: encoded(&kernel.RemoveMember{ID: 1})[:2], done: func(_ ProposeResult, err error) {
+		assert.ErrorIs(t, err, ErrUnreadable)
+		close(held)
+		<-release
+	}}))
+	<-held
+	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
+	require.NoError(t, err)
+	inTable := make(chan error, 1)
+	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
+	require.NoError(t, <-inTable)
+	require.True(t, has(r))
+	go func() {
+		<-r.currentRaft().stopped
+		close(release)
+	}()
+	c.stop(leader)
+
+	other := c.live[(leader+2)%4]
+	c.eventually("the next leader removes it from the configuration", func() bool { return !has(other) })
+	select {
+	case id := <-stopped:
+		require.Equal(t, removed.ID, id)
+	case <-time.After(limit):
+		t.Fatal("the removed member does not stop")
+	}
+	c.put(other, "/after", "1")
+}
+
+// A change that takes a vote away is rejected even if another voter has died only a moment ago, without a failed request.
+func TestChangesNeedFreshResponses(t *testing.T) {
+	for _, name := range []string{"update", "remove"} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				leader := c.leader()
+				r := c.live[leader]
+				time.Sleep(time.Millisecond) // the clock of a bubble stands still otherwise
+				c.memory.Cut(fmt.Sprint("n", leader), fmt.Sprint("n", (leader+2)%3))
+				for _, i := range []int{(leader + 1) % 3, leader} {
+					var change kernel.Command = &kernel.RemoveMember{ID: c.peers[i].ID}
+					if name == "update" {
+						change = &kernel.UpdateMember{ID: c.peers[i].ID, PeerURLs: []string{"http://elsewhere:2380"}}
+					}
+					result, err := r.Propose(t.Context(), change)
+					require.NoError(t, err)
+					require.NotNil(t, result.Err)
+					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would be reachable")
+				}
+				require.ElementsMatch(t, c.peers, r.Voters())
+				c.put(r, "/k", "v")
+			})
+		})
+	}
+}

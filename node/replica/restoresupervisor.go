@@ -1,0 +1,80 @@
+package replica
+
+import (
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/members"
+)
+
+// takeOverTimeouts is for how many election timeouts the leader waits for a member that restores tables,
+// before it carries the restore on itself.
+const takeOverTimeouts = 10
+
+// restoreSupervisor keeps restores from stalling when the member that runs them fails.
+type restoreSupervisor struct {
+	cfg     *Config
+	state   *state
+	batcher *batcher
+	roster  *members.Roster
+	leader  *leaderTracker
+	ownJob  chan struct{} // see Replica.OwnRestoreJob
+}
+
+// noticeJob is called when the state may have another job.
+func (s *restoreSupervisor) noticeJob(job *kernel.RestoreJob) {
+	if !job.Running() || job.Member != s.cfg.ID {
+		return
+	}
+	wait.Signal(s.ownJob)
+}
+
+// takeOverJob makes this member, the leader, carry on the restore of a member that does not answer. A restore
+// that only that member can carry out waits for it, unless it has left the cluster.
+func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
+	if !job.Running() || job.Member == s.cfg.ID {
+		return
+	}
+	heard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
+	if silent := time.Since(heard) >= takeOverTimeouts*s.cfg.ElectionTimeout; isMember && !(silent && job.Anywhere) {
+		return
+	}
+	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})
+	step.Authorize(kernel.InternalRevision)
+	s.batcher.proposeInBackground(step, func(result ProposeResult, err error) {
+		if err != nil {
+			s.cfg.Log.Warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			s.cfg.Log.Warnf("restore: member %s is unreachable; resuming the restore on this member", members.ServerID(job.Member))
+		}
+	})
+}
+
+// supervise runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
+// that has staged nothing for restoreIdleTime, which frees its memory and allows the next one. The age is replicated, so a
+// new leader does not start over.
+func (s *restoreSupervisor) supervise() {
+	s.state.mu.Lock()
+	staged, idle, job := s.state.kernel.Restoring(), s.state.kernel.StagingIdle(), s.state.kernel.Job()
+	isMember := job == nil
+	if !isMember {
+		_, isMember = s.state.kernel.Member(job.Member)
+	}
+	s.state.mu.Unlock()
+	s.takeOverJob(job, isMember)
+	if staged.ID == "" {
+		return
+	}
+	if time.Duration(idle) < restoreIdleTime {
+		s.batcher.expire() // only entries advance cluster time
+		return
+	}
+	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {
+		if err != nil {
+			s.cfg.Log.Warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			s.cfg.Log.Warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
+		}
+	})
+}
