@@ -4,6 +4,8 @@ import (
 	"io"
 	"testing"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -33,8 +35,8 @@ func TestEnvironment(t *testing.T) {
 	} {
 		t.Run(c.variable, func(t *testing.T) {
 			t.Setenv(c.variable, c.value)
-			agent := newApp(nil, io.Discard, io.Discard).Command("agent")
-			ignored, err := checkEnvironment(agent, agent.Flags)
+			app := newApp(nil, io.Discard, io.Discard)
+			ignored, err := cmdline.CheckEnvironment(app, app.Command("agent").Flags)
 			if c.refused != "" {
 				require.ErrorContains(t, err, "unknown setting "+c.variable+" in the environment; "+c.refused)
 				return

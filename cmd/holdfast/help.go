@@ -9,30 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v3"
-
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-)
 
-// Command categories, which are the headings in the help. They also determine which global flags a command accepts; see
-// commandLine.check.
-const (
-	categoryServer        = "Running a node"
-	categoryKeys          = "Keys"
-	categoryWatch         = "Watches"
-	categoryConditional   = "Conditional writes and directories"
-	categoryCluster       = "Cluster"
-	categoryBackup        = "Backup and recovery"
-	categoryAccess        = "Access control and secrets"
-	categoryLocal         = "Tools"
-	categoryCompatibility = "Compatibility commands"
+	"github.com/urfave/cli/v3"
 )
-
-// categories lists the command categories in the order in which they are shown.
-var categories = []string{
-	categoryServer, categoryKeys, categoryWatch, categoryConditional, categoryCluster, categoryBackup, categoryAccess,
-	categoryLocal, categoryCompatibility,
-}
 
 // helpWidth is the column at which flag descriptions are wrapped.
 const helpWidth = 100
@@ -46,7 +27,7 @@ func init() {
 // each subcommand would have too: "holdfast get help" could not read the key "help".
 func helpCommand() *cli.Command {
 	return &cli.Command{
-		Name: "help", Category: categoryLocal,
+		Name: "help", Category: cmdline.CategoryLocal,
 		Usage: "show help for a command", ArgsUsage: "[COMMAND...]",
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			target := cmd.Root()
@@ -57,18 +38,10 @@ func helpCommand() *cli.Command {
 				}
 				target = next
 			}
-			return write(cmd.Root().Writer, []byte(helpText(target)))
+			_, err := io.WriteString(cmd.Root().Writer, helpText(target))
+			return err
 		},
 	}
-}
-
-// topic assigns flags to a heading in the help and in docs/configuration.md.
-func topic(name string, lists ...[]cli.Flag) []cli.Flag {
-	flags := slices.Concat(lists...)
-	for _, f := range flags {
-		f.(cli.CategorizableFlag).SetCategory(name)
-	}
-	return flags
 }
 
 // helpText returns the help of a command.
@@ -86,7 +59,7 @@ func helpText(cmd *cli.Command) string {
 		fmt.Fprintf(&text, "\n%s\n", strings.TrimSpace(cmd.Description))
 	}
 	section("Examples", examplesOf(cmd)...)
-	for _, category := range append([]string{""}, categories...) {
+	for _, category := range append([]string{""}, cmdline.Categories...) {
 		var lines []string
 		for _, sub := range cmd.VisibleCommands() {
 			if sub.Category == category {
@@ -112,7 +85,7 @@ func helpText(cmd *cli.Command) string {
 	}
 	if len(cmd.VisibleCommands()) > 0 {
 		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
-	} else if lineage := cmd.Lineage(); !slices.Contains([]string{categoryServer, categoryLocal}, lineage[len(lineage)-2].Category) {
+	} else if lineage := cmd.Lineage(); !slices.Contains([]string{cmdline.CategoryServer, cmdline.CategoryLocal}, lineage[len(lineage)-2].Category) {
 		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
 	}
 	return text.String()

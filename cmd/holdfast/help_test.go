@@ -10,11 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/ctl"
+	"holdfast/cmd/internal/program"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/urfave/cli/v3"
-
-	"holdfast/cmd/internal/program"
 )
 
 var update = flag.Bool("update", false, "regenerate docs/cli.md and docs/configuration.md")
@@ -33,10 +36,10 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 		names = append(names, name)
 		var help strings.Builder
 		args := append(strings.Fields(cmd.FullName()), "--help")
-		assert.Zero(t, run(t.Context(), args, nil, &help, io.Discard), name)
+		assert.Zero(t, ctl.Execute(t.Context(), newApp(nil, &help, io.Discard), args), name)
 		assert.Contains(t, help.String(), "\nExamples:\n  "+cmd.FullName(), name)
 		if len(cmd.Lineage()) == 2 {
-			assert.Contains(t, categories, cmd.Category, name)
+			assert.Contains(t, cmdline.Categories, cmd.Category, name)
 		}
 		return nil
 	}))
@@ -52,8 +55,9 @@ func TestExamplesParse(t *testing.T) {
 	for name, list := range examples {
 		for _, example := range list {
 			args := strings.Fields("holdfast " + name + " " + strings.NewReplacer(`\`, "", `'`, "", `"`, "").Replace(example))
-			if name == agentName {
-				optionsOf(t, args[2:]...)
+			if name == cmdline.AgentCommand {
+				_, err := agent.ParseOptions(args)
+				assert.NoError(t, err, args)
 				continue
 			}
 			app := newApp(nil, io.Discard, io.Discard)
@@ -66,18 +70,18 @@ func TestExamplesParse(t *testing.T) {
 					}
 					required := slices.DeleteFunc(operands, func(operand string) bool { return operand[0] == '[' })
 					assert.GreaterOrEqual(t, cmd.NArg(), len(required), args)
-					return lineOf(cmd).check()
+					return cmdline.Of(cmd).Check()
 				}
 				return nil
 			}))
-			assert.Nil(t, program.Execute(t.Context(), app, scanArguments(app, args)), args)
+			assert.Nil(t, program.Execute(t.Context(), app, cmdline.Scan(app, args)), args)
 		}
 	}
 }
 
 func TestConfigurationPage(t *testing.T) {
 	var text strings.Builder
-	for _, group := range flagGroups(completeApp(t).Command(agentName)) {
+	for _, group := range flagGroups(completeApp(t).Command(cmdline.AgentCommand)) {
 		require.NotEmpty(t, group[0].topic)
 		fmt.Fprintf(&text, "\n## %s\n\n", group[0].topic)
 		listFlags(&text, "", group)
@@ -88,7 +92,9 @@ func TestConfigurationPage(t *testing.T) {
 	sample, _, _ = strings.Cut(sample, "```")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("holdfast.yaml", []byte(sample), 0o600))
-	assert.Equal(t, 3, optionsOf(t, "--config", "holdfast.yaml").BootstrapExpect)
+	options, err := agent.ParseOptions([]string{"holdfast", "agent", "--config", "holdfast.yaml"})
+	require.NoError(t, err)
+	assert.Equal(t, 3, options.BootstrapExpect)
 }
 
 func TestCommandLinePage(t *testing.T) {
@@ -96,7 +102,7 @@ func TestCommandLinePage(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("\n## Global options\n\n")
 	listFlags(&text, "", slices.Concat(flagGroups(app)...))
-	for _, category := range categories {
+	for _, category := range cmdline.Categories {
 		fmt.Fprintf(&text, "\n## %s\n\n", category)
 		for _, cmd := range app.VisibleCommands() {
 			if cmd.Category == category {
@@ -126,9 +132,9 @@ func listCommand(text *strings.Builder, cmd *cli.Command) {
 	text.WriteString("\n")
 	flags := slices.Concat(flagGroups(cmd)...)
 	switch {
-	case cmd.Name == agentName:
+	case cmd.Name == cmdline.AgentCommand:
 		text.WriteString("  - See [Configuration](configuration.md) for the flags.\n")
-	case cmd.Lineage()[len(cmd.Lineage())-2].Category == categoryCompatibility || cmd.Name == "recover":
+	case cmd.Lineage()[len(cmd.Lineage())-2].Category == cmdline.CategoryCompatibility || cmd.Name == "recover":
 		// These commands repeat the flags of others, so the page only lists their names.
 		var names []string
 		for _, f := range flags {
@@ -162,4 +168,17 @@ func checkGenerated(t *testing.T, page, want string) (introduction string) {
 		assert.Equal(t, want, got, "%s is stale; run: go test ./cmd/holdfast -run Page -update", page)
 	}
 	return introduction
+}
+
+// All numbers, durations and lists use the types in flag_values.go.
+func TestFlagTypes(t *testing.T) {
+	require.NoError(t, newApp(nil, io.Discard, io.Discard).Walk(func(cmd *cli.Command) error {
+		for _, f := range cmd.Flags {
+			switch f.(type) {
+			case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag, *cli.DurationFlag, *cli.StringSliceFlag:
+				t.Errorf("%s --%s: use numberFlag, durationFlag or listFlag", cmd.Name, f.Names()[0])
+			}
+		}
+		return nil
+	}))
 }

@@ -6,40 +6,15 @@ import (
 	"os"
 	"slices"
 
-	"github.com/urfave/cli/v3"
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/ctl"
 
-	"holdfast/cmd/internal/program"
+	"github.com/urfave/cli/v3"
 )
 
 func main() {
-	os.Exit(run(context.Background(), os.Args, os.Stdin, os.Stdout, os.Stderr))
-}
-
-// run executes a command line and returns the exit code.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	app := newApp(stdin, stdout, stderr)
-	args = scanArguments(app, args)
-	line, output := lineOf(app), &jsonOutput{w: stdout}
-	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
-		// A watch prints a document for each event, and a command with subcommands only prints shell completions.
-		if line.wantsJSON() && line.command.Category != categoryWatch && len(line.command.Commands) == 0 {
-			app.Writer = output
-		}
-		return nil, line.check()
-	}
-	failure := program.Execute(ctx, app, args)
-	if app.Writer == output {
-		if err := output.finish(failure == nil); err != nil && failure == nil {
-			failure = &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitFailed}
-		}
-	}
-	if failure == nil {
-		return program.ExitSuccess
-	}
-	if line.forAgent {
-		failure.Text += `; to start a node, run "holdfast agent" with these flags`
-	}
-	return report(stderr, line, failure)
+	os.Exit(ctl.Execute(context.Background(), newApp(os.Stdin, os.Stdout, os.Stderr), os.Args))
 }
 
 func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
@@ -48,21 +23,10 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 		Usage:  "a coordination store with the etcd v2 API",
 		Reader: stdin, Writer: stdout, ErrWriter: stderr,
 		EnableShellCompletion: true,
-		Flags:                 clientFlags(),
+		Flags:                 cmdline.GlobalFlags(),
 		ConfigureShellCompletionCommand: func(cmd *cli.Command) {
-			cmd.Hidden, cmd.Category, cmd.Usage = false, categoryLocal, "print a completion script for bash, zsh, fish or pwsh"
+			cmd.Hidden, cmd.Category, cmd.Usage = false, cmdline.CategoryLocal, "print a completion script for bash, zsh, fish or pwsh"
 		},
-		Commands: slices.Concat([]*cli.Command{
-			agentCommand(),
-			setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
-			watchCommand(), execWatchCommand(),
-			mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
-			statusCommand(), memberCommand(), quotaCommand(),
-			snapshotCommand(), backupCommand(), recoverCommand(),
-			authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
-			certCommand(), clusterHealthCommand(),
-		}, nodeCommands(), []*cli.Command{
-			bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand(), helpCommand(),
-		}),
+		Commands: slices.Concat([]*cli.Command{agent.Command()}, ctl.Commands(), []*cli.Command{helpCommand()}),
 	}
 }

@@ -9,8 +9,7 @@ import (
 // calls of withoutPending, when none is left.
 var pending = []string{
 	"holdfast/httpd", // imports node/replica
-	"cmd/holdfast.optionParser:",
-	"cmd/holdfast/internal/client.Client:",
+	"httpd/client.Client:",
 	"httpd.Server:",
 	"jepsen.Operation:",
 	"jepsen.session:",

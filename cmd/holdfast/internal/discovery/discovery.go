@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/client"
+	"holdfast/httpd/client"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 )

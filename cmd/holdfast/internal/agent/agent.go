@@ -1,0 +1,185 @@
+package agent
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/kernel"
+	"holdfast/node/bootstrap"
+	"holdfast/node/cluster"
+
+	"github.com/urfave/cli/v3"
+)
+
+// Defaults of the agent. It listens only on loopback addresses, because serving a network must
+// be an explicit decision.
+const (
+	defaultName            = "default"
+	DefaultDataDir         = "holdfast.data"
+	defaultClientURL       = "http://127.0.0.1:2379"
+	defaultPeerURL         = "http://127.0.0.1:2380"
+	defaultOpsURL          = "http://127.0.0.1:4200"
+	defaultHeartbeatMillis = 100
+	defaultElectionMillis  = 500
+	defaultSnapshotCount   = 100_000
+)
+
+// Command is the daemon. Each flag can also be set as HOLDFAST_<FLAG> in the environment,
+// and in the YAML file that --config names. The command line has precedence over the
+// environment, and the environment over the file.
+func Command() *cli.Command {
+	return &cli.Command{
+		Name: cmdline.AgentCommand, Category: cmdline.CategoryServer,
+		Usage: "run a node",
+		Description: "Without flags, the agent runs a single-member cluster that listens on localhost and stores\n" +
+			"its data in ./holdfast.data. To form a production cluster, start three nodes with --server,\n" +
+			"--bootstrap-expect 3 and --retry-join; see docs/production.md.\n\n" +
+			"Flags can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir) or in the YAML\n" +
+			"file given by --config; see docs/configuration.md. etcd's flags, ETCD_* variables and\n" +
+			"configuration files are also accepted; see docs/etcd.md.",
+		Flags: flags(),
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			options, ignored, err := readSettings(cmd)
+			for _, line := range ignored {
+				cmdline.Warn(cmd, "%s", line)
+			}
+			if err != nil {
+				return err
+			}
+			if cmd.Bool(checkConfig) {
+				return checkStart(cmd, options)
+			}
+			return run(ctx, options)
+		},
+	}
+}
+
+// readSettings reads and checks command line, environment and configuration file. ignored has a message
+// for the settings that have no effect, and for those taken from etcd's variables.
+func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return o, nil, err
+	}
+	if ignored, err = cmdline.CheckEnvironment(cmd, cmd.Flags); err != nil {
+		return o, nil, err
+	}
+	notes, err := applySettings(cmd)
+	if ignored = append(ignored, notes...); err != nil {
+		return o, ignored, err
+	}
+	o, err = parseAgentOptions(cmd)
+	o.settings = settingsOf(cmd)
+	return o, ignored, err
+}
+
+func flags() []cli.Flag {
+	sources := func(name string) cli.ValueSourceChain { return cli.EnvVars(agentVariable(name)) }
+	text := func(name, value, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: sources(name), Local: true}
+	}
+	number := func(name string, value uint64, usage string) cli.Flag {
+		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.ParseNumber, Sources: sources(name), Local: true}
+	}
+	millis := func(name string, value uint64, usage string) cli.Flag {
+		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.CountOf(time.Millisecond), Sources: sources(name), Local: true}
+	}
+	// etcd's lists are text instead, because there a repeated flag replaces the earlier one.
+	list := func(name, usage string) cli.Flag {
+		return &cmdline.ListFlag{Name: name, Usage: usage, Config: cmdline.ParseList, Sources: sources(name), Local: true}
+	}
+	flag := func(name, usage string) cli.Flag {
+		return &cmdline.ParsedFlag[bool]{Name: name, Usage: usage, Config: cmdline.ParseBool, Sources: sources(name), Local: true}
+	}
+	return slices.Concat(
+		cmdline.Category("General", []cli.Flag{
+			&cli.StringFlag{
+				Name: "config", Usage: "read settings from this YAML `FILE`",
+				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
+			},
+			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
+			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
+			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`"),
+		}),
+		cmdline.Category("Networking", []cli.Flag{
+			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
+			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
+			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
+			text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
+			text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
+			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
+			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+		}),
+		cmdline.Category("Clustering", []cli.Flag{
+			flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
+			number("bootstrap-expect", 0, "`NUMBER` of servers to wait for before creating the cluster"),
+			list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
+			text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
+			flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
+			text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
+			text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
+		}),
+		cmdline.Category("Client TLS", tlsFlags(text, flag)),
+		cmdline.Category("Peer security", []cli.Flag{
+			encryptFlag(text),
+		}, peerTLSFlags(text, flag)),
+		cmdline.Category("Storage", []cli.Flag{
+			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
+			number("history-events", kernel.DefaultHistoryEvents,
+				"number of `EVENTS` retained for watches; applies only to a new cluster"),
+			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
+			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
+		}),
+		cmdline.Category("Backups", scheduleFlags(text, number), []cli.Flag{
+			list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
+		}),
+		cmdline.Category("Logging and monitoring", logFlags(text), []cli.Flag{
+			flag("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
+			flag("enable-pprof", "serve unauthenticated Go profiles at /debug/pprof/ on the operations port"),
+		}),
+		cmdline.Category("Raft timing", []cli.Flag{
+			millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
+			millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` to wait for a heartbeat before starting an election"),
+		}),
+		cmdline.Category("etcd-style cluster formation", []cli.Flag{
+			text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
+			text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
+			text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
+			text("discovery", "", "etcd v2 discovery `URL` used to form a new cluster"),
+		}),
+		cmdline.Category("Consul-style cluster formation", []cli.Flag{
+			flag("bootstrap", "create a single-member cluster; use on the first node only"),
+			list("join", "comma-separated peer `ADDRESSES` to join at startup; the agent exits if none responds"),
+		}),
+		cmdline.Category("Redis Enterprise bootstrap API", []cli.Flag{
+			text("socket-dir", "", "socket `DIRECTORY`; must match the cluster's setting when joining through the bootstrap API"),
+			text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
+			text("max-clock-offset", bootstrap.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
+		}),
+	)
+}
+
+// agentVariable returns the environment variable of one of the agent's flags. Where a client flag has the same name,
+// the variable differs, so that a client's certificate never becomes the server's.
+func agentVariable(flag string) string {
+	if slices.Contains(program.FlagNames(cmdline.GlobalFlags()), flag) {
+		flag = "server-" + flag
+	}
+	return cmdline.EnvName(flag)
+}
+
+// EnvSources returns the variables of one of the agent's flags for other commands that have that flag.
+func EnvSources(flag string) cli.ValueSourceChain {
+	if variable := etcdVariable(flag); slices.Contains(cmdline.SharedWithEtcd, flag) && os.Getenv(variable) != "" {
+		return cli.EnvVars(agentVariable(flag), variable)
+	}
+	return cli.EnvVars(agentVariable(flag))
+}
+
+func etcdVariable(flag string) string {
+	return cmdline.EtcdPrefix + strings.TrimPrefix(cmdline.EnvName(flag), cmdline.EnvPrefix)
+}

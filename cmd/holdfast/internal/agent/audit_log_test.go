@@ -1,0 +1,50 @@
+package agent
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The audit log can be renamed and opened again while lines are written. None is lost.
+func TestAuditLogIsOpenedAgain(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit")
+	a, err := openAuditLog(path)
+	require.NoError(t, err)
+	const lines, files = 2000, 10
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		for i := range lines {
+			_, err := fmt.Fprintln(a.writer(), i)
+			assert.NoError(t, err)
+		}
+	})
+	for i := range files {
+		require.NoError(t, os.Rename(path, fmt.Sprint(path, i)))
+		require.NoError(t, a.reopen())
+	}
+	writing.Wait()
+	_, err = fmt.Fprintln(a.writer(), "last")
+	require.NoError(t, err)
+	last, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.True(t, bytes.HasSuffix(last, []byte("last\n")))
+	written := bytes.Count(last, []byte("\n"))
+	for i := range files {
+		text, err := os.ReadFile(fmt.Sprint(path, i))
+		require.NoError(t, err)
+		written += bytes.Count(text, []byte("\n"))
+	}
+	assert.Equal(t, lines+1, written)
+
+	a.path = t.TempDir()
+	require.ErrorContains(t, a.reopen(), "specify a writable file")
+	_, err = fmt.Fprintln(a.writer(), "still here")
+	require.NoError(t, err)
+}

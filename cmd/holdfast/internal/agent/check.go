@@ -1,0 +1,56 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/node/cluster"
+	"holdfast/transport"
+
+	"github.com/urfave/cli/v3"
+)
+
+// checkConfig is the flag with which the agent only checks its configuration.
+const checkConfig = "check-config"
+
+// checkStart returns the error with which a start would end, as far as that can be said without one. While
+// the node runs, its ports are in use.
+func checkStart(cmd *cli.Command, o Options) error {
+	running := o.Mode == cluster.Client // which has no directory that shows it
+	if !running {
+		var err error
+		if running, err = cluster.CheckDataDir(o.DataDir); err != nil {
+			return fmt.Errorf("agent: %w", err)
+		}
+	}
+	files := &certificates{warning: o.ExpiryWarning}
+	o.AutoTLS = false // only a start creates that certificate
+	_, clientErr := files.clientTLS(&o, transport.TCP(), nil)
+	_, peerErr := files.peerNetwork(&o, transport.TCP(), nil)
+	err := errors.Join(
+		clientErr, peerErr, files.check(),
+		checkPorts(o.ListenClientURLs, "--listen-client-urls", running),
+		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running),
+		checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))
+	if err != nil {
+		return fmt.Errorf("agent: %w", err)
+	}
+	for _, warning := range files.warnings() {
+		cmdline.Warn(cmd, "warning: %s", warning)
+	}
+	fmt.Fprintln(cmd.Root().Writer, "the configuration is valid")
+	return nil
+}
+
+// checkPorts listens at each of the addresses for a moment.
+func checkPorts(urls []string, flag string, running bool) (errs error) {
+	for _, u := range urls {
+		list, err := listenAll(transport.TCP(), transport.TCP(), []string{u}, flag)
+		if err = errors.Join(err, closeAll(list)); err != nil && !(running && errors.Is(err, syscall.EADDRINUSE)) {
+			errs = errors.Join(errs, err)
+		}
+	}
+	return errs
+}

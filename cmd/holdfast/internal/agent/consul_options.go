@@ -1,0 +1,117 @@
+package agent
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+
+	"holdfast/node/cluster"
+)
+
+// defaultPeerPort is the port of an address to join that has none.
+const defaultPeerPort = "2380"
+
+// consulOptions parses the flags that Consul has, too.
+func (p *optionParser) consulOptions(o *Options) {
+	server, client := p.cmd.Bool("server"), p.cmd.Bool("client")
+	o.Bootstrap, o.BootstrapExpect = p.cmd.Bool("bootstrap"), p.bootstrapExpect()
+	o.Join, o.RetryJoin, o.Encrypt = p.joinAddrs("join"), p.joinAddrs("retry-join"), p.encryptKeys()
+	switch {
+	case server && client:
+		p.fail("client", "cannot be combined with --server", "remove one of the flags")
+	case server:
+		o.Mode = cluster.Server
+	case client:
+		o.Mode = cluster.Client
+	}
+	const neither = "requires --server or --client"
+	switch {
+	case o.Mode == cluster.Static && o.Join != nil:
+		p.fail("join", neither, "add one of these flags")
+	case o.Mode == cluster.Static && o.RetryJoin != nil:
+		p.fail("retry-join", neither, "add one of these flags")
+	case o.Bootstrap && !server:
+		p.fail("bootstrap", "only a node started with --server can create a cluster", "add --server")
+	case o.BootstrapExpect > 0 && !server:
+		p.fail("bootstrap-expect", "only a node started with --server can create a cluster", "add --server")
+	case o.Bootstrap && o.BootstrapExpect > 0:
+		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
+	case o.Mode != cluster.Static && strings.Contains(o.InitialAdvertisePeerURL, "%"):
+		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones", "advertise an address that is not link-local, or use --initial-cluster")
+	case o.Mode != cluster.Static && o.Discovery != nil:
+		p.fail("discovery", "cannot be combined with --server or --client", "remove one of the flags")
+	case o.Mode != cluster.Static && o.InitialCluster != nil:
+		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
+	}
+	if o.Datacenter = strings.ToLower(p.cmd.String("datacenter")); !datacenterPattern.MatchString(o.Datacenter) {
+		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter), "use 1 to 64 letters, digits, hyphens and underscores")
+	}
+	o.JoinAuthorization = p.joinAuthorization(o)
+	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
+		o.Name = urlHost(o.InitialAdvertisePeerURL)
+	}
+}
+
+// datacenterPattern matches the datacenter names that Consul accepts.
+var datacenterPattern = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+
+// joinAuthorization reads the join credential. A member does not need it, so the file may be deleted after the join.
+func (p *optionParser) joinAuthorization(o *Options) string {
+	const flag = "join-credential-file"
+	path := p.optional(flag)
+	if path == "" {
+		return ""
+	}
+	content, err := os.ReadFile(path)
+	line, _, _ := strings.Cut(string(content), "\n")
+	line = strings.TrimSuffix(line, "\r")
+	switch {
+	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
+		p.fail(flag, "only applies to a node that joins a cluster as a member", "use --server with either --join or --retry-join")
+	case err != nil && cluster.HasMember(o.DataDir):
+		return ""
+	case err != nil:
+		p.fail(flag, err.Error(), "specify a readable file")
+	case line == "":
+		p.fail(flag, "the first line of the file is empty", "put USER:PASSWORD or a token on that line")
+	case strings.Contains(line, ":"):
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(line))
+	}
+	return "Bearer " + line
+}
+
+func (p *optionParser) bootstrapExpect() int {
+	const flag = "bootstrap-expect"
+	n := p.cmd.Uint64(flag)
+	if n > maxInitialMembers {
+		p.fail(flag, fmt.Sprintf("must be at most %d", maxInitialMembers), "use 3 or 5")
+		return 0
+	}
+	return int(n)
+}
+
+// PeerAddress returns the address in a peer URL, which "holdfast member list" prints. Other texts stay as they are.
+func PeerAddress(text string) string {
+	if u, err := ParseAddress(text); err == nil {
+		return HostPort(u)
+	}
+	return strings.TrimPrefix(plainPeerURL(text), "http://")
+}
+
+// joinAddrs parses peer addresses. The port may be missing.
+func (p *optionParser) joinAddrs(flag string) (list []string) {
+	for _, addr := range p.list(flag) {
+		addr = PeerAddress(addr)
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
+		}
+		if strings.HasPrefix(addr, ":") {
+			p.fail(flag, "contains an empty address", "use HOST or HOST:PORT")
+		}
+		list = append(list, addr)
+	}
+	return list
+}

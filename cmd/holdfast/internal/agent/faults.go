@@ -1,0 +1,39 @@
+//go:build faults && unix
+
+package agent
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/node/replica"
+	"holdfast/wal/faults"
+)
+
+// clockVariable is how much the clock of this machine is ahead, for nodes that join over HTTP.
+const clockVariable = "CLOCK_OFFSET"
+
+// This file is only in builds that inject disk faults for tests. They print a warning at each start,
+// because they must not be used for real data.
+func init() {
+	cmdline.ExtraVariables = []string{strings.TrimPrefix(faults.Environment, cmdline.EnvPrefix), clockVariable}
+	if offset, err := time.ParseDuration(os.Getenv(cmdline.EnvPrefix + clockVariable)); err == nil {
+		now = func() time.Time { return time.Now().Add(offset) }
+	}
+	inject := faults.FromEnvironment()
+	if inject == nil {
+		return
+	}
+	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
+	tune = func(c *replica.Config) {
+		p := inject.Plan()
+		c.SegmentBytes, c.TrailingBytes = p.SegmentBytes, p.TrailingBytes
+		c.SnapshotCheck = time.Duration(p.SnapshotCheckMillis) * time.Millisecond
+		if p.SnapshotEntries > 0 {
+			c.SnapshotEntries = p.SnapshotEntries
+		}
+	}
+}

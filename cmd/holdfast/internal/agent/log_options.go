@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"cmp"
+	"io"
+	"strings"
+
+	"holdfast/node/logs"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/urfave/cli/v3"
+)
+
+// Values of --log-format.
+const (
+	logText = "text"
+	logJSON = "json"
+)
+
+// logFlags are the flags of the agent's log. text makes a flag.
+func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
+		text("log-format", logText, "log `FORMAT`: text or json"),
+		text("audit-log", "", "log administrative and denied requests to `FILE`, or - for standard output"),
+	}
+}
+
+// levelSynonyms are the log levels of etcd and Consul that Holdfast does not have.
+var levelSynonyms = map[string]string{"trace": "debug", "warning": "warn", "err": "error", "panic": "error", "fatal": "error"}
+
+func (p *optionParser) logLevel() hclog.Level {
+	const flag = "log-level"
+	name := strings.ToLower(p.cmd.String(flag))
+	level := hclog.LevelFromString(cmp.Or(levelSynonyms[name], name))
+	if level < hclog.Debug || level > hclog.Error {
+		p.fail(flag, "unknown level", "use debug, info, warn or error")
+	}
+	return level
+}
+
+func (p *optionParser) logFormat() string {
+	const flag = "log-format"
+	format := p.cmd.String(flag)
+	if format == "console" { // etcd's name
+		return logText
+	}
+	if format != logText && format != logJSON {
+		p.fail(flag, "unknown format", "use text or json")
+	}
+	return format
+}
+
+// newLog returns the agent's log.
+func newLog(o *Options, output io.Writer) *logs.Logger {
+	return logs.New(logs.Options{Output: output, Level: o.LogLevel, JSON: o.LogFormat == logJSON}).Module("agent")
+}

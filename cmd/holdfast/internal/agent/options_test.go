@@ -1,0 +1,181 @@
+package agent
+
+import (
+	"crypto/tls"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd"
+	"holdfast/node/cluster"
+	"holdfast/node/schedule"
+	"holdfast/transport/certs"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// optionsOf parses the flags of an agent without running it.
+func optionsOf(t *testing.T, args ...string) Options {
+	t.Helper()
+	options, err := ParseOptions(append([]string{"holdfast", "agent"}, args...))
+	require.NoError(t, err)
+	options.settings = nil
+	return options
+}
+
+// Without flags the agent is a single member that listens on loopback.
+func TestAgentDefaults(t *testing.T) {
+	assert.Equal(t, Options{
+		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1",
+		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
+		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
+		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
+		InitialClusterState: "new", InitialClusterToken: "holdfast-cluster",
+		HeartbeatInterval: 100 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, MaxClockOffset: 10 * time.Second,
+		LogLevel: hclog.Info, LogFormat: "text", TLS: certs.Options{MinVersion: tls.VersionTLS12},
+		ExpiryWarning: 28 * 24 * time.Hour, Schedule: schedule.Config{Interval: time.Hour, Retain: 24},
+	}, optionsOf(t))
+}
+
+// Every flag has its effect, with one dash or two. The default of the advertised addresses is
+// the addresses to listen on.
+func TestAgentFlags(t *testing.T) {
+	assert.Equal(t, Options{
+		Name: "n1", DataDir: "d", Datacenter: "west",
+		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
+		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
+		ListenPeerURLs:      []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
+		ListenOpsURLs:       []string{"http://localhost:4"},
+		InitialCluster:      []cluster.InitialMember{{Name: "n2", PeerURL: "http://10.0.0.2:3"}, {Name: "n1", PeerURL: "http://10.0.0.1:3"}},
+		InitialClusterState: "existing", InitialClusterToken: "t",
+		HeartbeatInterval: 20 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
+		SnapshotCount: 1000, HistoryEvents: 5, BackupDirs: []string{"/a", "/b"}, LogLevel: hclog.Warn, LogFormat: "json", AuditLog: "audit", ClientMetrics: true,
+		TLS: certs.Options{
+			CertFile: "c", KeyFile: "k", CAFile: "a", CRLFile: "r", VerifyClients: true, MinVersion: tls.VersionTLS12,
+			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
+		},
+		ExpiryWarning: time.Hour, Schedule: schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3},
+		CertificateUsers: true, MaxClockOffset: time.Minute, SocketDir: "/run/h",
+		Browsers: httpd.BrowserPolicy{Origins: []string{"https://a.example", "http://b:1"}, Hosts: []string{"store.example", "node1.example.org"}},
+	}, optionsOf(t, "--datacenter", "West", "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
+		"--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "-name", "n1", "--data-dir=d", "-listen-client-urls=http://0.0.0.0:1/, http://[::1]:2",
+		"--advertise-client-urls", "http://node1.example.org:1", "--listen-peer-urls", "http://10.0.0.1:3",
+		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
+		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
+		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
+		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port",
+		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m", "--snapshot-retain", "3",
+		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
+}
+
+// Only a node on loopback addresses checks the Host header by default.
+func TestDefaultHostWhitelist(t *testing.T) {
+	assert.Equal(t, []string{"*"}, optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
+	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
+}
+
+// The command line has precedence over the environment, the environment over the file, and the
+// file over the defaults. A flag may be a list in the file.
+func TestAgentSources(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "holdfast.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("name: file\ndata-dir: file\nheartbeat-interval: 50\n"+
+		"initial-cluster-token: file\nlisten-client-urls:\n  - http://127.0.0.1:1\n  - http://127.0.0.1:2\n"), 0o600))
+	t.Setenv("HOLDFAST_NAME", "environment")
+	t.Setenv("HOLDFAST_DATA_DIR", "environment")
+	options := optionsOf(t, "--config", file, "--name", "flag")
+	assert.Equal(t, "flag", options.Name)
+	assert.Equal(t, "environment", options.DataDir)
+	assert.Equal(t, "file", options.InitialClusterToken)
+	assert.Equal(t, 50*time.Millisecond, options.HeartbeatInterval)
+	assert.Equal(t, []string{"http://127.0.0.1:1", "http://127.0.0.1:2"}, options.ListenClientURLs)
+	assert.Equal(t, 500*time.Millisecond, options.ElectionTimeout)
+}
+
+// Every option changes the configuration of the member. An option that is parsed and then
+// ignored would look as if it were in force.
+func TestAgentOptionsAreUsed(t *testing.T) {
+	all := Options{
+		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
+		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURL: "http://10.0.0.1:3"}},
+		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
+		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5, QuotaBytes: 4096,
+		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
+		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t", Datacenter: "west",
+	}
+	config := func(o Options) cluster.Config {
+		c := memberConfig(o, nil, nil)
+		c.Fatal, c.Log, c.StartGossip, c.LookupHost = nil, nil, nil, nil // no two functions are equal
+		return c
+	}
+	for field, value := range reflect.ValueOf(all).Fields() {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
+			continue // runAgent uses them itself
+		}
+		require.False(t, value.IsZero(), "give %s a value above", field.Name)
+		if field.Name == "Encrypt" || field.Name == "BackupDirs" {
+			continue // are for StartGossip and the server
+		}
+		var one Options
+		reflect.ValueOf(&one).Elem().FieldByIndex(field.Index).Set(value)
+		assert.NotEqual(t, config(Options{}), config(one), field.Name)
+	}
+}
+
+// A server that gets its cluster from others is called by its address, and joins port 2380.
+func TestConsulFlags(t *testing.T) {
+	key := "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
+	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]", "-encrypt", key,
+		"-listen-peer-urls", "http://10.0.0.1:2380")
+	assert.Equal(t, "10.0.0.1", o.Name)
+	assert.Equal(t, cluster.Server, o.Mode)
+	assert.Equal(t, []string{"10.0.0.2:2380", "10.0.0.3:1"}, o.Join)
+	assert.Equal(t, []string{"node.example.org:2380", "[::1]:2380"}, o.RetryJoin)
+	assert.Equal(t, byte(31), o.Encrypt[0][31])
+	both := optionsOf(t, "-encrypt", "none,"+key).Encrypt
+	assert.Equal(t, [][]byte{nil, o.Encrypt[0]}, both)
+	assert.Equal(t, cluster.Client, optionsOf(t, "-client").Mode)
+}
+
+// Each of etcd's flags is in exactly one table, and is documented.
+func TestEtcdFlagTables(t *testing.T) {
+	own := program.FlagNames(flags())
+	assert.Subset(t, own, cmdline.SharedWithEtcd)
+	seen := map[string]bool{}
+	for _, name := range cmdline.EtcdOnlyFlags() {
+		assert.NotContains(t, own, name)
+		assert.False(t, seen[name], name)
+		seen[name] = true
+	}
+	doc, err := os.ReadFile("../../../../docs/etcd.md")
+	require.NoError(t, err)
+	for name := range cmdline.EtcdRejected {
+		assert.Contains(t, string(doc), "`--"+name+"`")
+	}
+}
+
+// The agent accepts what templates produce, with the same result as for the plain form.
+func TestAgentAcceptsTemplates(t *testing.T) {
+	const key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
+	assert.Equal(t,
+		optionsOf(t, "--server", "--retry-join=a,b", "--join=c", "--listen-client-urls=http://127.0.0.1:1", "--backup-dirs=/a,/b", "--encrypt="+key,
+			"--cors=https://a", "--election-timeout=1000", "--heartbeat-interval=50", "--snapshot-count=1000000", "--dead-server-after=72h", "--max-clock-offset=5s", "--quota-backend-bytes=8GiB"),
+		optionsOf(t, "--server=yes", "--retry-join=a,", "--retry-join", "b", "--join=,c", "--listen-client-urls=http://127.0.0.1:1/,\n http://127.0.0.1:1,",
+			"--backup-dirs=/a, /b,", "--encrypt="+key+",\n", "--cors=https://a,", "--election-timeout=1s", "--heartbeat-interval=050", "--snapshot-count=1e+06",
+			"--dead-server-after=3d", "--max-clock-offset=5", "--quota-backend-bytes=8.589934592e+09"))
+	assert.Equal(t, []uint16{tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_AES_128_GCM_SHA256},
+		optionsOf(t, "--cipher-suites=TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305, TLS_AES_128_GCM_SHA256,").TLS.CipherSuites)
+	for _, zone := range []string{"%eth0", "%25eth0"} {
+		o := optionsOf(t, "--listen-peer-urls=http://[fe80::1"+zone+"]:1", "--initial-cluster=default=http://[fe80::1%eth0]:1,")
+		assert.Equal(t, "http://[fe80::1%25eth0]:1", o.InitialAdvertisePeerURL)
+		assert.Equal(t, "[fe80::1%eth0]:1", HostPort(o.ListenPeerURLs[0]))
+	}
+}

@@ -1,0 +1,81 @@
+package agent
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net"
+	"slices"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/gossip"
+	"holdfast/cmd/internal/program"
+	"holdfast/node/logs"
+	"holdfast/transport"
+
+	"github.com/urfave/cli/v3"
+)
+
+// noKey stands in --encrypt for the nodes that have no key.
+const noKey = "none"
+
+// encryptFlag is the flag with the key that all nodes of a cluster have. text makes a flag.
+func encryptFlag(text func(name, value, usage string) cli.Flag) cli.Flag {
+	return text("encrypt", "", "shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
+}
+
+// encryptKeys parses the flag. A nil key stands for none.
+func (p *optionParser) encryptKeys() (keys [][]byte) {
+	text := p.optional("encrypt")
+	if text == "" {
+		return nil
+	}
+	parts := cmdline.SplitList(p.expandSecrets(text))
+	if len(parts) == 0 {
+		p.fail("encrypt", "must not be empty", "set a value or omit the flag")
+	}
+	for _, part := range parts {
+		if part == noKey {
+			keys = append(keys, nil)
+			continue
+		}
+		key, err := base64.StdEncoding.DecodeString(part)
+		if (err != nil || len(key) != gossip.KeyBytes) && p.err == nil {
+			// The value is a secret, so the error does not show it.
+			p.err = &program.UsageError{Text: fmt.Sprintf(`%s: --encrypt: the key must be %d bytes in base64; generate one with "holdfast keygen"`, program.CommandName(p.cmd), gossip.KeyBytes)}
+		}
+		keys = append(keys, key)
+	}
+	return keys
+}
+
+// peerPortIsOpen reports whether the peer port accepts nodes that present neither a certificate nor a key.
+func (o *Options) peerPortIsOpen() bool {
+	hasKey := len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
+	return !hasKey && o.PeerTLSUse != peerTLSRequire
+}
+
+// withSecret returns a network whose nodes prove that they know the key of --encrypt.
+func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) transport.Network {
+	return transport.Secret(network, transport.SecretConfig{
+		Keys: keys, Refused: refusedPeer(log),
+		OtherKey: func(peer net.Addr) {
+			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key", peerHost(peer))
+		},
+	})
+}
+
+// refusedPeer returns a function that logs why a peer is refused.
+func refusedPeer(log *logs.Logger) func(net.Addr, error) {
+	return func(peer net.Addr, cause error) {
+		log.Warnf("rejected a peer connection from %s: %v", peerHost(peer), cause)
+	}
+}
+
+// peerHost returns the address without the port, which is another one at each attempt.
+func peerHost(peer net.Addr) string {
+	host, _, err := net.SplitHostPort(peer.String())
+	if err != nil {
+		return peer.String()
+	}
+	return host
+}

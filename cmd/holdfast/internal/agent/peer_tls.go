@@ -1,0 +1,166 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/node/cluster"
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/certs"
+
+	"github.com/urfave/cli/v3"
+)
+
+// Values of --peer-tls.
+const (
+	peerTLSOff     = "off"
+	peerTLSPrefer  = "prefer"
+	peerTLSRequire = "require"
+)
+
+// peerTLSFlags are etcd's for TLS among the members, and --peer-tls. text and flag make a flag.
+func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
+		text("peer-key-file", "", "PEM private key `FILE` for --peer-cert-file"),
+		text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
+		flag("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
+		text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
+		text("peer-cert-allowed-cn", "", "common `NAME` required in peer certificates"),
+		flag("peer-auto-tls", "use self-signed peer certificates; requires the same --encrypt key on all nodes"),
+		text("peer-tls", "", "peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
+	}
+}
+
+// peerTLSOptions parses these flags. The flags --cipher-suites and --tls-min-version are for members, too.
+func (p *optionParser) peerTLSOptions(o *Options) {
+	t := &o.PeerTLS
+	t.CertFile, t.KeyFile, t.CAFile = p.optional("peer-cert-file"), p.optional("peer-key-file"), p.optional("peer-trusted-ca-file")
+	t.CRLFile, t.AllowedName = p.optional("peer-crl-file"), p.optional("peer-cert-allowed-cn")
+	t.VerifyClients, t.Members, t.CipherSuites, t.MinVersion = true, true, o.TLS.CipherSuites, o.TLS.MinVersion
+	o.PeerTLSUse = p.optional("peer-tls")
+	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
+	if o.PeerTLSUse == "" {
+		o.PeerTLSUse = peerTLSOff
+		if t.CertFile != "" || auto || p.securePeers {
+			o.PeerTLSUse = peerTLSRequire
+		}
+	}
+	const advice = `set this flag (see "holdfast cert" to create certificates)`
+	switch {
+	case o.PeerTLSUse != peerTLSOff && o.PeerTLSUse != peerTLSPrefer && o.PeerTLSUse != peerTLSRequire:
+		p.fail("peer-tls", "unknown mode", "use off, prefer or require")
+	case o.PeerTLSUse == peerTLSOff && p.securePeers:
+		p.fail("peer-tls", "conflicts with an https:// peer URL", "use prefer or require, or change the URL to http://")
+	case o.PeerTLSUse == peerTLSOff:
+		o.PeerTLS, o.PeerTLSUse = certs.Options{}, ""
+	case auto:
+		p.peerAutoTLS(o)
+	case t.CertFile == "":
+		p.fail("peer-cert-file", "peer TLS requires a certificate", advice)
+	case t.KeyFile == "":
+		p.fail("peer-key-file", "--peer-cert-file requires a private key", advice)
+	case t.CAFile == "":
+		p.fail("peer-trusted-ca-file", "peer TLS requires a trusted CA", advice)
+	}
+}
+
+// peerAutoTLS makes this node accept any certificate, after it has checked that the others prove who they are.
+func (p *optionParser) peerAutoTLS(o *Options) {
+	const flag = "peer-auto-tls"
+	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn"} {
+		if p.cmd.IsSet(other) {
+			p.fail(other, "cannot be combined with --peer-auto-tls", "omit the flag, or specify a certificate with --peer-cert-file")
+		}
+	}
+	without := func(key []byte) bool { return key == nil }
+	switch {
+	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
+		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
+			`start all nodes with the same --encrypt key from "holdfast keygen"`)
+	case o.PeerTLSUse == peerTLSRequire && slices.ContainsFunc(o.Encrypt, without):
+		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`, `remove "none", or use --peer-tls prefer until all nodes have the key`)
+	}
+	o.PeerTLS = certs.Options{SelfSigned: true, TrustAnyServer: true, CipherSuites: o.PeerTLS.CipherSuites, MinVersion: o.PeerTLS.MinVersion}
+}
+
+// parsePeerAddress parses a peer URL. All begin with http in the cluster, so that its members keep their ids when
+// it begins to use TLS.
+func (p *optionParser) parsePeerAddress(text string) (string, error) {
+	u, err := ParseAddress(text)
+	if err == nil && IsHTTPS(u) {
+		p.securePeers = true
+	}
+	return plainPeerURL(u), err
+}
+
+func plainPeerURL(u string) string {
+	if address, secure := strings.CutPrefix(u, "https://"); secure {
+		return "http://" + address
+	}
+	return u
+}
+
+// peerNetwork returns the network for the other members: network with the proof of the secret, and with TLS below that
+// if it is used. It reads the certificates.
+func (c *certificates) peerNetwork(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
+	if o.PeerTLSUse == "" {
+		return withSecret(o.Encrypt, network, log), nil
+	}
+	options := o.PeerTLS
+	options.Hosts, options.Dials = []string{urlHost(o.InitialAdvertisePeerURL)}, true
+	optional := o.PeerTLSUse == peerTLSPrefer
+	if optional {
+		options.Tolerate = func(cause error) {
+			log.Warnf("TLS: setting --peer-tls=require would reject a member: %v", cause)
+		}
+	}
+	store, err := c.open(options, "members", log)
+	if err != nil {
+		return nil, err
+	}
+	switch isAgent := store.Kind() == certs.Agent; {
+	case isAgent && o.Mode != cluster.Client:
+		return nil, fmt.Errorf("--peer-cert-file %s: %w", options.CertFile, transport.ErrAgentCertificate)
+	case !isAgent && o.Mode == cluster.Client && options.CertFile != "":
+		log.Warnf("this client agent has a member certificate, so anyone who can read %s has full access to the cluster; "+
+			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
+	}
+	network = transport.TLS(network, transport.TLSConfig{
+		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
+		Plain: func(addr string, cause error) {
+			log.Trouble(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
+		},
+		Refused: refusedPeer(log),
+	})
+	return withSecret(o.Encrypt, network, log), nil
+}
+
+// PeerFlags returns the flags that secure the peer port, for other commands that contact members.
+func PeerFlags() []cli.Flag {
+	text := func(name, value, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: EnvSources(name), Local: true}
+	}
+	flag := func(name, usage string) cli.Flag {
+		return &cmdline.ParsedFlag[bool]{Name: name, Usage: usage, Config: cmdline.ParseBool, Sources: EnvSources(name), Local: true}
+	}
+	return append([]cli.Flag{encryptFlag(text)}, peerTLSFlags(text, flag)...)
+}
+
+// PeerNetwork returns the network that the [PeerFlags] of a command configure.
+func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
+	p := &optionParser{cmd: cmd}
+	o := Options{Encrypt: p.encryptKeys()}
+	if p.peerTLSOptions(&o); p.err != nil {
+		return nil, p.err
+	}
+	network, err := new(certificates).peerNetwork(&o, transport.TCP(), nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", program.CommandName(cmd), err)
+	}
+	return network, nil
+}

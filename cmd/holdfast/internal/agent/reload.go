@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/kernel"
+	"holdfast/node"
+
+	"github.com/urfave/cli/v3"
+)
+
+// settingsOf returns the values of the agent's flags, from wherever they come.
+func settingsOf(cmd *cli.Command) map[string]string {
+	settings := map[string]string{}
+	for _, f := range cmd.Flags {
+		settings[f.Names()[0]] = cmdline.FormatValue(f.Get())
+	}
+	return settings
+}
+
+// ParseOptions reads the options from a complete command line, the environment and the configuration file, as a start would.
+func ParseOptions(args []string) (o Options, err error) {
+	command := Command()
+	command.Action = func(_ context.Context, cmd *cli.Command) error {
+		o, _, err = readSettings(cmd)
+		return err
+	}
+	app := &cli.Command{Name: "holdfast", Writer: io.Discard, ErrWriter: io.Discard, Flags: cmdline.GlobalFlags(), Commands: []*cli.Command{command}}
+	err = app.Run(context.Background(), cmdline.Scan(app, args))
+	return o, err
+}
+
+// reload reads the configuration again. What can change while the node runs changes. An error changes
+// nothing.
+func (s *service) reload() {
+	const what = "configuration"
+	file := s.settings["config"]
+	if file == "" {
+		s.log.Infof("%s: nothing to reload because the node was started without --config", what)
+		return
+	}
+	found, err := ParseOptions(os.Args)
+	if err != nil {
+		s.log.Warnf("%s: reload failed, keeping the current settings: %v", what, err)
+		return
+	}
+	// The lines about the changes are written if the old or the new level lets them through.
+	s.log.SetLevel(min(s.log.Raw().GetLevel(), found.LogLevel))
+	defer s.log.SetLevel(found.LogLevel)
+	changes := 0
+	for _, name := range slices.Sorted(maps.Keys(found.settings)) {
+		before, now := s.settings[name], found.settings[name]
+		if before == now {
+			continue
+		}
+		changes++
+		values := fmt.Sprintf(" from %q to %q", before, now)
+		if slices.Contains(secretFlags, name) {
+			values = ""
+		}
+		if !s.change(name, &found) {
+			advice := "restart this node to apply the change"
+			switch name {
+			case kernel.SettingQuota:
+				advice = "this setting only applies to a new cluster; run: holdfast quota set SIZE"
+			case kernel.SettingHistoryEvents:
+				advice = "this setting only applies to a new cluster"
+			}
+			s.log.Warnf("%s: --%s changed%s in %s; %s", what, name, values, file, advice)
+			continue
+		}
+		s.settings[name] = now
+		s.log.Infof("%s: changed --%s%s", what, name, values)
+	}
+	if changes == 0 {
+		s.log.Infof("%s: reloaded %s with no changes", what, file)
+	}
+}
+
+// change gives a setting the value that was found. It reports whether that is possible while the node runs.
+func (s *service) change(name string, found *Options) bool {
+	switch name {
+	case "log-level": // reload does it
+	case "snapshot-count":
+		entries := found.SnapshotCount
+		s.changes = append(s.changes, func(m *node.Member) { m.SetSnapshotEntries(entries) })
+	case "dead-server-after":
+		limit := found.DeadServerAfter
+		s.changes = append(s.changes, func(m *node.Member) { m.SetDeadServerAfter(limit) })
+	default:
+		return false
+	}
+	return true
+}

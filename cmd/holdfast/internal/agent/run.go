@@ -1,0 +1,257 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/bucket"
+	"holdfast/cmd/holdfast/internal/discovery"
+	"holdfast/cmd/holdfast/internal/gossip"
+	"holdfast/cmd/holdfast/internal/host"
+	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/cmd/holdfast/internal/memory"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/metrics"
+	"holdfast/httpd/ops"
+	"holdfast/node"
+	"holdfast/node/backup"
+	"holdfast/node/bootstrap"
+	"holdfast/node/cluster"
+	"holdfast/node/keystore"
+	"holdfast/node/logs"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+// tune sets replica options that have no flags. Only a build with fault injection replaces it
+// (faults.go).
+var tune = func(*replica.Config) {}
+
+// now is the wall clock for nodes that join. Only a build with fault injection replaces it.
+var now = time.Now
+
+// run runs a node until SIGTERM, SIGINT or a fatal error of a listener. SIGINT makes a node leave
+// its cluster that was started with --server or --client.
+func run(ctx context.Context, o Options) error {
+	ctx, leave, stop := notifySignals(ctx, o.Mode)
+	defer stop()
+	log := newLog(&o, os.Stderr)
+	audit, err := openAuditLog(o.AuditLog)
+	if err != nil {
+		return err
+	}
+	files := &certificates{warning: o.ExpiryWarning}
+	process := limits.ReadProcess()
+	usable := limits.LimitHeap(process)
+	network := transport.TCP()
+	secured, err := files.clientTLS(&o, network, log)
+	if err != nil {
+		return fmt.Errorf("agent: %w", err)
+	}
+	warnPlain(&o, log)
+	limit := limits.For(process)
+	peers, err := files.peerNetwork(&o, network, log)
+	if err != nil {
+		return fmt.Errorf("agent: %w", err)
+	}
+	if err := files.check(); err != nil {
+		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
+		log.Warnf("TLS: %v", err)
+	}
+	if warning := limit.Warning(process); warning != "" {
+		log.Warnf("%s", warning)
+	}
+	if o.Mode == cluster.Client {
+		limit.ClientConns /= 2 // a watch has a connection to a server, too
+	}
+	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
+	cfg := node.Config{
+		Config: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Revision: program.Revision(), Secrets: secrets,
+		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
+		MaxRestoreBytes: limit.RestoreBytes, Schedule: o.Schedule, Checks: bootstrapConfig(&o),
+	}
+	cfg.Replica.Warnings, cfg.DefaultQuotaBytes = files.warnings, usable.DefaultQuota()
+	cfg.Schedule.Log, cfg.Schedule.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
+		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
+	}
+	n := node.New(cfg)
+	startService(ctx, &service{node: n, log: log, settings: o.settings, audit: audit, openPeerPort: o.peerPortIsOpen(), files: files, memory: usable})
+	server := httpd.New(n, httpd.Config{
+		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
+		Limits: httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes},
+	})
+	background, stopBackground := context.WithCancel(context.Background())
+	defer stopBackground()
+	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics}
+	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
+		return fmt.Errorf("agent: %w", err)
+	}
+	if o.Pprof {
+		opsConfig.Pprof = pprofHandler()
+	}
+	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
+		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
+	started := func(m *node.Member) {
+		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
+		go memory.ReleaseWhenIdle(background)
+	}
+	waiting := func() {
+		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
+		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
+			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
+		}
+	}
+	// The deferred call comes before that of stop, which would look like a signal.
+	defer context.AfterFunc(ctx, func() {
+		if n.Member() != nil {
+			log.Infof("received a signal, shutting down; this node remains a member of the cluster")
+		} else {
+			log.Infof("received a signal, shutting down")
+		}
+		stop() // a second signal ends the process at once
+	})()
+	err = daemon.Run(ctx, daemon.Config{
+		Node: n, Server: server, Ops: opsConfig,
+		Waiting: waiting, Started: started, Leave: leave, Log: log,
+		ClientPorts: func() ([]net.Listener, error) {
+			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")
+		},
+		OpsPorts: func() ([]net.Listener, error) {
+			return listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")
+		},
+	})
+	if err != nil {
+		return fmt.Errorf("agent: %w", escapedError{err})
+	}
+	return nil
+}
+
+// escapedError is an error that may quote a peer, and is printed to the same stream as the log.
+type escapedError struct{ error }
+
+func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
+func (e escapedError) Unwrap() error { return e.error }
+
+// bootstrapConfig returns what Redis Enterprise's API needs to know of this machine and the flags.
+func bootstrapConfig(o *Options) bootstrap.Config {
+	var listen []string
+	for _, u := range slices.Concat(o.ListenClientURLs, o.ListenPeerURLs) {
+		listen = append(listen, urlHost(u))
+	}
+	return bootstrap.Config{
+		Host: host.Host{Listen: listen}, MaxClockOffset: o.MaxClockOffset, SocketDir: o.SocketDir, LicenseKey: o.LicenseKey, Now: now,
+		Settings: map[string]string{
+			"heartbeat-interval": strconv.FormatInt(o.HeartbeatInterval.Milliseconds(), 10),
+			"election-timeout":   strconv.FormatInt(o.ElectionTimeout.Milliseconds(), 10),
+		},
+	}
+}
+
+// isOpen reports whether others than this machine reach one of some URLs.
+func isOpen(urls []string) bool {
+	return slices.ContainsFunc(urls, func(u string) bool {
+		ip := net.ParseIP(urlHost(u))
+		return ip != nil && !ip.IsLoopback()
+	})
+}
+
+// notifySignals returns a context that ends with the signals that stop a node, and a channel that is closed
+// by the one that makes it leave. A second signal ends the process at once.
+func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Context, leave <-chan struct{}, stop func()) {
+	if mode == cluster.Static {
+		stopped, stop = signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+		return stopped, nil, stop
+	}
+	interrupted, restore := signal.NotifyContext(ctx, syscall.SIGINT)
+	context.AfterFunc(interrupted, restore)
+	stopped, stopTerm := signal.NotifyContext(ctx, syscall.SIGTERM)
+	return stopped, interrupted.Done(), func() {
+		restore()
+		stopTerm()
+	}
+}
+
+func memberConfig(o Options, log *logs.Logger, network transport.Network) cluster.Config {
+	c := cluster.Config{
+		Name: o.Name, DataDir: o.DataDir, Network: network,
+		PeerURL: o.InitialAdvertisePeerURL, ClientURLs: o.AdvertiseClientURLs,
+		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
+		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log, Build: program.Version, Datacenter: o.Datacenter,
+		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
+		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
+		Replica: replica.Config{
+			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
+		},
+		Fatal: func(err error) {
+			// The log cannot be written or read. A write that hangs may still reach the disk later.
+			// So the member must stop answering its peers at once, without draining.
+			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
+			os.Exit(1)
+		},
+	}
+	for _, u := range o.ListenPeerURLs {
+		c.ListenPeer = append(c.ListenPeer, HostPort(u))
+	}
+	if o.Mode != cluster.Static || o.Encrypt != nil {
+		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
+		c.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) { return gossip.Start(c, options) }
+	}
+	tune(&c.Replica)
+	if o.Discovery == nil {
+		return c
+	}
+	// The members may reach the service at different addresses. The path is the same for all.
+	c.Token = o.Discovery.Path
+	c.Discovery = discovery.New(o.Discovery, cluster.InitialMember{Name: c.Name, PeerURL: c.PeerURL}, func(text string) ([]cluster.InitialMember, error) {
+		members, _, err := parseInitialCluster(text)
+		return members, err
+	}, log.Module("discovery"))
+	return c
+}
+
+// listenAll listens at URLs: with network at those that begin with http, with secured at those with https.
+func listenAll(network, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
+	var list []net.Listener
+	for _, u := range urls {
+		at := network
+		if IsHTTPS(u) {
+			at = secured
+		}
+		l, err := at.Listen(HostPort(u))
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("%s %s: %w; stop the process that is using the port, or choose another port", flag, u, err), closeAll(list))
+		}
+		list = append(list, l)
+	}
+	return list, nil
+}
+
+func closeAll(list []net.Listener) error {
+	var err error
+	for _, l := range list {
+		err = errors.Join(err, l.Close())
+	}
+	return err
+}
+
+// HostPort returns the host:port of a URL that the options have checked.
+func HostPort(raw string) string {
+	u, err := url.Parse(raw)
+	if err != nil {
+		return raw
+	}
+	return u.Host
+}

@@ -1,0 +1,44 @@
+package agent
+
+import (
+	"slices"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/node/keystore"
+)
+
+// secretFlags may refer to secrets. The values of all other flags appear in logs, or are sent to other members.
+var secretFlags = []string{"encrypt"}
+
+// secretOptions parses the flags about secrets, and finds references to them.
+func (p *optionParser) secretOptions(o *Options) {
+	const flag = "secrets-key-file"
+	if o.SecretsKeyFile = p.optional(flag); o.SecretsKeyFile != "" {
+		if err := keystore.CheckKeyFile(o.SecretsKeyFile); err != nil {
+			p.fail(flag, "invalid key file", err.Error())
+		}
+	}
+	for _, f := range p.cmd.Flags {
+		name := f.Names()[0]
+		if !strings.Contains(cmdline.FormatValue(f.Get()), keystore.ReferenceStart) {
+			continue
+		}
+		if slices.Contains(secretFlags, name) {
+			o.SecretReferences = append(o.SecretReferences, p.cmd.String(name))
+		} else {
+			p.fail(name, "cannot reference a secret, because this flag's value appears in logs", "use a literal value")
+		}
+	}
+}
+
+// expandSecrets replaces references to secrets in a flag that is used before the member has started. At that time they
+// can only come from the environment.
+func (p *optionParser) expandSecrets(text string) string {
+	value, err := keystore.New("").Expand(text)
+	if err != nil && p.err == nil {
+		p.err = &program.UsageError{Text: program.CommandName(p.cmd) + ": --encrypt: " + err.Error()}
+	}
+	return value
+}

@@ -1,0 +1,80 @@
+//go:build unix
+
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"holdfast/jepsen/process"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// While a member reads its disk, the ops port says that it is alive and not ready, and the
+// client port is closed. A client port in use is still reported at once.
+func TestStartOnASlowDisk(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	id := filepath.Join(data, "raft", "id")
+	require.NoError(t, os.MkdirAll(filepath.Dir(id), 0o700))
+	require.NoError(t, syscall.Mkfifo(id, 0o600)) // a disk that gives nothing until we write
+	freeURL := func(t *testing.T) string {
+		url, err := process.FreeURL()
+		require.NoError(t, err)
+		return url
+	}
+	client, peer, ops := freeURL(t), freeURL(t), freeURL(t)
+	o := Options{
+		Name: "n", DataDir: data, ListenClientURLs: []string{client}, AdvertiseClientURLs: []string{client},
+		ListenPeerURLs: []string{peer}, InitialAdvertisePeerURL: peer, ListenOpsURLs: []string{ops},
+		InitialClusterState: stateNew, InitialClusterToken: "t", ElectionTimeout: 500 * time.Millisecond, SnapshotCount: 1000, LogFormat: logText,
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- run(ctx, o) }()
+
+	get := func(url string) (status int, body string, err error) {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+		require.NoError(t, err)
+		request.Close = true
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return 0, "", err
+		}
+		defer answer.Body.Close()
+		content, err := io.ReadAll(answer.Body)
+		return answer.StatusCode, string(content), err
+	}
+	eventually := func(url string, status int, body string) {
+		require.Eventually(t, func() bool {
+			got, content, err := get(url)
+			return err == nil && got == status && (body == "" || content == body)
+		}, 20*time.Second, time.Millisecond, url)
+	}
+	eventually(ops+"/healthz", 200, "ok\n")
+	const starting = "this member is starting and is still loading its snapshot and log\n"
+	eventually(ops+"/readyz", 503, "not ready: "+starting)
+	eventually(ops+"/debug/kernel", 503, "the store is not available: "+starting)
+	eventually(ops+"/metrics", 200, "")
+	_, _, err := get(client + "/version")
+	assert.True(t, errors.Is(err, syscall.ECONNREFUSED), "%v", err)
+
+	second := o
+	second.ListenClientURLs = []string{ops}
+	assert.ErrorContains(t, run(t.Context(), second), "address already in use; stop the process that is using the port, or choose another port")
+
+	require.NoError(t, os.WriteFile(id, []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
+	eventually(ops+"/readyz", 200, "ready\n")
+	eventually(client+"/v2/machines", 200, client)
+	stop()
+	require.NoError(t, <-ended)
+}

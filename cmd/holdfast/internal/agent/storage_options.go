@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/bucket"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/kernel"
+	"holdfast/node/cluster"
+	"holdfast/node/schedule"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
+)
+
+// ParseQuota parses a size such as 1048576, 512MiB or 4GB.
+func ParseQuota(text string) (int64, error) {
+	bytes, err := cmdline.ParseNumber(text, 0)
+	if err != nil {
+		bytes, err = humanize.ParseBytes(strings.TrimSpace(text))
+	}
+	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
+		return 0, fmt.Errorf("must be a size between %s and %s", humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
+	}
+	return int64(bytes), nil
+}
+
+// QuotaAdvice follows an error of [ParseQuota].
+const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
+
+// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default.
+func (p *optionParser) quota() int64 {
+	text := p.optional(kernel.SettingQuota)
+	if text == "" || text == "0" {
+		return 0
+	}
+	bytes, err := ParseQuota(text)
+	if err != nil {
+		p.fail(kernel.SettingQuota, err.Error(), QuotaAdvice)
+	}
+	return bytes
+}
+
+// backupDirs returns the directories in which this member may keep backups.
+func (p *optionParser) backupDirs() (dirs []string) {
+	const flag = "backup-dirs"
+	for _, dir := range p.list(flag) {
+		if !filepath.IsAbs(dir) {
+			p.fail(flag, "not an absolute path", "use a path such as /srv/backup")
+		}
+		dirs = append(dirs, filepath.Clean(dir))
+	}
+	return dirs
+}
+
+// scheduleFlags configure scheduled snapshots. text and number make a flag.
+func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		text("snapshot-location", "", "`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
+		text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
+		number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
+	}
+}
+
+// scheduleOptions parses these flags. The result's Location is empty without a schedule.
+func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
+	const flag = "snapshot-location"
+	c := schedule.Config{
+		Location: p.optional(flag), Interval: p.duration("snapshot-interval", schedule.MinInterval),
+		Retain: int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
+	}
+	if c.Location == "" {
+		for _, other := range []string{"snapshot-interval", "snapshot-retain"} {
+			if p.cmd.IsSet(other) {
+				p.fail(other, "--snapshot-location is missing", "specify a directory or s3://bucket/path")
+			}
+		}
+		return c
+	}
+	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil { // without the value, which may contain credentials
+		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
+	}
+	if o.Mode == cluster.Client {
+		p.fail(flag, "a client agent does not store data", "set this flag on the members")
+	}
+	return c
+}

@@ -1,0 +1,195 @@
+package agent
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/node/cluster"
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/certs"
+
+	"github.com/urfave/cli/v3"
+)
+
+// tlsVersions are the values of --tls-min-version.
+var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.VersionTLS13}
+
+// tlsFlags are those of etcd for TLS between clients and this node. text and flag make a flag.
+func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
+		text("key-file", "", "PEM private key `FILE` for --cert-file"),
+		text("trusted-ca-file", "", "PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
+		flag("client-cert-auth", "use the common name of a client certificate as the user name"),
+		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
+		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
+		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
+		text("cert-expiry-warning", defaultExpiryWarning.String(), "log a warning and report degraded health this `DURATION` before a certificate expires"),
+		text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
+	}
+}
+
+// tlsOptions parses these flags.
+func (p *optionParser) tlsOptions(o *Options) {
+	t := &o.TLS
+	t.CertFile, t.KeyFile = p.optional("cert-file"), p.optional("key-file")
+	t.CAFile, t.CRLFile = p.optional("trusted-ca-file"), p.optional("client-crl-file")
+	t.VerifyClients, o.CertificateUsers = t.CAFile != "", p.cmd.Bool("client-cert-auth")
+	t.CipherSuites, t.MinVersion = p.cipherSuites(), p.tlsVersion()
+	o.AutoTLS = p.cmd.Bool("auto-tls") && t.CertFile == ""
+	usesTLS := slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS)
+	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
+	t.Dials = t.VerifyClients && o.Mode == cluster.Client
+	for _, u := range o.AdvertiseClientURLs {
+		if IsHTTPS(u) {
+			t.Hosts = append(t.Hosts, urlHost(u))
+		}
+	}
+	switch {
+	case t.CertFile != "" && t.KeyFile == "":
+		p.fail("cert-file", "--key-file is missing", "specify the certificate's private key")
+	case t.KeyFile != "" && t.CertFile == "":
+		p.fail("key-file", "--cert-file is missing", "specify the matching certificate")
+	case p.cmd.Bool("client-cert-auth") && t.CAFile == "":
+		p.fail("client-cert-auth", "requires a trusted CA", "set --trusted-ca-file")
+	case t.CRLFile != "" && t.CAFile == "":
+		p.fail("client-crl-file", "has no effect unless client certificates are required", "set --trusted-ca-file")
+	case usesTLS && t.CertFile == "" && !o.AutoTLS:
+		p.fail("listen-client-urls", "https:// requires a certificate",
+			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
+	case o.AutoTLS && !usesTLS:
+		p.fail("auto-tls", "no listener uses TLS", "use https:// in --listen-client-urls")
+	}
+}
+
+// duration parses a flag with a time of at least minimum.
+func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
+	d, err := cmdline.ParseDuration(p.cmd.String(flag), 0)
+	if err != nil || d < minimum {
+		p.fail(flag, fmt.Sprintf("must be a duration of at least %v", minimum), "use a value such as 72h or 30m")
+	}
+	return d
+}
+
+// IsHTTPS reports whether a URL uses TLS.
+func IsHTTPS(url string) bool { return strings.HasPrefix(url, "https://") }
+
+func (p *optionParser) tlsVersion() uint16 {
+	const flag = "tls-min-version"
+	version, ok := tlsVersions[p.cmd.String(flag)]
+	if !ok {
+		p.fail(flag, "unknown version", "use TLS1.2 or TLS1.3")
+	}
+	return version
+}
+
+func (p *optionParser) cipherSuites() (ids []uint16) {
+	const flag = "cipher-suites"
+	names := p.list(flag)
+	if len(names) > 0 && p.tlsVersion() == tls.VersionTLS13 {
+		p.fail(flag, "TLS 1.3 cipher suites are not configurable", "omit the flag or lower --tls-min-version")
+	}
+	suites := tls.CipherSuites()
+	for _, name := range names {
+		// Go's names for the ChaCha20 suites used to lack the hash.
+		i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name || s.Name == name+"_SHA256" })
+		if i < 0 {
+			var known []string
+			for _, s := range suites {
+				known = append(known, s.Name)
+			}
+			p.fail(flag, name+" is unknown or insecure", "choose from "+strings.Join(known, ","))
+			return nil
+		}
+		ids = append(ids, suites[i].ID) // those of TLS 1.3 are always enabled
+	}
+	return ids
+}
+
+// clientTLS returns the network for clients with TLS, and for the client ports of other members. It reads the
+// certificates.
+func (c *certificates) clientTLS(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
+	options := o.TLS
+	options.NoAgentServers = true // requests are forwarded only to members
+	if o.AutoTLS {
+		if err := selfSigned(o, &options); err != nil {
+			return nil, err
+		}
+		c.automatic = options.CertFile
+	}
+	store, err := c.open(options, "clients", log)
+	if err != nil {
+		return nil, err
+	}
+	return transport.TLS(network, transport.TLSConfig{
+		Server: store.Server, Client: store.Client,
+		Refused: func(peer net.Addr, cause error) {
+			host, _, _ := net.SplitHostPort(peer.String())
+			log.Warnf("rejected a client connection from %s: %v", host, cause)
+		},
+	}), nil
+}
+
+// selfSigned names the certificate that this node has made for itself. It makes a new one if there is none, or
+// if it is not valid for what this node is called now.
+func selfSigned(o *Options, to *certs.Options) error {
+	if _, err := cluster.CheckDataDir(o.DataDir); err != nil {
+		return err
+	}
+	var hosts []string
+	for _, u := range slices.Concat(o.ListenClientURLs, o.AdvertiseClientURLs, o.ListenOpsURLs) {
+		if h := urlHost(u); !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	dir := filepath.Join(o.DataDir, cluster.TLSDir)
+	to.CertFile, to.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	to.TrustAnyServer = true // the others have such certificates, too
+	if certs.Covers(to.CertFile, to.KeyFile, hosts) {
+		return nil
+	}
+	issued, err := certs.SelfSigned(hosts)
+	if err == nil {
+		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
+	}
+	if err == nil {
+		err = issued.Save(to.CertFile, to.KeyFile)
+	}
+	if err != nil {
+		return fmt.Errorf("--auto-tls: %w", err)
+	}
+	return nil
+}
+
+// warnPlain says how to protect what others in the network can read.
+func warnPlain(o *Options, log *logs.Logger) {
+	if o.TLS.CertFile != "" && !slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS) {
+		log.Warnf("--cert-file is set, but no client URL uses TLS; use https:// in --listen-client-urls")
+	}
+	urls := o.ListenClientURLs
+	if o.PeerTLSUse == "" {
+		urls = slices.Concat(urls, o.ListenPeerURLs)
+	}
+	if o.PeerTLSUse != peerTLSRequire && o.Mode != cluster.Client && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
+		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
+			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
+	}
+	for _, u := range urls {
+		ip := net.ParseIP(urlHost(u))
+		if IsHTTPS(u) || ip == nil || ip.IsLoopback() {
+			continue
+		}
+		log.Warnf("%s is exposed to the network without TLS, so its traffic can be read and modified; "+
+			`create certificates with "holdfast cert", use https:// in --listen-client-urls and --listen-peer-urls, and add --cert-file FILE --key-file FILE --trusted-ca-file FILE --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE (see docs/tls.md)`, u)
+		return
+	}
+}

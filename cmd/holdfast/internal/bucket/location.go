@@ -1,0 +1,51 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"holdfast/node/backup"
+)
+
+// Location is a local path, or a key or prefix in a bucket.
+type Location struct{ Bucket, Path string }
+
+// ParseLocation parses a path, file:///PATH or s3://BUCKET/KEY. As in the AWS CLI, a key is literal, not percent-encoded. The
+// errors do not quote the text.
+func ParseLocation(text string) (Location, error) {
+	scheme, rest, isURL := strings.Cut(text, "://")
+	switch name, key, _ := strings.Cut(rest, "/"); {
+	case !isURL || strings.Contains(scheme, "/"):
+		return Location{Path: text}, nil
+	case strings.EqualFold(scheme, "file") && name == "" && rest != "":
+		return Location{Path: rest}, nil
+	case !strings.EqualFold(scheme, "s3"):
+		return Location{}, errors.New("unsupported URL; use a path, file:///path or s3://bucket/path")
+	case name == "" || strings.ContainsAny(name, ":@?"):
+		return Location{}, errors.New("invalid bucket name; use s3://bucket/path, and set the endpoint and credentials with AWS_ENDPOINT_URL and the other AWS variables")
+	default:
+		return Location{name, key}, nil
+	}
+}
+
+// OpenLocation opens a directory or a prefix in a bucket. With a writer, it creates the directory.
+func OpenLocation(ctx context.Context, location, writer string, secret Secret) (backup.Storage, error) {
+	p, err := ParseLocation(location)
+	if err != nil {
+		return nil, err
+	}
+	if p.Bucket != "" {
+		return secret.Open(ctx, p.Bucket, strings.Trim(p.Path, "/"))
+	}
+	dir, err := filepath.Abs(p.Path)
+	if err == nil && writer != "" {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return backup.OpenDirectory(dir, writer)
+}

@@ -1,0 +1,190 @@
+package cmdline
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"holdfast/cmd/internal/program"
+
+	"github.com/urfave/cli/v3"
+)
+
+// Line records what the flag library does not: which flags were typed, as opposed to set in the environment.
+type Line struct {
+	Command *cli.Command      // the innermost command
+	path    []string          // its name and those of its parents, without the program's
+	flags   map[string]string // the last value of each flag, by the flag's primary name
+	// Unknown has the flags of "holdfast agent" that it does not define. They may be etcd's.
+	Unknown []UnknownFlag
+	// repeated has the flags whose earlier values are lost.
+	repeated []string
+	// ForAgent is set if one of etcd's flags precedes the command, as in a unit file that only replaces the program.
+	ForAgent bool
+}
+
+// UnknownFlag is a flag that the command does not define.
+type UnknownFlag struct{ Name, Value string }
+
+// lineKey is the key of the *commandLine in the metadata of the root command.
+const lineKey = "command line"
+
+// Of returns the command line that [Scan] recorded.
+func Of(cmd *cli.Command) *Line { return cmd.Root().Metadata[lineKey].(*Line) }
+
+// HasFlag reports whether a flag is set on the command line.
+func HasFlag(cmd *cli.Command, name string) bool {
+	_, ok := Of(cmd).flags[name]
+	return ok
+}
+
+// flagSyntax matches an argument that can be a flag. Its groups are the name, "=" and the value.
+var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
+
+// Scan records the command line in app, and returns it in the form "COMMAND FLAGS -- OPERANDS". The library
+// alone would take every operand that begins with a dash for a flag. A command line with an error is returned unchanged,
+// for the library to report.
+func Scan(app *cli.Command, args []string) []string {
+	line := &Line{Command: app, flags: map[string]string{}}
+	app.Metadata = map[string]any{lineKey: line}
+	var flags, operands []string
+	guessed := false // an unknown flag was taken for the VALUE
+	for rest := args[1:]; len(rest) > 0; {
+		cmd, arg := line.Command, rest[0]
+		rest = rest[1:]
+		if sub := cmd.Command(arg); sub != nil {
+			line.Command, line.path = sub, append(line.path, sub.Name)
+			continue
+		}
+		match := flagSyntax.FindStringSubmatch(arg)
+		if match == nil && len(cmd.Commands) > 0 {
+			return args
+		}
+		if arg == "--" {
+			operands = append(operands, rest...)
+			break
+		}
+		if match == nil || cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg {
+			if operands = append(operands, arg); cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
+				operands = append(operands, rest...)
+				break
+			}
+			continue
+		}
+		name, hasValue, value := match[1], match[2] != "", match[3]
+		known := slices.Concat(cmd.Flags, app.Flags, []cli.Flag{cli.HelpFlag})
+		i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
+		switch {
+		case i < 0 && len(cmd.Commands) > 0:
+			line.ForAgent = cmd == app && slices.Contains(slices.Concat(SharedWithEtcd, EtcdOnlyFlags()), name)
+			return args
+		case i >= 0:
+			flags = append(flags, arg)
+			if f, ok := known[i].(cli.DocGenerationFlag); ok && f.TakesValue() && !hasValue {
+				if len(rest) == 0 {
+					return args
+				}
+				value, flags, rest = rest[0], append(flags, rest[0]), rest[1:]
+			}
+			multi, ok := known[i].(cli.DocGenerationMultiValueFlag)
+			line.record(known[i].Names()[0], value, ok && multi.IsMultiValueFlag())
+		case cmd.Name == AgentCommand:
+			if !hasValue {
+				if value = "true"; len(rest) > 0 && !flagSyntax.MatchString(rest[0]) {
+					value, rest = rest[0], rest[1:]
+				}
+			}
+			line.record(name, value, false)
+			line.Unknown = append(slices.DeleteFunc(line.Unknown, func(f UnknownFlag) bool { return f.Name == name }), UnknownFlag{name, value})
+		case strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(operands) == 1 && program.Nearest(name, program.FlagNames(known)) == "":
+			operands, guessed = append(operands, arg), true
+		default:
+			flags = append(flags, arg)
+		}
+	}
+	if len(line.Command.Commands) > 0 || guessed && len(operands) > 2 || args[len(args)-1] == "--generate-shell-completion" {
+		return args
+	}
+	if len(operands) > 0 {
+		flags = append(flags, "--")
+	}
+	return slices.Concat(args[:1], line.path, flags, operands)
+}
+
+func (l *Line) record(name, value string, accumulates bool) {
+	if before, ok := l.flags[name]; ok && before != value && !accumulates && !slices.Contains(l.repeated, name) {
+		l.repeated = append(l.repeated, name)
+	}
+	l.flags[name] = value
+}
+
+// textCommands have no JSON output: they print a log, a dialog, or the output of another program.
+var textCommands = []string{AgentCommand, "exec-watch", "recover", "wal inspect", "help"}
+
+func (l *Line) printsText() bool {
+	return slices.Contains(textCommands, strings.Join(l.path, " "))
+}
+
+// WantsJSON reports whether the output is JSON. It also works if the command line has an error.
+func (l *Line) WantsJSON() bool {
+	format, given := l.flags["output"]
+	if !given {
+		format = os.Getenv(EnvName("output"))
+	}
+	value, given := l.flags["json"]
+	on, _ := strconv.ParseBool(value)
+	return !l.printsText() && (format == FormatJSON || given && (on || value == ""))
+}
+
+// Check rejects the global flags that the command does not use, and warns about repeated flags.
+func (l *Line) Check() error {
+	cmd := l.Command
+	for _, name := range l.repeated {
+		Warn(cmd, "--%s was specified more than once; only the last value is used", name)
+	}
+	category := ""
+	if len(l.path) > 0 {
+		category = cmd.Root().Command(l.path[0]).Category
+	}
+	if l.printsText() {
+		if err := RejectFlags(cmd, "output", "json"); err != nil {
+			return err
+		}
+	}
+	if l.flags["output"] == FormatExtended && !slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category) {
+		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
+	}
+	if category == CategoryLocal || category == CategoryServer {
+		return RejectFlags(cmd, "endpoints", "timeout")
+	}
+	return nil
+}
+
+// RejectFlags returns an error if one of these global flags is on the command line of a command that does not use it.
+// In the environment they are allowed, because they are for other commands.
+func RejectFlags(cmd *cli.Command, names ...string) error {
+	if slices.Contains(names, "endpoints") { // it sends no requests
+		for _, f := range slices.Concat(credentialFlags(), ClientTLSFlags()) {
+			if name := f.Names()[0]; !slices.Contains(program.FlagNames(cmd.Flags), name) {
+				names = append(names, name)
+			}
+		}
+	}
+	for _, name := range names {
+		if HasFlag(cmd, name) {
+			return program.Usage(cmd, "--%s does not apply to this command", name)
+		}
+	}
+	return nil
+}
+
+// Warn prints a line to the standard error.
+func Warn(cmd *cli.Command, format string, args ...any) {
+	fmt.Fprintf(cmd.Root().ErrWriter, "%s: %s\n", cmd.FullName(), fmt.Sprintf(format, args...))
+}
+
+// AgentCommand is the name of the command that runs a node.
+const AgentCommand = "agent"

@@ -1,0 +1,159 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v3"
+)
+
+// These flag types accept what scripts and templates produce. Config must be set to a parser. The library's types read
+// 010 as octal, reject a trailing comma, and print the errors of strconv.
+type (
+	NumberFlag   = ParsedFlag[uint64]
+	durationFlag = ParsedFlag[time.Duration]
+	ListFlag     = ParsedFlag[[]string] // may be repeated
+
+	ParsedFlag[T any] = cli.FlagBase[T, parser[T], *parsedValue[T]]
+)
+
+// parser returns the value of a flag after an occurrence with the given text.
+type parser[T any] func(text string, before T) (T, error)
+
+// parsedValue implements cli.Value and cli.ValueCreator for a parser.
+type parsedValue[T any] struct {
+	value *T
+	parse parser[T]
+}
+
+// Create implements cli.ValueCreator.
+func (*parsedValue[T]) Create(initial T, to *T, parse parser[T]) cli.Value {
+	*to = initial
+	return &parsedValue[T]{to, parse}
+}
+
+// ToString implements cli.ValueCreator.
+func (*parsedValue[T]) ToString(value T) string { return FormatValue(value) }
+
+// Set implements cli.Value.
+func (v *parsedValue[T]) Set(text string) (err error) {
+	*v.value, err = v.parse(strings.TrimSpace(text), *v.value)
+	return err
+}
+
+// Get implements cli.Value.
+func (v *parsedValue[T]) Get() any { return *v.value }
+
+// String implements cli.Value.
+func (v *parsedValue[T]) String() string { return FormatValue(*v.value) }
+
+// IsBoolFlag tells the library that a flag needs no value.
+func (v *parsedValue[T]) IsBoolFlag() bool {
+	_, ok := v.Get().(bool)
+	return ok
+}
+
+// FormatValue returns the value of a flag as it would be typed.
+func FormatValue(value any) string {
+	if list, ok := value.([]string); ok {
+		return strings.Join(list, ",")
+	}
+	return fmt.Sprint(value)
+}
+
+// ParseBool also accepts the words of YAML 1.1.
+func ParseBool(text string, _ bool) (bool, error) {
+	switch strings.ToLower(text) {
+	case "true", "t", "1", "yes", "y", "on":
+		return true, nil
+	case "false", "f", "0", "no", "n", "off":
+		return false, nil
+	}
+	return false, errors.New("not a boolean: use true or false")
+}
+
+// ParseNumber parses a decimal number. It also accepts 1e+06, which is how Helm prints large numbers.
+func ParseNumber(text string, _ uint64) (uint64, error) {
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return n, nil
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	switch {
+	case err != nil || f != math.Trunc(f):
+		return 0, errors.New("not a whole number")
+	case f < 0:
+		return 0, errors.New("must not be negative")
+	case f > 1<<53:
+		return 0, errors.New("too large")
+	}
+	return uint64(f), nil
+}
+
+var leadingDays = regexp.MustCompile(`^([\d.]+)d(\d.*)?$`)
+
+// ParseDuration parses a duration such as 90s, 1h30m or 7d. A number alone counts in unit, and is an error if unit is 0.
+func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
+	if text = strings.TrimSpace(text); strings.HasPrefix(text, "-") {
+		return 0, errors.New("must not be negative")
+	}
+	number, rest := text, ""
+	if match := leadingDays.FindStringSubmatch(text); match != nil {
+		number, rest, unit = match[1], match[2], 24*time.Hour
+	}
+	count, err := strconv.ParseFloat(number, 64)
+	if err != nil || unit == 0 { // time.ParseDuration decides
+		count, rest = 0, text
+	}
+	var d time.Duration
+	if rest != "" || text == "" {
+		d, err = time.ParseDuration(rest)
+	}
+	switch whole, part := math.Modf(count); {
+	case err != nil || math.IsNaN(count):
+		return 0, errors.New("must be a duration such as 500ms, 10s, 1h30m or 7d")
+	case count*float64(unit)+float64(d) >= math.MaxInt64:
+		return 0, errors.New("too large")
+	default:
+		return time.Duration(whole)*unit + time.Duration(math.Round(part*float64(unit))) + d, nil
+	}
+}
+
+// durationIn returns the parser of a durationFlag. See parseDuration.
+func durationIn(unit time.Duration) parser[time.Duration] {
+	return func(text string, _ time.Duration) (time.Duration, error) { return ParseDuration(text, unit) }
+}
+
+// CountOf returns the parser of a numberFlag that counts in unit, and also accepts a duration.
+func CountOf(unit time.Duration) parser[uint64] {
+	return func(text string, _ uint64) (uint64, error) {
+		d, err := ParseDuration(text, unit)
+		if err == nil && d%unit != 0 {
+			err = fmt.Errorf("must be a multiple of %v", unit)
+		}
+		return uint64(d / unit), err
+	}
+}
+
+// ParseList is the parser of a listFlag.
+func ParseList(text string, before []string) ([]string, error) {
+	if len(SplitList(text)) == 0 {
+		return nil, errors.New("the list is empty")
+	}
+	return SplitList(FormatValue(before) + "," + text), nil
+}
+
+// SplitList splits a comma-separated list. It drops the spaces around entries, empty entries, and duplicates.
+func SplitList(text string) (list []string) {
+	for entry := range strings.SplitSeq(text, ",") {
+		if entry = strings.TrimSpace(entry); entry != "" && !slices.Contains(list, entry) {
+			list = append(list, entry)
+		}
+	}
+	return list
+}

@@ -1,0 +1,107 @@
+package cmdline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/cmd/internal/program"
+
+	"github.com/urfave/cli/v3"
+)
+
+// Defaults of the global flags.
+const (
+	DefaultEndpoint = "http://127.0.0.1:2379"
+	DefaultTimeout  = 5 * time.Second
+)
+
+// Output formats, with the names that etcdctl uses.
+const (
+	FormatSimple   = "simple"
+	FormatExtended = "extended"
+	FormatJSON     = "json"
+)
+
+// GlobalFlags are the global flags. Every command that sends requests accepts them, before or
+// after its name.
+func GlobalFlags() []cli.Flag {
+	return append([]cli.Flag{
+		&ListFlag{
+			Name: "endpoints", Aliases: []string{"endpoint", "peers", "C"}, Config: ParseList,
+			Usage:       "comma-separated client `URLS`, tried in order",
+			DefaultText: DefaultEndpoint,
+			Sources:     cli.EnvVars("HOLDFAST_ENDPOINTS"),
+		},
+		&durationFlag{
+			Name: "timeout", Config: durationIn(time.Second),
+			Usage:   "maximum `DURATION` of a request",
+			Value:   DefaultTimeout,
+			Sources: cli.EnvVars("HOLDFAST_TIMEOUT"),
+			Validator: func(d time.Duration) error {
+				if d <= 0 {
+					return errors.New("must be a positive duration, such as 5s")
+				}
+				return nil
+			},
+		},
+		&cli.StringFlag{
+			Name: "output", Aliases: []string{"o"},
+			Usage:   "output `FORMAT`: simple, extended or json",
+			Value:   FormatSimple,
+			Sources: cli.EnvVars("HOLDFAST_OUTPUT"),
+			Validator: func(format string) error {
+				switch format {
+				case FormatSimple, FormatExtended, FormatJSON:
+					return nil
+				}
+				return fmt.Errorf("unknown format %q: use simple, extended or json", format)
+			},
+		},
+		&cli.BoolFlag{
+			Name: "json", Usage: "shorthand for --output json",
+			Action: func(_ context.Context, cmd *cli.Command, on bool) error {
+				if format := cmd.String("output"); on && HasFlag(cmd, "output") && format != FormatJSON {
+					return program.Usage(cmd, "--json conflicts with --output %s; use only one of them", format)
+				}
+				return nil
+			},
+		},
+	}, slices.Concat(ClientTLSFlags(), credentialFlags())...)
+}
+
+// ClientTLSFlags have the names of etcdctl.
+func ClientTLSFlags() []cli.Flag {
+	file := func(name, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, Usage: usage, Sources: cli.EnvVars(EnvName(name)), TakesFile: true}
+	}
+	return []cli.Flag{
+		file("cert-file", "PEM client certificate `FILE`"),
+		file("key-file", "PEM private key `FILE` for --cert-file"),
+		file("ca-file", "PEM `FILE` of trusted CAs (default: the system's CAs)"),
+	}
+}
+
+// PasswordVariable is the variable of the environment with the password for --username, without the prefix. There
+// is no flag for it, because other users of the machine can see command lines.
+const PasswordVariable = "PASSWORD"
+
+func credentialFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name: "username", Aliases: []string{"u"},
+			Usage:   "authenticate as `USER`, with the password from --password-file, HOLDFAST_PASSWORD or a prompt",
+			Sources: cli.EnvVars(EnvPrefix + "USERNAME"),
+		},
+		&cli.StringFlag{
+			Name: "password-file", Usage: "read the password from the first line of `FILE`",
+			Sources: cli.EnvVars(EnvPrefix + "PASSWORD_FILE"),
+		},
+		&cli.StringFlag{
+			Name: "token", Usage: "authenticate with `TOKEN`; prefer HOLDFAST_TOKEN, because flags are visible to other users",
+			Sources: cli.EnvVars(EnvPrefix + "TOKEN"),
+		},
+	}
+}

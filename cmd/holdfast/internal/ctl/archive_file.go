@@ -1,0 +1,166 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/bucket"
+
+	"github.com/urfave/cli/v3"
+)
+
+// standard is the argument that stands for the standard input or output, in place of a file.
+const standard = "-"
+
+// archiveOutput is where an archive is saved.
+type archiveOutput interface {
+	io.Writer
+	// commit completes the archive. It is called after everything was written and checked.
+	commit() error
+	// discard removes what is not complete.
+	discard()
+	// failed reports whether a write has failed.
+	failed() bool
+}
+
+// createArchive creates the file for an archive. about gets the messages of the command.
+func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, about io.Writer, err error) {
+	if name == standard {
+		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
+	}
+	p, err := parseFile(name)
+	switch {
+	case err != nil:
+	case p.Bucket != "":
+		out, err = createUpload(ctx, p)
+	default:
+		out, err = createAtomicFile(p.Path)
+	}
+	return out, cmd.Root().Writer, err
+}
+
+// parseFile parses the name of an archive.
+func parseFile(name string) (bucket.Location, error) {
+	p, err := bucket.ParseLocation(name)
+	if p.Bucket != "" && (p.Path == "" || strings.HasSuffix(p.Path, "/")) {
+		err = errors.New("the URL has no file name; use the form s3://bucket/path/store.snap")
+	}
+	return p, err
+}
+
+// uploadedOutput collects an archive in a temporary file, and uploads it when it is complete and verified. So a slow bucket
+// does not hold up the member.
+type uploadedOutput struct {
+	streamedOutput
+	file *os.File
+	put  func() error
+}
+
+func createUpload(ctx context.Context, to bucket.Location) (*uploadedOutput, error) {
+	file, err := copyToTemporary(strings.NewReader(""))
+	if err != nil {
+		return nil, err
+	}
+	return &uploadedOutput{streamedOutput{w: file}, file, func() error {
+		return bucket.Secret(bucket.Environment).Put(ctx, to.Bucket, to.Path, io.NewSectionReader(file, 0, math.MaxInt64))
+	}}, nil
+}
+
+func (u *uploadedOutput) commit() error { return u.put() }
+func (u *uploadedOutput) discard()      { _ = u.file.Close() }
+
+// download copies an object to a temporary file.
+func download(ctx context.Context, from bucket.Location) (*os.File, error) {
+	storage, err := bucket.Secret(bucket.Environment).Open(ctx, from.Bucket, "")
+	if err != nil {
+		return nil, err
+	}
+	defer storage.Close()
+	object, err := storage.Open(ctx, from.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer object.Close()
+	return copyToTemporary(object)
+}
+
+// fileAdvice returns advice for a local archive, or what to check for one in a bucket.
+func fileAdvice(name, advice string) string {
+	if p, _ := bucket.ParseLocation(name); p.Bucket != "" {
+		return "check the URL and your AWS settings (see docs/backup.md)"
+	}
+	return advice
+}
+
+// streamedOutput is the standard output. What was written to it cannot be taken back.
+type streamedOutput struct {
+	w      io.Writer
+	broken bool
+}
+
+// Write implements io.Writer.
+func (s *streamedOutput) Write(p []byte) (int, error) {
+	n, err := s.w.Write(p)
+	s.broken = s.broken || err != nil
+	return n, err
+}
+
+func (s *streamedOutput) commit() error { return nil }
+func (s *streamedOutput) discard()      {}
+func (s *streamedOutput) failed() bool  { return s.broken }
+
+// openArchive opens an archive that can be read more than once. What comes from a pipe or a bucket is copied to a temporary file
+// first, which only this process can open.
+func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	p, err := parseFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if p.Bucket != "" {
+		return download(ctx, p)
+	}
+	from := cmd.Root().Reader
+	if name != standard {
+		file, err := os.Open(p.Path)
+		if err != nil {
+			return nil, err
+		}
+		from = file
+	}
+	if file, isFile := from.(*os.File); isFile {
+		info, err := file.Stat()
+		if err != nil || info.Mode().IsRegular() || info.IsDir() {
+			return file, err
+		}
+		defer file.Close()
+	}
+	file, err := copyToTemporary(from)
+	if err != nil {
+		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err)) // the callers keep only the cause of a PathError
+	}
+	return file, nil
+}
+
+// copyToTemporary returns a file without a name.
+func copyToTemporary(from io.Reader) (*os.File, error) {
+	file, err := os.CreateTemp("", "holdfast-*.tmp")
+	if err != nil {
+		return nil, err
+	}
+	err = os.Remove(file.Name())
+	if err == nil {
+		_, err = io.Copy(file, from)
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}

@@ -1,0 +1,96 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+
+	"github.com/urfave/cli/v3"
+)
+
+func authCommand() *cli.Command {
+	return &cli.Command{
+		Name: "auth", Category: cmdline.CategoryAccess,
+		Usage: "manage authentication",
+		Commands: []*cli.Command{
+			{Name: "enable", Usage: "enable authentication; the root user must exist", Action: authAction(http.MethodPut)},
+			{Name: "disable", Usage: "disable authentication", Action: authAction(http.MethodDelete)},
+			{Name: "status", Usage: "show the authentication status and guest access", Action: authAction(http.MethodGet)},
+		},
+	}
+}
+
+// authAction changes the authentication switch, unless method is GET, and prints its state.
+func authAction(method string) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		if _, err := program.Arguments(cmd, 0, 0); err != nil {
+			return err
+		}
+		c, err := newClient(cmd)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		var state struct {
+			Enabled     bool        `json:"enabled"`
+			GuestAccess guestAccess `json:"guest_access"`
+		}
+		what, out := program.CommandName(cmd), cmd.Root().Writer
+		if method != http.MethodGet {
+			if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
+				return failRequest(what, c, err)
+			}
+			if outputFormat(cmd) != cmdline.FormatJSON {
+				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil || method == http.MethodDelete {
+					return err
+				}
+			}
+		}
+		answer, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
+		if err == nil {
+			err = json.Unmarshal(answer.Body, &state)
+		}
+		switch {
+		case err != nil:
+			return failRequest("auth status", c, err)
+		case method == http.MethodGet || outputFormat(cmd) == cmdline.FormatJSON:
+			return printAccess(cmd, answer.Body, authLine(state.Enabled)+state.GuestAccess.notice())
+		}
+		return write(out, []byte(state.GuestAccess.notice()))
+	}
+}
+
+// authLine returns the line that etcdctl prints for a state of authentication.
+func authLine(enabled bool) string {
+	if enabled {
+		return "Authentication Enabled\n"
+	}
+	return "Authentication Disabled\n"
+}
+
+// guestAccess is the server's summary of the guest role: "all", "some" or "none" of the keys.
+type guestAccess struct{ Read, Write string }
+
+// notice says what guests can do and how to revoke that. It is empty if they can do nothing.
+func (g guestAccess) notice() string {
+	var can []string
+	for _, p := range [][2]string{{"read", g.Read}, {"write", g.Write}} {
+		if p[1] == "all" || p[1] == "some" {
+			can = append(can, p[0]+" "+p[1]+" keys")
+		}
+	}
+	switch {
+	case len(can) == 0:
+		return ""
+	case g.Read == g.Write:
+		can = []string{"read and write " + g.Read + " keys"}
+	}
+	return fmt.Sprintf("Warning: guests (requests without credentials) can still %s.\n"+
+		"To revoke this access, run the following with root credentials: holdfast role remove guest\n", strings.Join(can, " and "))
+}

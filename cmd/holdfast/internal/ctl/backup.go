@@ -1,0 +1,250 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/logs"
+
+	"github.com/mattn/go-isatty"
+	"github.com/urfave/cli/v3"
+)
+
+// progressInterval is how often the progress on a terminal changes.
+const progressInterval = 500 * time.Millisecond
+
+// listTimeout is the default timeout of "backup list", which reads every manifest.
+const listTimeout = 5 * time.Minute
+
+func backupCommand() *cli.Command {
+	return &cli.Command{
+		Name: "backup", Category: cmdline.CategoryBackup,
+		Usage: "back up and restore individual tables (top-level directories)",
+		Commands: []*cli.Command{{
+			Name: "create", Usage: "back up all or selected tables", Action: backupCreate,
+			Description: "The first endpoint that responds writes the backup, so a file:// location refers to that\n" +
+				"machine and must be inside its --backup-dirs. All tables are saved from the same point in\n" +
+				"time. Existing backups are never overwritten. The exit code is 0 only if every table is saved.\n\n" +
+				"Table backups do not include users, roles, tokens, secrets or the authentication setting.\n" +
+				"For a complete backup, use \"holdfast snapshot save\".",
+			Flags: []cli.Flag{
+				&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the new backup", Required: true, Local: true},
+				locationFlag(),
+				tablesFlag("save"),
+			},
+		}, {
+			Name: "list", Usage: "list the backups under a location, oldest first", Action: backupList,
+			Flags: []cli.Flag{locationFlag()},
+		}, {
+			Name: "status", Usage: "show a member's current or most recent backup", Action: backupStatus,
+		}, restoreCommand()},
+	}
+}
+
+func locationFlag() *cli.StringFlag {
+	return &cli.StringFlag{Name: "location", Usage: "file:// or s3:// `URL` of the backups", Required: true, Local: true}
+}
+
+func tablesFlag(verb string) cli.Flag {
+	return &cmdline.ListFlag{Name: "tables", Config: cmdline.ParseList, Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " holds the top-level keys", Local: true}
+}
+
+func backupCreate(ctx context.Context, cmd *cli.Command) error {
+	request := backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")}
+	var result backup.Result
+	text, err := manageLong(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
+	if err != nil {
+		return err
+	}
+	printWarnings(cmd, result.Warnings)
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		err = printRaw(cmd.Root().Writer, text)
+	} else if result.Status == backup.Completed {
+		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), request.Location))
+	}
+	if err != nil || result.Status == backup.Completed {
+		return err
+	}
+	var missing []string
+	for _, t := range result.Tables {
+		if t.Status != backup.Completed {
+			missing = append(missing, t.Name+": "+t.Error)
+		}
+	}
+	return fail("backup create", request.BackupID, errors.New("some tables were not saved: "+strings.Join(missing, ", ")), "check --tables and retry with a new --backup-id")
+}
+
+// printWarnings prints a member's warnings to the standard error. With --json they are part of the result.
+func printWarnings(cmd *cli.Command, warnings []string) {
+	for _, w := range warnings {
+		if outputFormat(cmd) != cmdline.FormatJSON {
+			cmdline.Warn(cmd, "warning: %s", logs.Escape(w))
+		}
+	}
+}
+
+// manageLong sends a request that takes long, and shows its progress on a terminal. A signal ends it.
+func manageLong(ctx context.Context, cmd *cli.Command, method, path string, content, result any, progress func(context.Context, *client.Client) string) ([]byte, error) {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return nil, err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
+	ended := showProgress(ctx, cmd, progress)
+	body, err := c.AntflyLong(ctx, method, path, nil, content)
+	ended()
+	if err == nil {
+		err = json.Unmarshal(body, result)
+	}
+	if err != nil {
+		return nil, failManage(cmd, c, err)
+	}
+	return body, nil
+}
+
+// showProgress shows a line on a terminal until the returned function is called.
+func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Context, *client.Client) string) (end func()) {
+	terminal, isFile := cmd.Root().ErrWriter.(*os.File)
+	if !isFile || !isatty.IsTerminal(terminal.Fd()) {
+		return func() {}
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer c.Close()
+		tick := time.NewTicker(progressInterval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				_, _ = io.WriteString(terminal, "\r\x1b[K")
+				return
+			case <-tick.C:
+				if text := line(ctx, c); text != "" {
+					_, _ = io.WriteString(terminal, "\r\x1b[K"+text)
+				}
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+	}
+}
+
+func backupProgress(ctx context.Context, c *client.Client) string {
+	var p backup.Progress
+	body, err := c.AntflyLong(ctx, http.MethodGet, "/backup", nil, nil)
+	if err != nil || json.Unmarshal(body, &p) != nil || p.Status != backup.Running {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d tables, %d keys", p.TablesDone, p.Tables, p.Keys)
+}
+
+// manageShort sends a request that is answered at once.
+func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any) ([]byte, error) {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return nil, err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	body, err := c.AntflyLong(ctx, http.MethodGet, path, query, nil)
+	if err == nil {
+		err = json.Unmarshal(body, result)
+	}
+	if err != nil {
+		return nil, failManage(cmd, c, err)
+	}
+	noteEndpoint(cmd, c)
+	return body, nil
+}
+
+// failManage returns the error of a command. The management API says itself what to do.
+func failManage(cmd *cli.Command, c *client.Client, err error) error {
+	var refusal *client.SentenceError
+	var unknown *client.UnknownOutcomeError
+	switch {
+	case errors.As(err, &refusal):
+		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
+	case errors.As(err, &unknown):
+		return fail(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")
+	}
+	return failRequest(program.CommandName(cmd), c, err)
+}
+
+func backupList(ctx context.Context, cmd *cli.Command) error {
+	var list backup.Listing
+	timeout := listTimeout
+	if cmd.IsSet("timeout") {
+		timeout = cmd.Duration("timeout")
+	}
+	body, err := manageShort(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
+	if err != nil {
+		return err
+	}
+	printWarnings(cmd, list.Warnings)
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, body)
+	}
+	var text bytes.Buffer
+	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
+	fmt.Fprintln(w, "BACKUP ID\tTIME\tTABLES\tLOCATION")
+	for _, b := range list.Backups {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", b.BackupID, b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), b.Location)
+	}
+	_ = w.Flush() // a buffer takes everything
+	return write(cmd.Root().Writer, text.Bytes())
+}
+
+func backupStatus(ctx context.Context, cmd *cli.Command) error {
+	var p backup.Progress
+	body, err := manageShort(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &p)
+	if err != nil {
+		return err
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, body)
+	}
+	if p.Status == "" {
+		return write(cmd.Root().Writer, []byte("This member has not created a backup since it started\n"))
+	}
+	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n", p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
+	if p.Error != "" {
+		text = fmt.Appendf(text, "%s\n", p.Error)
+	}
+	return write(cmd.Root().Writer, text)
+}

@@ -1,0 +1,180 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/node/backup"
+
+	"github.com/urfave/cli/v3"
+)
+
+func restoreCommand() *cli.Command {
+	location := locationFlag()
+	location.Required = false // --cancel has none
+	return &cli.Command{
+		Name: "restore", Action: restore,
+		Usage: "restore tables from a table backup",
+		Description: "The whole backup is verified first. Each table is then replaced atomically on all members.\n" +
+			"Watches are closed, and their clients must read the keys again. The exit code is 0 only if\n" +
+			"every table is restored or skipped. If the restoring member crashes, it resumes when it\n" +
+			"restarts; a restore from S3 is resumed by the leader.\n\n" +
+			"To replace the entire store, use \"holdfast snapshot restore\".",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the backup", Local: true},
+			location,
+			tablesFlag("restore"),
+			&cli.StringFlag{
+				Name: "mode", Value: backup.FailIfExists, Local: true,
+				Usage: "`MODE` for existing tables: " + strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
+			},
+			&cli.BoolFlag{Name: "no-wait", Usage: "return once the restore has started", Local: true},
+			&cli.BoolFlag{Name: "cancel", Usage: "cancel the running restore, leaving the remaining tables unchanged", Local: true},
+		},
+	}
+}
+
+// antflyRestoreCommand is "holdfast restore", Antfly's spelling of "holdfast backup restore".
+func antflyRestoreCommand() *cli.Command {
+	cmd := restoreCommand()
+	cmd.Category, cmd.Usage = cmdline.CategoryCompatibility, `Antfly-compatible alias for "backup restore"`
+	return cmd
+}
+
+func restore(ctx context.Context, cmd *cli.Command) error {
+	if cmd.Bool("cancel") {
+		return cancelRestore(ctx, cmd)
+	}
+	for _, name := range []string{"backup-id", "location"} {
+		if !cmd.IsSet(name) {
+			return program.Usage(cmd, "--%s is missing", name)
+		}
+	}
+	request := backup.RestoreRequest{
+		Request: backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")},
+		Mode:    cmd.String("mode"),
+	}
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
+	var started backup.RestoreResult
+	body, err := manageLong(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
+	if err != nil {
+		return err
+	}
+	printWarnings(cmd, started.Warnings)
+	if cmd.Bool("no-wait") {
+		if outputFormat(cmd) == cmdline.FormatJSON {
+			return printRaw(cmd.Root().Writer, body)
+		}
+		return write(cmd.Root().Writer, fmt.Appendf(nil, "Started restoring %d tables\n", len(started.Tables)))
+	}
+	p, err := awaitRestore(ctx, cmd, &started)
+	if err != nil {
+		return err
+	}
+	if err := printRestore(cmd, p); err != nil || p.Status == backup.Completed {
+		return err
+	}
+	return fail("restore", request.BackupID, errors.New("not all tables were restored"), "retry the failed tables with --tables")
+}
+
+func printRestore(cmd *cli.Command, p *backup.RestoreProgress) error {
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(cmd.Root().Writer, p)
+	}
+	return write(cmd.Root().Writer, []byte(describeRestore(p)))
+}
+
+func cancelRestore(ctx context.Context, cmd *cli.Command) error {
+	for _, name := range []string{"backup-id", "location", "tables", "mode", "no-wait"} {
+		if cmd.IsSet(name) {
+			return program.Usage(cmd, "--cancel cannot be combined with --%s", name)
+		}
+	}
+	var ended backup.RestoreProgress
+	if _, err := manageLong(ctx, cmd, http.MethodDelete, "/restore", nil, &ended, restoreLine); err != nil {
+		return err
+	}
+	return printRestore(cmd, &ended)
+}
+
+// awaitTime is how long awaitRestore tries to reach a member.
+const awaitTime = time.Minute
+
+// awaitRestore waits for the end of a restore. Any member knows it, but some may still know an earlier one, and
+// after the next one has begun none does.
+func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.RestoreResult) (*backup.RestoreProgress, error) {
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	defer showProgress(ctx, cmd, restoreLine)()
+	for heard := time.Now(); ; {
+		p, err := restoreProgress(ctx, c)
+		switch {
+		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
+			return p, nil
+		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
+			return nil, fail("restore", c.Endpoints()[0], errors.New("the result is no longer available because another restore has started"), "check the contents of the tables")
+		case err == nil:
+			heard = time.Now()
+		case time.Since(heard) > awaitTime:
+			return nil, fail("restore", c.Endpoints()[0], err, "the restore may still be running; check with: holdfast status")
+		default:
+			c.Next()
+		}
+		select {
+		case <-time.After(progressInterval):
+		case <-ctx.Done():
+			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore is still running; check with: holdfast status")
+		}
+	}
+}
+
+func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestoreProgress, err error) {
+	ctx, cancel := context.WithTimeout(ctx, cmdline.DefaultTimeout)
+	defer cancel()
+	body, err := c.AntflyLong(ctx, http.MethodGet, "/restore", nil, nil)
+	if err == nil {
+		err = json.Unmarshal(body, &p)
+	}
+	return p, err
+}
+
+// restoreLine describes a restore that is under way on one line.
+func restoreLine(ctx context.Context, c *client.Client) string {
+	p, err := restoreProgress(ctx, c)
+	if err != nil || p == nil || p.Status != backup.Running {
+		return ""
+	}
+	for _, t := range p.Tables {
+		if t.State == backup.Copying {
+			return fmt.Sprintf("%s %s, %d of %d keys", t.State, t.Name, t.KeysDone, t.Keys)
+		}
+	}
+	return ""
+}
+
+func describeRestore(p *backup.RestoreProgress) string {
+	var text strings.Builder
+	for _, t := range p.Tables {
+		fmt.Fprintf(&text, "%s: %s", t.Name, t.State)
+		if t.State == backup.Completed {
+			fmt.Fprintf(&text, ", %d keys", t.Keys)
+		}
+		if t.Error != "" {
+			fmt.Fprintf(&text, ": %s", t.Error)
+		}
+		text.WriteByte('\n')
+	}
+	return text.String()
+}

@@ -1,0 +1,217 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+const (
+	flagClusterName = "cluster-name"
+	flagNode        = "node"
+	flagFile        = "file"
+	flagUID         = "uid"
+)
+
+// bootstrapCommand does from the command line what scripts do with Redis Enterprise's API.
+func bootstrapCommand() *cli.Command {
+	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
+	name := text(flagClusterName, "cluster `NAME`, at most 64 characters")
+	node := &cmdline.ListFlag{Name: flagNode, Config: cmdline.ParseList, Usage: "peer `ADDRESS` of an existing member; may be repeated", Local: true}
+	file := &cli.StringFlag{Name: flagFile, Usage: "snapshot `FILE` on the node", TakesFile: true, Local: true}
+	uid := &cmdline.NumberFlag{Name: flagUID, Config: cmdline.ParseNumber, Usage: "`UID` of the lost node to replace", Local: true}
+	common := []cli.Flag{
+		text("rack-id", "`RACK` of the node"),
+		text("persistent-path", "`DIRECTORY` on the node for the log and snapshots (default: in --data-dir)"),
+		text("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
+	}
+	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "require a rack ID on every node", Local: true}
+	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "allow the replacement node to be in a different rack", Local: true}
+	action := func(verb, usage, about string, flags ...cli.Flag) *cli.Command {
+		return &cli.Command{Name: verb, Usage: usage, Description: about, Flags: slices.Concat(flags, common), Action: func(ctx context.Context, cmd *cli.Command) error {
+			return bootstrapNode(ctx, cmd, verb)
+		}}
+	}
+	return &cli.Command{
+		Name: "bootstrap", Category: cmdline.CategoryCompatibility,
+		Usage: "form a cluster with the Redis Enterprise API; prefer \"agent --retry-join\"",
+		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
+			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
+		Commands: []*cli.Command{
+			{Name: "status", Usage: "show a node's bootstrap state", Action: bootstrapStatus},
+			action("create", "create a cluster on a node", "The user given by --username becomes the first administrator, and authentication is enabled.", name, rackAware),
+			action("join", "add a node to a cluster", "", name, node, uid, override),
+			action("recover", "create a cluster from a snapshot", "The other nodes then join with their previous --uid.", name, file, uid),
+			{
+				Name: "validate", Usage: "validate an action without applying it", ArgsUsage: "create|join|recover",
+				Flags:  slices.Concat([]cli.Flag{name, node, file, uid, rackAware, override}, common),
+				Action: validateBootstrap,
+			},
+		},
+	}
+}
+
+// startBootstrap sends an action for the flags to the node. verb is the action without "_cluster".
+func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
+	if verb == "create" && cmd.String("username") == "" {
+		return nil, program.Usage(cmd, "an administrator account is required; specify one with --username")
+	}
+	if err := requireOneEndpoint(cmd); err != nil {
+		return nil, err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	body, err := bootstrapBody(cmd)
+	if err == nil {
+		if err = c.StartBootstrap(ctx, prefix+verb+"_cluster", body); err != nil {
+			err = failManage(cmd, c, err)
+		}
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// bootstrapBody returns the body of an action. newClient has found the password of --username.
+func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
+	body, identity, paths := map[string]any{}, map[string]any{}, map[string]any{}
+	for flag, key := range map[string]string{"rack-id": "rack_id", "override-rack-id": "override_rack_id", flagUID: "uid"} {
+		if cmd.IsSet(flag) {
+			identity[key] = cmd.Value(flag)
+		}
+	}
+	for _, path := range []struct {
+		flag, key string
+		in        map[string]any
+	}{{"persistent-path", "persistent_path", paths}, {"ephemeral-path", "ephemeral_path", paths}, {flagFile, "recovery_filename", body}} {
+		if cmd.String(path.flag) == "" {
+			continue
+		}
+		absolute, err := filepath.Abs(cmd.String(path.flag))
+		if err != nil {
+			return nil, fail(program.CommandName(cmd), "--"+path.flag, err, "specify an absolute path")
+		}
+		path.in[path.key] = absolute
+	}
+	if name, password, given := strings.Cut(cmd.String("username"), ":"); given {
+		body["credentials"] = map[string]string{"username": name, "password": password}
+	}
+	if cmd.Bool("rack-aware") {
+		body["policy"] = map[string]bool{"rack_aware": true}
+	}
+	nodes := cmd.StringSlice(flagNode)
+	for i, addr := range nodes {
+		nodes[i] = agent.PeerAddress(addr)
+	}
+	body["cluster"] = map[string]any{"name": cmd.String(flagClusterName), "nodes": nodes}
+	body["node"] = map[string]any{"identity": identity, "paths": paths}
+	return body, nil
+}
+
+func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "the action")
+	if err != nil {
+		return err
+	}
+	if !slices.Contains([]string{"create", "join", "recover"}, args[0]) {
+		return program.Usage(cmd, "unknown action %q; use create, join or recover", args[0])
+	}
+	c, err := startBootstrap(ctx, cmd, "validate/", args[0])
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return write(cmd.Root().Writer, []byte("validation passed\n"))
+}
+
+// bootstrapNode starts an action and waits for its end.
+func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
+	c, err := startBootstrap(ctx, cmd, "", verb)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	began := time.Now()
+	ended := showProgress(ctx, cmd, func(ctx context.Context, c *client.Client) string {
+		s, _, err := c.Bootstrap(ctx)
+		if err != nil {
+			return ""
+		}
+		return fmt.Sprintf("%s, %v", s.State, time.Since(began).Round(time.Second))
+	})
+	s, err := awaitBootstrap(ctx, c)
+	ended()
+	switch {
+	case err != nil:
+		return failManage(cmd, c, err)
+	case s.Code != "":
+		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), s.Code, s.Details.Message)
+	}
+	for _, w := range s.Warnings {
+		fmt.Fprintln(cmd.Root().ErrWriter, w.Message)
+	}
+	return printEither(cmd, s, s.State+"\n")
+}
+
+func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStatus, error) {
+	for {
+		s, _, err := c.Bootstrap(ctx)
+		if err != nil || s.State == "completed" || s.State == "error" {
+			return s, err
+		}
+		select {
+		case <-time.After(progressInterval / 5):
+		case <-ctx.Done():
+			return s, &client.UnknownOutcomeError{Endpoint: c.Endpoints()[0], Err: errors.New(`stopped waiting, but the action is still running (see "holdfast bootstrap status")`)}
+		}
+	}
+}
+
+func bootstrapStatus(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	s, answer, err := c.Bootstrap(ctx)
+	if err != nil {
+		return failManage(cmd, c, err)
+	}
+	noteEndpoint(cmd, c)
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, answer)
+	}
+	text := s.State + "\n"
+	if s.Code != "" {
+		text += s.Code + ": " + s.Details.Message + "\n"
+	}
+	return write(cmd.Root().Writer, []byte(text))
+}

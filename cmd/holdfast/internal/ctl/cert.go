@@ -1,0 +1,220 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/node/archive/files"
+	"holdfast/transport/certs"
+
+	"github.com/urfave/cli/v3"
+)
+
+// authorityName is the name of the files of the authority, without their ends.
+const authorityName = "ca"
+
+// certCommand makes certificates for who has none.
+func certCommand() *cli.Command {
+	dir := &cli.StringFlag{Name: "dir", Value: ".", Usage: "certificate `DIRECTORY`", Local: true}
+	return &cli.Command{
+		Name: "cert", Category: cmdline.CategoryLocal,
+		Usage: "manage TLS certificates",
+		Description: "\"holdfast cert init\" creates a certificate authority (CA) for a cluster. Keep its key on\n" +
+			"one secure machine, and run \"holdfast cert issue\" on that machine for each node and client.",
+		Commands: []*cli.Command{
+			{
+				Name: "init", Usage: "create a certificate authority (ca.crt and ca.key)", Flags: []cli.Flag{dir, daysFlag("3650")},
+				Action: func(_ context.Context, cmd *cli.Command) error {
+					if _, err := program.Arguments(cmd, 0, 0); err != nil {
+						return err
+					}
+					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, authorityName))
+					return saveCertificate(cmd, authorityName, issued, err)
+				},
+			},
+			{
+				Name: "issue", Usage: "issue a certificate (NAME.crt and NAME.key)", ArgsUsage: "NAME [HOST...]",
+				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue a client agent certificate, which cannot act as a member", Local: true}},
+				Description: "If no hosts are given, a client certificate is issued for the user NAME. For a member\n" +
+					"certificate, list the host names and addresses in the node's URLs. A member certificate\n" +
+					"grants full control of the cluster. For a client agent, add --agent.",
+				Action: issueAction,
+			},
+			{
+				Name: "renew", Usage: "extend the validity of NAME.crt", ArgsUsage: "NAME",
+				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
+				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
+					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
+				Action: renewAction,
+			},
+			{
+				Name: "revoke", Usage: "add NAME.crt to the revocation list ca.crl",
+				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: revokeAction,
+			},
+		},
+	}
+}
+
+// maxDays limits --days to 100 years.
+const maxDays = 36500
+
+func daysFlag(standard string) cli.Flag {
+	return &cmdline.NumberFlag{
+		Name: "days", Usage: "validity period in `DAYS`", DefaultText: standard, Local: true,
+		Config: cmdline.CountOf(24 * time.Hour),
+		Validator: func(days uint64) error {
+			if days < 1 || days > maxDays {
+				return fmt.Errorf("use a number from 1 to %d", maxDays)
+			}
+			return nil
+		},
+	}
+}
+
+// lifetime returns how long the certificate with this name is to be valid.
+func lifetime(cmd *cli.Command, name string) time.Duration {
+	switch {
+	case cmd.IsSet("days"):
+		return time.Duration(cmd.Uint64("days")) * 24 * time.Hour
+	case name == authorityName:
+		return certs.AuthorityLife
+	}
+	return certs.CertificateLife
+}
+
+// warnIfShortened reports a certificate that expires earlier than requested, because the CA does.
+func warnIfShortened(cmd *cli.Command, name string, until time.Time) {
+	if time.Until(until) < lifetime(cmd, name)-time.Hour {
+		cmdline.Warn(cmd, `warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
+	}
+}
+
+func renewAction(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "NAME")
+	if err != nil {
+		return err
+	}
+	authority, err := openAuthority(cmd)
+	if err != nil {
+		return err
+	}
+	cert, key := certificateFiles(cmd, args[0])
+	var until time.Time
+	target, err := files.Target(cert)
+	if err == nil {
+		until, err = authority.Renew(filepath.Join(cmd.String("dir"), authorityName+".crl"), target, lifetime(cmd, args[0]))
+	}
+	if err != nil {
+		return fmt.Errorf("cert renew: %w", err)
+	}
+	return printCertificate(cmd, args[0], cert, key, until)
+}
+
+func issueAction(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, -1, "NAME")
+	if err != nil {
+		return err
+	}
+	name := args[0]
+	if name == authorityName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
+		return program.Usage(cmd, "invalid certificate name %q; use a name such as node1", name)
+	}
+	var hosts []string
+	for _, list := range args[1:] {
+		if len(cmdline.SplitList(list)) == 0 || slices.ContainsFunc(cmdline.SplitList(list), func(host string) bool { return strings.ContainsAny(host, "/ ") }) {
+			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
+		}
+		for _, host := range cmdline.SplitList(list) {
+			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates have no IPv6 zones
+			hosts = append(hosts, host)
+		}
+	}
+	kind := certs.User
+	switch {
+	case cmd.Bool("agent") && len(args) == 1:
+		return program.Usage(cmd, "--agent requires at least one HOST; list the addresses in the client agent's URLs")
+	case cmd.Bool("agent"):
+		kind = certs.Agent
+	case len(args) > 1:
+		kind = certs.Member
+	}
+	authority, err := openAuthority(cmd)
+	if err != nil {
+		return err
+	}
+	cert, _ := certificateFiles(cmd, name)
+	if _, err := os.Stat(cert); err == nil {
+		return fmt.Errorf("cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first", cert, name)
+	}
+	issued, err := authority.Issue(kind, name, hosts, lifetime(cmd, name))
+	return saveCertificate(cmd, name, issued, err)
+}
+
+func revokeAction(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "NAME")
+	if err != nil {
+		return err
+	}
+	authority, err := openAuthority(cmd)
+	if err != nil {
+		return err
+	}
+	revoked, _ := certificateFiles(cmd, args[0])
+	list := filepath.Join(cmd.String("dir"), authorityName+".crl")
+	target, err := files.Target(list) // members may read it by its own name
+	if err == nil {
+		revoked, err = files.Target(revoked) // as for a renewal
+	}
+	if err == nil {
+		err = authority.Revoke(target, revoked)
+	}
+	if err != nil {
+		return fmt.Errorf("cert revoke: %w", err)
+	}
+	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n"+
+		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/tls.md\n", revoked, list)
+	return nil
+}
+
+func openAuthority(cmd *cli.Command) (*certs.Authority, error) {
+	cert, key := certificateFiles(cmd, authorityName)
+	authority, err := certs.OpenAuthority(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf(`%s: %w; create a CA with "holdfast cert init"`, program.CommandName(cmd), err)
+	}
+	return authority, nil
+}
+
+func certificateFiles(cmd *cli.Command, name string) (cert, key string) {
+	path := filepath.Join(cmd.String("dir"), name)
+	return path + ".crt", path + ".key"
+}
+
+// saveCertificate writes a certificate, and says where it is.
+func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err error) error {
+	cert, key := certificateFiles(cmd, name)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(cert), 0o700)
+	}
+	if err == nil {
+		err = issued.Save(cert, key)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
+	}
+	return printCertificate(cmd, name, cert, key, issued.Until)
+}
+
+// printCertificate reports the files of a new or renewed certificate.
+func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
+	warnIfShortened(cmd, name, until)
+	return printEither(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
+		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
+}

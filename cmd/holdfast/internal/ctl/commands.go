@@ -1,0 +1,50 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+
+	"github.com/urfave/cli/v3"
+)
+
+// Commands returns the client commands and tools, in the order of the help.
+func Commands() []*cli.Command {
+	return slices.Concat([]*cli.Command{
+		setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
+		watchCommand(), execWatchCommand(),
+		mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
+		statusCommand(), memberCommand(), quotaCommand(),
+		snapshotCommand(), backupCommand(), recoverCommand(),
+		authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
+		certCommand(), clusterHealthCommand(),
+	}, nodeCommands(), []*cli.Command{bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand()})
+}
+
+// Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.
+func Execute(ctx context.Context, app *cli.Command, args []string) int {
+	args = cmdline.Scan(app, args)
+	line, output := cmdline.Of(app), &jsonOutput{w: app.Writer}
+	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
+		// A watch prints a document for each event, and a command with subcommands only prints shell completions.
+		if line.WantsJSON() && line.Command.Category != cmdline.CategoryWatch && len(line.Command.Commands) == 0 {
+			app.Writer = output
+		}
+		return nil, line.Check()
+	}
+	failure := program.Execute(ctx, app, args)
+	if app.Writer == output {
+		if err := output.finish(failure == nil); err != nil && failure == nil {
+			failure = &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitFailed}
+		}
+	}
+	if failure == nil {
+		return program.ExitSuccess
+	}
+	if line.ForAgent {
+		failure.Text += `; to start a node, run "holdfast agent" with these flags`
+	}
+	return report(app.ErrWriter, line, failure)
+}

@@ -1,0 +1,94 @@
+package ctl
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"unicode"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+	"golang.org/x/term"
+)
+
+// authenticate gives the client the credentials of the global flags. If there is both a user and a token, the
+// command line takes precedence over the environment.
+func authenticate(cmd *cli.Command, c *client.Client) error {
+	username, token := cmd.String("username"), strings.TrimSpace(cmd.String("token"))
+	switch typedUser, typedToken := cmdline.HasFlag(cmd, "username"), cmdline.HasFlag(cmd, "token"); {
+	case typedToken && token == "":
+		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
+	case username != "" && token != "" && typedUser == typedToken:
+		return program.Usage(cmd, "both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
+	case cmdline.HasFlag(cmd, "password-file") && (username == "" || typedToken):
+		return program.Usage(cmd, "--password-file is only used with --username")
+	case token != "" && (username == "" || typedToken):
+		if strings.ContainsFunc(token, unicode.IsControl) {
+			return program.Usage(cmd, "the token contains a line break or another control character")
+		}
+		c.Authorize("Bearer " + token)
+		return nil
+	case username == "":
+		return nil
+	}
+	name, password, given := strings.Cut(username, ":")
+	if !given {
+		var err error
+		if password, err = findPassword(cmd, name); err != nil {
+			return err
+		}
+		// A command may need several clients, but asks only once.
+		if err := cmd.Root().Set("username", name+":"+password); err != nil {
+			return fmt.Errorf("--username: %w", err)
+		}
+	}
+	c.Authenticate(name, password)
+	return nil
+}
+
+func findPassword(cmd *cli.Command, name string) (string, error) {
+	if file := cmd.String("password-file"); file != "" {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			return "", fail("password", "--password-file", err, "specify a readable file")
+		}
+		line, _, _ := strings.Cut(string(content), "\n")
+		return strings.TrimSuffix(line, "\r"), nil
+	}
+	if password, ok := os.LookupEnv(cmdline.EnvPrefix + cmdline.PasswordVariable); ok {
+		return password, nil
+	}
+	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
+		return askPassword(cmd, in, "Password for "+name+": ")
+	}
+	return "", program.Usage(cmd, "no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
+}
+
+func askPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {
+	fmt.Fprint(cmd.Root().ErrWriter, prompt)
+	defer fmt.Fprintln(cmd.Root().ErrWriter)
+	password, err := readHidden(context.Background(), int(terminal.Fd()))
+	if err != nil {
+		return "", fail("password", "terminal", err, "try again")
+	}
+	return password, nil
+}
+
+// newPassword reads a new password from the terminal, or from the first line of the standard input.
+func newPassword(cmd *cli.Command) (string, error) {
+	in := cmd.Root().Reader
+	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return askPassword(cmd, f, "New password: ")
+	}
+	line, _ := bufio.NewReader(in).ReadString('\n') // an error ends the line
+	if line = strings.TrimRight(line, "\r\n"); line == "" {
+		return "", fail("new password", "standard input", errors.New("no input"), "pipe the password to the command")
+	}
+	return line, nil
+}

@@ -1,0 +1,86 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+)
+
+// fail returns an error in the form "what: where: cause; advice".
+func fail(what, where string, cause error, advice string) error {
+	return fmt.Errorf("%s: %s: %w; %s", what, where, cause, advice)
+}
+
+// failRequest turns an error of the client into one for the user. what is the command and, if
+// it has one, the key.
+func failRequest(what string, c *client.Client, err error) error {
+	var (
+		refusal     *client.StoreError
+		unknown     *client.UnknownOutcomeError
+		unreachable *client.UnreachableError
+		protocol    *client.ProtocolError
+	)
+	switch {
+	case errors.Is(err, client.ErrNotUTF8):
+		return failText(what)
+	case errors.As(err, &unknown):
+		return fail(what, unknown.Endpoint, err, `check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
+	case client.WantsCertificate(err):
+		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify a trusted client certificate with --cert-file and --key-file")
+	case client.IsUntrusted(err):
+		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
+	case errors.As(err, &unreachable):
+		return fail(what, unreachable.Endpoints(), err, "check that the node is running and that --endpoints is its client URL")
+	case errors.As(err, &refusal):
+		return fail(what, refusal.Endpoint, err, advice(refusal))
+	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
+		return fail(what, protocol.Endpoint, err, "set --username to a user with the root role, and check the password")
+	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
+		return fail(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
+	case errors.As(err, &protocol):
+		return fail(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
+	}
+	return fail(what, strings.Join(c.Endpoints(), ","), err, "try again")
+}
+
+// failText returns the error for arguments or a password that JSON cannot have.
+func failText(what string) error {
+	return fail(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
+}
+
+// advice says what to do about an error of the store, by its etcd v2 error code.
+func advice(refusal *client.StoreError) string {
+	switch refusal.Code {
+	case 100:
+		return `list the existing keys with "holdfast ls"`
+	case 101:
+		return "read the current value and retry"
+	case 102:
+		return "specify a key, or use a directory command (ls, setdir, updatedir, rmdir, rm --recursive)"
+	case 104:
+		return "check that each parent in the path is a directory"
+	case 105:
+		return `use a different key, or overwrite the value with "holdfast set"`
+	case 107:
+		return "specify a key other than /"
+	case 108:
+		return `empty the directory first, or use "holdfast rm --recursive"`
+	case 110:
+		return "use an account that has this permission"
+	case int(kernel.CodeQuotaExceeded):
+		return `delete keys ("holdfast du" shows the largest), or raise the quota with "holdfast quota set"`
+	case 401:
+		return "only recent events are retained, so read the key again and watch from the returned index"
+	}
+	if refusal.Status == http.StatusUnauthorized {
+		return `set --username to a user with the root role; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
+	}
+	if refusal.Status/100 == 5 {
+		return `try again, and check for a leader with "holdfast status"`
+	}
+	return "check the arguments"
+}

@@ -1,0 +1,94 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+func execWatchCommand() *cli.Command {
+	flagsEndAtKey := 1
+	return &cli.Command{
+		Name: "exec-watch", Category: cmdline.CategoryWatch,
+		Usage:     "run a command each time a key changes",
+		ArgsUsage: "KEY [--] COMMAND [ARGUMENT...]",
+		Description: "The event is passed in the environment variables ETCD_WATCH_ACTION, ETCD_WATCH_KEY,\n" +
+			"ETCD_WATCH_VALUE and ETCD_WATCH_MODIFIED_INDEX, which are also set with the prefix\n" +
+			"HOLDFAST_WATCH_. Commands run sequentially, in event order. If a command fails, the\n" +
+			"error is printed and the watch continues.",
+		StopOnNthArg: &flagsEndAtKey,
+		Flags: []cli.Flag{
+			afterIndexFlag(),
+			recursiveFlag("also watch all keys under KEY"),
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 1, -1, "KEY")
+			if err != nil {
+				return err
+			}
+			key, command := args[0], args[1:]
+			if len(command) > 0 && command[0] == "--" {
+				command = command[1:]
+			}
+			if len(command) == 0 {
+				return program.Usage(cmd, "COMMAND is missing")
+			}
+			if _, err := exec.LookPath(command[0]); err != nil {
+				return fail("exec-watch "+client.CleanKey(key), command[0], err, "check that the command exists and is executable")
+			}
+			return follow(ctx, cmd, key, func(event client.Result) (bool, error) {
+				if event.Node.Dir {
+					fmt.Fprintf(cmd.Root().ErrWriter, "Ignored dir %s change\n", event.Node.Key)
+					return true, nil
+				}
+				return true, runForEvent(ctx, cmd, command, event)
+			})
+		},
+	}
+}
+
+// runForEvent runs the command and waits until it ends. Commands that overlap could finish in a
+// different order than the changes. Only a command that cannot be started ends the watch: a value that does not fit
+// into the environment must not let its writer stop the watch.
+func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
+	child := exec.CommandContext(ctx, command[0], command[1:]...)
+	child.Env = append(os.Environ(), eventEnvironment(event)...)
+	child.Stdout, child.Stderr = cmd.Root().Writer, cmd.Root().ErrWriter
+	err := child.Run()
+	var exit *exec.ExitError
+	switch {
+	case errors.As(err, &exit), errors.Is(err, syscall.E2BIG), strings.Contains(event.Node.Key+event.Node.Value, "\x00"):
+		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; continuing to watch\n",
+			event.Node.Key, command[0], err)
+		return nil
+	case err != nil:
+		return fail("exec-watch "+event.Node.Key, command[0], err, "check that the command exists and is executable")
+	}
+	return nil
+}
+
+// eventEnvironment describes an event in the variables that etcdctl sets, and in the same ones
+// with our own prefix.
+func eventEnvironment(event client.Result) []string {
+	var env []string
+	for _, prefix := range []string{"ETCD_WATCH_", "HOLDFAST_WATCH_"} {
+		env = append(env,
+			prefix+"ACTION="+event.Action,
+			prefix+"MODIFIED_INDEX="+strconv.FormatUint(event.Node.ModifiedIndex, 10),
+			prefix+"KEY="+event.Node.Key,
+			prefix+"VALUE="+event.Node.Value,
+		)
+	}
+	return env
+}

@@ -1,0 +1,72 @@
+package ctl
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+// newClient returns a client for the global flags.
+func newClient(cmd *cli.Command) (*client.Client, error) {
+	if _, err := cmdline.CheckEnvironment(cmd, cmd.Root().Flags); err != nil {
+		return nil, err
+	}
+	endpoints := cmd.StringSlice("endpoints")
+	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet { // an empty variable is a mistake
+		endpoints = []string{cmdline.DefaultEndpoint}
+	}
+	c, err := client.New(endpoints, cmd.Duration("timeout"))
+	if err != nil {
+		return nil, program.Usage(cmd, "--endpoints: %v", err)
+	}
+	if cmd.IsSet("timeout") {
+		c.SlowTimeout = cmd.Duration("timeout")
+	}
+	if err := useTLS(cmd, c); err != nil {
+		return nil, err
+	}
+	return c, authenticate(cmd, c)
+}
+
+// requireOneEndpoint rejects several endpoints for a command that changes one specific node.
+func requireOneEndpoint(cmd *cli.Command) error {
+	if n := len(cmd.StringSlice("endpoints")); n > 1 {
+		return program.Usage(cmd, "this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
+	}
+	return nil
+}
+
+// limitLong applies --timeout to a command that takes as long as the data requires. It ignores the default and
+// HOLDFAST_TIMEOUT, which are meant for single requests.
+func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.CancelFunc) {
+	if cmdline.HasFlag(cmd, "timeout") {
+		return context.WithTimeout(ctx, cmd.Duration("timeout"))
+	}
+	return ctx, func() {}
+}
+
+// ttlFlag is the --ttl flag of the commands that write.
+func ttlFlag() cli.Flag {
+	return &cmdline.NumberFlag{Name: "ttl", Usage: "time to live, in `SECONDS` or as a duration; 0 means no expiry", Config: cmdline.CountOf(time.Second), Local: true}
+}
+
+func recursiveFlag(usage string) cli.Flag {
+	return &cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: usage, Local: true}
+}
+
+func sortFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "sort", Usage: "sort by key", Local: true}
+}
+
+func quorumFlag() cli.Flag {
+	return &cli.BoolFlag{
+		Name: "quorum", Aliases: []string{"q"}, Local: true,
+		Usage: "perform a linearizable read, which is never stale",
+	}
+}

@@ -1,0 +1,125 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+// readOptions returns the query parameters for the flags of a reading command.
+func readOptions(cmd *cli.Command) url.Values {
+	query := url.Values{}
+	for _, option := range []struct{ flag, parameter string }{
+		{"sort", "sorted"}, {"recursive", "recursive"}, {"quorum", "quorum"},
+	} {
+		if cmd.Bool(option.flag) {
+			query.Set(option.parameter, "true")
+		}
+	}
+	return query
+}
+
+// errIsDir is the error of get for a directory.
+var errIsDir = errors.New("is a directory")
+
+func getCommand() *cli.Command {
+	return &cli.Command{
+		Name: "get", Category: cmdline.CategoryKeys,
+		Usage: "print the value of a key", ArgsUsage: "KEY",
+		Flags: []cli.Flag{sortFlag(), quorumFlag()},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 1, 1, "KEY")
+			if err != nil {
+				return err
+			}
+			return read(ctx, cmd, args[0], func(result client.Result, format string) error {
+				if result.Node.Dir && format != cmdline.FormatJSON {
+					return fail("get", client.CleanKey(args[0]), errIsDir, `list it with "holdfast ls"`)
+				}
+				return printResult(cmd.Root().Writer, result, format)
+			})
+		},
+	}
+}
+
+func lsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ls", Category: cmdline.CategoryKeys,
+		Usage: "list a directory (default: /)", ArgsUsage: "[KEY]",
+		Flags: []cli.Flag{
+			sortFlag(),
+			recursiveFlag("list subdirectories recursively"),
+			&cli.BoolFlag{Name: "p", Usage: "append a slash to directories", Local: true},
+			quorumFlag(),
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 0, 1)
+			if err != nil {
+				return err
+			}
+			key := "/"
+			if len(args) == 1 {
+				key = args[0] + "/" // see client.KeyPath
+			}
+			return read(ctx, cmd, key, func(result client.Result, format string) error {
+				if format != cmdline.FormatSimple {
+					return printResult(cmd.Root().Writer, result, format)
+				}
+				return write(cmd.Root().Writer, listing(result.Node, cmd.Bool("p")))
+			})
+		},
+	}
+}
+
+// read reads a key and calls print with the response.
+func read(ctx context.Context, cmd *cli.Command, key string, print func(client.Result, string) error) error {
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	result, err := c.GetKey(ctx, key, readOptions(cmd))
+	if err != nil {
+		return failRequest(program.CommandName(cmd)+" "+client.CleanKey(key), c, err)
+	}
+	return print(result, outputFormat(cmd))
+}
+
+// listing returns the names below a directory, depth first, or the name of a key.
+func listing(node client.Node, markDirs bool) []byte {
+	var text bytes.Buffer
+	if !node.Dir {
+		text.WriteString(printableKey(node.Key) + "\n")
+	}
+	var list func(nodes []client.Node)
+	list = func(nodes []client.Node) {
+		for _, n := range nodes {
+			text.WriteString(printableKey(n.Key))
+			if n.Dir && markDirs {
+				text.WriteByte('/')
+			}
+			text.WriteByte('\n')
+			list(n.Nodes)
+		}
+	}
+	list(node.Nodes)
+	return text.Bytes()
+}
+
+// printableKey quotes a key that contains control characters, which could forge lines or control the terminal.
+func printableKey(key string) string {
+	if strings.ContainsFunc(key, unicode.IsControl) {
+		return strconv.Quote(key)
+	}
+	return key
+}

@@ -1,0 +1,254 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+
+	"github.com/urfave/cli/v3"
+)
+
+// maxStdinBytes is the longest value that is read from the standard input. The store refuses
+// longer ones.
+const maxStdinBytes = kernel.MaxValueBytes
+
+// keyWrite is the request of a writing command.
+type keyWrite struct {
+	method      string
+	key         string
+	query, form url.Values
+	silent      bool // print nothing in simple format
+}
+
+// send sends the request and prints the response.
+func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	what := program.CommandName(cmd) + " " + client.CleanKey(kw.key)
+	result, err := c.WriteKey(ctx, kw.method, kw.key, kw.query, kw.form)
+	if err != nil {
+		return failRequest(what, c, err)
+	}
+	format := outputFormat(cmd)
+	deletedDir := kw.method == http.MethodDelete && result.Node.Dir
+	if (kw.silent || deletedDir) && format == cmdline.FormatSimple {
+		return nil
+	}
+	return printResult(cmd.Root().Writer, result, format)
+}
+
+// valueForm returns the form of a PUT or POST that writes a value.
+func valueForm(cmd *cli.Command, value string) url.Values {
+	form := url.Values{"value": {value}}
+	addTTL(cmd, form)
+	return form
+}
+
+func addTTL(cmd *cli.Command, form url.Values) {
+	if seconds := cmd.Uint64("ttl"); seconds > 0 {
+		form.Set("ttl", strconv.FormatUint(seconds, 10))
+	}
+}
+
+// keyAndValue returns the arguments KEY and VALUE. Without VALUE it reads the value from the
+// standard input.
+func keyAndValue(cmd *cli.Command) (key, value string, err error) {
+	args, err := program.Arguments(cmd, 1, 2, "KEY")
+	if err != nil {
+		return "", "", err
+	}
+	if len(args) == 2 {
+		return args[0], args[1], nil
+	}
+	input, err := io.ReadAll(io.LimitReader(cmd.Root().Reader, maxStdinBytes+1))
+	what := program.CommandName(cmd) + " " + client.CleanKey(args[0])
+	switch {
+	case err != nil:
+		return "", "", fail(what, "standard input", err, "pass the value as an argument")
+	case len(input) == 0:
+		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
+	case len(input) > maxStdinBytes:
+		tooLong := fmt.Errorf("value exceeds %d bytes", maxStdinBytes)
+		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and save a reference to it in the key")
+	}
+	return args[0], string(input), nil
+}
+
+func setCommand() *cli.Command {
+	return &cli.Command{
+		Name: "set", Aliases: []string{"put"}, Category: cmdline.CategoryKeys,
+		Usage:     "set the value of a key",
+		ArgsUsage: "KEY [VALUE]",
+		Description: "If VALUE is omitted, it is read from standard input. VALUE may begin with a dash; if it\n" +
+			"could be mistaken for a flag, put \"--\" before KEY.",
+		Flags: []cli.Flag{
+			ttlFlag(),
+			&cli.StringFlag{Name: "swap-with-value", Usage: "require the current value to be `VALUE`", Local: true},
+			indexFlag("swap-with-index"),
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			key, value, err := keyAndValue(cmd)
+			if err != nil {
+				return err
+			}
+			form := valueForm(cmd, value)
+			addConditions(cmd, form, "swap-with-value", "swap-with-index")
+			return keyWrite{method: http.MethodPut, key: key, form: form}.send(ctx, cmd)
+		},
+	}
+}
+
+// indexFlag is a condition on a key's modifiedIndex. The store would ignore 0. So 0 is an
+// error, for example from a shell variable that is not set: the write would not compare.
+func indexFlag(name string) cli.Flag {
+	return &cmdline.NumberFlag{
+		Name: name, Config: cmdline.ParseNumber, Usage: "require the key's modifiedIndex to be `INDEX`", Local: true,
+		Validator: func(index uint64) error {
+			if index == 0 {
+				return errors.New("must be greater than 0")
+			}
+			return nil
+		},
+	}
+}
+
+// addConditions adds the conditions that are set. It also sends an empty value, which the store
+// refuses. If it were dropped, an unset shell variable would make the write unconditional.
+func addConditions(cmd *cli.Command, to url.Values, valueFlag, indexFlag string) {
+	if cmd.IsSet(valueFlag) {
+		to.Set("prevValue", cmd.String(valueFlag))
+	}
+	if index := cmd.Uint64(indexFlag); index > 0 {
+		to.Set("prevIndex", strconv.FormatUint(index, 10))
+	}
+}
+
+func mkCommand() *cli.Command {
+	return &cli.Command{
+		Name: "mk", Category: cmdline.CategoryConditional,
+		Usage:     "create a key if it does not exist",
+		ArgsUsage: "KEY [VALUE]",
+		Flags: []cli.Flag{
+			ttlFlag(),
+			&cli.BoolFlag{Name: "in-order", Usage: "create a sequentially numbered key in the directory KEY", Local: true},
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			key, value, err := keyAndValue(cmd)
+			if err != nil {
+				return err
+			}
+			kw := keyWrite{method: http.MethodPut, key: key, form: valueForm(cmd, value)}
+			if cmd.Bool("in-order") {
+				kw.method = http.MethodPost
+			} else {
+				kw.form.Set("prevExist", "false")
+			}
+			return kw.send(ctx, cmd)
+		},
+	}
+}
+
+func updateCommand() *cli.Command {
+	return &cli.Command{
+		Name: "update", Category: cmdline.CategoryConditional,
+		Usage:     "update an existing key",
+		ArgsUsage: "KEY [VALUE]",
+		Flags:     []cli.Flag{ttlFlag()},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			key, value, err := keyAndValue(cmd)
+			if err != nil {
+				return err
+			}
+			form := valueForm(cmd, value)
+			form.Set("prevExist", "true")
+			return keyWrite{method: http.MethodPut, key: key, form: form}.send(ctx, cmd)
+		},
+	}
+}
+
+// dirCommand returns one of the commands that write a directory. prevExist is "" if the
+// directory may exist or not.
+func dirCommand(name, text, prevExist string) *cli.Command {
+	return &cli.Command{
+		Name: name, Category: cmdline.CategoryConditional, Usage: text, ArgsUsage: "KEY",
+		Flags: []cli.Flag{ttlFlag()},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 1, 1, "KEY")
+			if err != nil {
+				return err
+			}
+			form := url.Values{"dir": {"true"}}
+			addTTL(cmd, form)
+			if prevExist != "" {
+				form.Set("prevExist", prevExist)
+			}
+			return keyWrite{method: http.MethodPut, key: args[0], form: form, silent: true}.send(ctx, cmd)
+		},
+	}
+}
+
+func mkdirCommand() *cli.Command {
+	return dirCommand("mkdir", "create a directory if it does not exist", "false")
+}
+
+func setdirCommand() *cli.Command {
+	return dirCommand("setdir", "create a directory, replacing a key at that path", "")
+}
+
+func updatedirCommand() *cli.Command {
+	return dirCommand("updatedir", "update the TTL of a directory", "true")
+}
+
+func rmCommand() *cli.Command {
+	return &cli.Command{
+		Name: "rm", Aliases: []string{"del"}, Category: cmdline.CategoryKeys,
+		Usage: "remove a key or a directory", ArgsUsage: "KEY",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},
+			recursiveFlag("remove a directory and its contents"),
+			&cli.StringFlag{Name: "with-value", Usage: "require the current value to be `VALUE`", Local: true},
+			indexFlag("with-index"),
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 1, 1, "KEY")
+			if err != nil {
+				return err
+			}
+			query := url.Values{}
+			for _, name := range []string{"dir", "recursive"} {
+				if cmd.Bool(name) {
+					query.Set(name, "true")
+				}
+			}
+			addConditions(cmd, query, "with-value", "with-index")
+			return keyWrite{method: http.MethodDelete, key: args[0], query: query}.send(ctx, cmd)
+		},
+	}
+}
+
+func rmdirCommand() *cli.Command {
+	return &cli.Command{
+		Name: "rmdir", Category: cmdline.CategoryConditional,
+		Usage: "remove an empty directory or a key", ArgsUsage: "KEY",
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			args, err := program.Arguments(cmd, 1, 1, "KEY")
+			if err != nil {
+				return err
+			}
+			query := url.Values{"dir": {"true"}}
+			return keyWrite{method: http.MethodDelete, key: args[0], query: query}.send(ctx, cmd)
+		},
+	}
+}

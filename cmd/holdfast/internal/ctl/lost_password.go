@@ -1,0 +1,66 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/node/auth"
+	"holdfast/node/cluster"
+
+	"github.com/urfave/cli/v3"
+)
+
+// replaceLostPassword sets the password of a user without knowing that of root. The member with the data directory
+// dir allows it, since this process can write there.
+func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string) (err error) {
+	if err := cmdline.RejectFlags(cmd, "username", "token"); err != nil {
+		return err
+	}
+	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil { // they may be in the environment
+		return err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	header, done, err := auth.ProveOwner(cluster.OwnerFile(dir))
+	if err != nil {
+		return fail(program.CommandName(cmd), dir, err, "set --data-dir to the data directory of a running member, and run as a user with write access to it")
+	}
+	defer func() { err = errors.Join(err, done()) }()
+	c.Authorize(header)
+	if err := findMember(ctx, cmd, c, "users/"+name, dir); err != nil {
+		return err
+	}
+	password, err := newPassword(cmd)
+	if err != nil {
+		return err
+	}
+	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, nil); err != nil {
+		return failRequest(program.CommandName(cmd), c, err)
+	}
+	return write(cmd.Root().Writer, []byte("Password updated\n"))
+}
+
+// findMember makes the endpoint of the member with a data directory the first of the client. It reads path there.
+func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
+	for range c.Endpoints() {
+		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)
+		var refusal *client.StoreError
+		if !errors.As(err, &refusal) || refusal.Status != http.StatusUnauthorized {
+			if err != nil {
+				return failRequest(program.CommandName(cmd), c, err)
+			}
+			return nil
+		}
+		c.Next()
+	}
+	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("none of the specified endpoints uses the data directory "+dir),
+		"set --endpoints to the client URL of the member that uses this directory")
+}

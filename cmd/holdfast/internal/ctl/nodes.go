@@ -1,0 +1,267 @@
+package ctl
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/gossip"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+// nodeCommands are Consul's commands about the nodes of a cluster, with its texts.
+func nodeCommands() []*cli.Command {
+	return []*cli.Command{{
+		Name: "join", Category: cmdline.CategoryCompatibility, ArgsUsage: "ADDRESS...", Action: join,
+		Usage: `Consul-style join by peer address; prefer "agent --retry-join"`,
+	}, {
+		Name: "members", Category: cmdline.CategoryCompatibility, Action: listNodes,
+		Usage: `Consul-style list of members and client agents; prefer "member list"`,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "status", Value: ".*", Usage: "show only nodes whose status (alive, leaving, left, failed) matches `REGEXP`", Local: true},
+			&cli.BoolFlag{Name: "detailed", Usage: "show all tags", Local: true},
+		},
+	}, {
+		Name: "info", Category: cmdline.CategoryCompatibility, Action: info,
+		Usage: `Consul-style node and Raft statistics; prefer "status"`,
+	}, {
+		Name: "leave", Category: cmdline.CategoryCompatibility, Action: leave,
+		Usage: `Consul-style removal of this node; prefer "member remove"`,
+	}, {
+		Name: "force-leave", Category: cmdline.CategoryCompatibility, ArgsUsage: "NODE", Action: forceLeave,
+		Usage: `Consul-style removal of a failed node; prefer "member remove"`,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}},
+	}, {
+		Name: "keygen", Category: cmdline.CategoryLocal, Action: keygen,
+		Usage: `generate a key for "agent --encrypt"`,
+	}}
+}
+
+// askAgent sends a request of Consul's API. what describes it in the error.
+func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, query url.Values) ([]byte, error) {
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	body, err := c.Agent(ctx, method, path, query)
+	if err != nil {
+		text := what + ": " + err.Error()
+		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
+			text += "; check that the node is running and that --endpoints is its client URL"
+		}
+		return nil, &program.PlainError{Text: text, Code: program.ExitFailed, Err: err}
+	}
+	if cmd.Name == "info" {
+		noteEndpoint(cmd, c)
+	}
+	return body, nil
+}
+
+// noteEndpoint says which of several endpoints has responded, for a result that differs between nodes.
+func noteEndpoint(cmd *cli.Command, c *client.Client) {
+	if len(c.Endpoints()) > 1 {
+		cmdline.Warn(cmd, "showing the response from %s", c.Endpoints()[0])
+	}
+}
+
+func join(ctx context.Context, cmd *cli.Command) error {
+	addrs := cmd.Args().Slice()
+	if len(addrs) == 0 {
+		return &program.PlainError{Text: "At least one address to join must be specified.\n\nUsage: holdfast join ADDRESS...", Code: program.ExitFailed}
+	}
+	if err := requireOneEndpoint(cmd); err != nil {
+		return err
+	}
+	var joined []string
+	var cause error
+	for _, addr := range addrs {
+		_, err := askAgent(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
+		var failure *program.PlainError
+		switch {
+		case errors.As(err, &failure):
+			fmt.Fprintln(cmd.Root().ErrWriter, failure.Text)
+			cause = failure.Err
+		case err != nil:
+			return err
+		default:
+			joined = append(joined, addr)
+		}
+	}
+	if len(joined) == 0 {
+		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: cause}
+	}
+	return printEither(cmd, map[string]any{"joined": joined}, fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
+}
+
+// nodeInfo is an entry of /v1/agent/members.
+type nodeInfo struct {
+	Name        string
+	Addr        string
+	Port        int
+	Tags        map[string]string
+	Status      int
+	ProtocolCur int
+}
+
+var nodeStatus = []string{"none", "alive", "leaving", "left", "failed"}
+
+func listNodes(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	pattern, err := regexp.Compile("^(?:" + cmd.String("status") + ")$")
+	if err != nil {
+		return &program.PlainError{Text: "Failed to compile status regexp: " + err.Error(), Code: program.ExitFailed}
+	}
+	body, err := askAgent(ctx, cmd, "Error retrieving members", http.MethodGet, "/v1/agent/members", nil)
+	if err != nil {
+		return err
+	}
+	var all, nodes []nodeInfo
+	var whole, entries []json.RawMessage // the same, with the fields that node does not have
+	if err = json.Unmarshal(body, &all); err == nil {
+		err = json.Unmarshal(body, &whole)
+	}
+	if err != nil {
+		return &program.PlainError{Text: "Error retrieving members: " + err.Error(), Code: program.ExitFailed}
+	}
+	for i, n := range all {
+		if pattern.MatchString(statusOf(&n)) {
+			nodes, entries = append(nodes, n), append(entries, whole[i])
+		}
+	}
+	if len(nodes) == 0 {
+		return &program.PlainError{Text: "", Code: program.ExitUsage}
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(cmd.Root().Writer, entries)
+	}
+	return printNodes(cmd, nodes)
+}
+
+func statusOf(n *nodeInfo) string {
+	if n.Status < 0 || n.Status >= len(nodeStatus) {
+		return nodeStatus[0]
+	}
+	return nodeStatus[n.Status]
+}
+
+func printNodes(cmd *cli.Command, nodes []nodeInfo) error {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	if cmd.Bool("detailed") {
+		fmt.Fprintln(table, "Node\tAddress\tStatus\tTags")
+	} else {
+		fmt.Fprintln(table, "Node\tAddress\tStatus\tType\tBuild\tProtocol\tDC")
+	}
+	for _, n := range nodes {
+		fmt.Fprintf(table, "%s\t%s\t%s\t", n.Name, net.JoinHostPort(n.Addr, strconv.Itoa(n.Port)), statusOf(&n))
+		if cmd.Bool("detailed") {
+			var tags []string
+			for _, name := range slices.Sorted(maps.Keys(n.Tags)) {
+				tags = append(tags, name+"="+n.Tags[name])
+			}
+			fmt.Fprintln(table, strings.Join(tags, ","))
+			continue
+		}
+		kind := "client"
+		if n.Tags["role"] == "consul" {
+			kind = "server"
+		}
+		build, _, _ := strings.Cut(n.Tags["build"], ":")
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\n", kind, build, n.ProtocolCur, n.Tags["dc"])
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	return write(cmd.Root().Writer, []byte(text.String()))
+}
+
+func info(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	body, err := askAgent(ctx, cmd, "Error querying agent", http.MethodGet, "/v1/agent/self", nil)
+	if err != nil {
+		return err
+	}
+	var self struct {
+		Stats map[string]map[string]string
+	}
+	if err := json.Unmarshal(body, &self); err != nil {
+		return &program.PlainError{Text: "Error querying agent: " + err.Error(), Code: program.ExitFailed}
+	}
+	var text strings.Builder
+	for _, section := range slices.Sorted(maps.Keys(self.Stats)) {
+		fmt.Fprintln(&text, section+":")
+		for _, name := range slices.Sorted(maps.Keys(self.Stats[section])) {
+			fmt.Fprintf(&text, "\t%s = %s\n", name, self.Stats[section][name])
+		}
+	}
+	return printEither(cmd, self.Stats, text.String())
+}
+
+func leave(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	if err := requireOneEndpoint(cmd); err != nil {
+		return err
+	}
+	if _, err := askAgent(ctx, cmd, "Error leaving", http.MethodPut, "/v1/agent/leave", nil); err != nil {
+		return err
+	}
+	return write(cmd.Root().Writer, []byte("Graceful leave complete\n"))
+}
+
+func forceLeave(ctx context.Context, cmd *cli.Command) error {
+	args := cmd.Args().Slice()
+	if len(args) != 1 {
+		return &program.PlainError{Text: "A single node name must be specified to force leave.\n\nUsage: holdfast force-leave [--prune] NODE", Code: program.ExitFailed}
+	}
+	query := url.Values{}
+	if cmd.Bool("prune") {
+		query.Set("prune", "1")
+	}
+	name := agent.PeerAddress(args[0])
+	if _, err := strconv.ParseUint(name, 10, 32); err == nil { // the server does not resolve uids
+		c, err := newClient(cmd)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		if name, err = resolveMember(ctx, cmd, c, name); err != nil {
+			return err
+		}
+	}
+	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(name), query)
+	return err
+}
+
+func keygen(_ context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	key := make([]byte, gossip.KeyBytes)
+	_, _ = rand.Read(key) // never fails
+	text := base64.StdEncoding.EncodeToString(key)
+	return printEither(cmd, map[string]string{"key": text}, text+"\n")
+}

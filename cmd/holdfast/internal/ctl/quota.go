@@ -1,0 +1,135 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/httpd/etcdv2"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
+)
+
+func quotaCommand() *cli.Command {
+	return &cli.Command{
+		Name: "quota", Category: cmdline.CategoryCluster,
+		Usage: "manage the storage quota",
+		Commands: []*cli.Command{
+			{Name: "get", Usage: "show the store's size and quota", Action: quotaGet},
+			{
+				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
+				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. Each member needs\n" +
+					"at least four times the quota in memory. Lowering the quota never deletes data.",
+			},
+		},
+	}
+}
+
+func duCommand() *cli.Command {
+	return &cli.Command{
+		Name: "du", Category: cmdline.CategoryKeys, ArgsUsage: "[DIR]", Action: du,
+		Usage: "show the largest keys and directories",
+		Flags: []cli.Flag{&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Value: etcdv2.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}},
+	}
+}
+
+func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
+
+func describeQuota(q etcdv2.Quota) string {
+	if q.QuotaBytes == 0 {
+		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n", formatSize(q.SizeBytes))
+	}
+	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n", formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
+}
+
+func quotaGet(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, "/v2/quota", nil) })
+}
+
+func quotaSet(ctx context.Context, cmd *cli.Command) error {
+	text, err := nameArgument(cmd, "the size")
+	if err != nil {
+		return err
+	}
+	bytes, err := agent.ParseQuota(text)
+	if err != nil {
+		return program.Usage(cmd, "%q: %v; %s", text, err, agent.QuotaAdvice)
+	}
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) {
+		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)
+	})
+}
+
+func du(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	limit := cmd.Uint64("limit")
+	if limit < 1 || limit > etcdv2.MaxUsageEntries {
+		return program.Usage(cmd, "--limit must be between 1 and %d", etcdv2.MaxUsageEntries)
+	}
+	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Answer, error) {
+		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})
+	})
+}
+
+func describeUsage(u etcdv2.Usage) string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SIZE\tNODES\tKEY")
+	row := func(e etcdv2.UsageEntry, name string) {
+		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(e.Bytes), e.Nodes, name)
+	}
+	for _, e := range u.Children {
+		name := e.Key
+		if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
+			name = strconv.Quote(name) // any client can choose the name
+		} else if e.Dir {
+			name += "/"
+		}
+		row(e, name)
+	}
+	if u.OmittedChildren > 0 {
+		row(u.Omitted, fmt.Sprintf("(%d more; see --limit)", u.OmittedChildren))
+	}
+	if other := u.SizeBytes - u.Total.Bytes; u.Total.Key == "/" && other > 0 {
+		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))
+		u.Total.Bytes += other
+	}
+	row(u.Total, "total")
+	_ = table.Flush() // a builder never fails
+	return text.String() + "\n" + describeQuota(u.Quota)
+}
+
+// requestReport sends a request, and prints its JSON response as it is or as describe formats it.
+func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Answer, error)) error {
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	response, err := request(c)
+	if err != nil {
+		return failRequest(program.CommandName(cmd), c, err)
+	}
+	var report T
+	if json.Unmarshal(response.Body, &report) != nil {
+		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"), "specify the client address of a member with --endpoints")
+	}
+	return printAccess(cmd, response.Body, describe(report))
+}

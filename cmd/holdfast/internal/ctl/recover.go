@@ -1,0 +1,130 @@
+package ctl
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/kernel"
+	"holdfast/node/cluster"
+
+	"github.com/mattn/go-isatty"
+	"github.com/urfave/cli/v3"
+)
+
+func recoverCommand() *cli.Command {
+	return &cli.Command{
+		Name: "recover", Category: cmdline.CategoryBackup,
+		Usage: "rebuild a cluster from one member after losing quorum",
+		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
+			"all entries in that member's log. The other members cannot rejoin with their old data.\n" +
+			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
+			"run the command on each member and decline the prompt. See docs/disaster.md.",
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{
+				Name: "data-dir", Value: agent.DefaultDataDir, Usage: "data `DIRECTORY` of the stopped member", Local: true,
+				Sources: agent.EnvSources("data-dir"),
+			},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
+		}, agent.PeerFlags()...),
+		Action: recoverMember,
+	}
+}
+
+func recoverMember(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
+		return err
+	}
+	if _, err := cmdline.CheckEnvironment(cmd, cmd.Flags); err != nil {
+		return err
+	}
+	network, err := agent.PeerNetwork(cmd)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	dir := cmd.String("data-dir")
+	r, err := cluster.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
+	if err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	defer r.Close()
+	out := cmd.Root().Writer
+	if err := write(out, describeRecovery(r, dir)); err != nil {
+		return err
+	}
+	if !cmd.Bool("yes") {
+		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?", "holdfast recover --yes --data-dir "+dir); err != nil {
+			return fmt.Errorf("recover: %s: %w", dir, err)
+		}
+	}
+	if err := r.Run(); err != nil {
+		return fmt.Errorf("recover: %w; then run this command again", err)
+	}
+	return write(out, fmt.Appendf(nil, "Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
+}
+
+// describeRecovery says what the directory holds, and what a recovery leaves behind.
+func describeRecovery(r *cluster.Recovery, dir string) []byte {
+	var text bytes.Buffer
+	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
+	if r.Left {
+		text.WriteString("This node left its cluster and is missing any writes committed since then. It will be assigned a new member ID.\n")
+	}
+	fmt.Fprintf(&text, "the directory holds: %d keys at store index %d\n", r.Keys, r.Index)
+	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)
+	if r.Last > r.Committed {
+		text.WriteString("Entries after the commit index may not have been acknowledged to clients. They will be kept.\n")
+	}
+	for _, m := range r.Others {
+		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
+	}
+	text.WriteString("Writes that reached only the other members will be lost.\n")
+	return text.Bytes()
+}
+
+func describeMember(m kernel.Member) string {
+	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, strings.Join(m.PeerURLs, ","))
+}
+
+// confirm asks a question and returns nil if the answer is yes. Without a terminal nobody can answer.
+// command is the command line that does not ask.
+func confirm(ctx context.Context, cmd *cli.Command, question, command string) error {
+	in, isFile := cmd.Root().Reader.(*os.File)
+	if !isFile || !isatty.IsTerminal(in.Fd()) {
+		return fmt.Errorf("nothing was changed: confirmation requires a terminal; to proceed, run: %s", command)
+	}
+	if err := write(cmd.Root().ErrWriter, []byte(question+" [y/N] ")); err != nil {
+		return err
+	}
+	answered := make(chan string, 1)
+	go func() { // ends with the process if nobody answers
+		line, err := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
+		if err != nil {
+			line = ""
+		}
+		answered <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	answer := ""
+	select {
+	case answer = <-answered:
+	case <-ctx.Done():
+	}
+	if answer != "y" && answer != "yes" {
+		return fmt.Errorf("nothing was changed: the operation was not confirmed; to skip the prompt, run: %s", command)
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"sync/atomic"
+	"syscall"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/node/archive"
+	"holdfast/node/cluster"
+
+	"github.com/urfave/cli/v3"
+)
+
+func snapshotRestoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "replace the entire store with a snapshot",
+		ArgsUsage: "FILE",
+		Description: "The snapshot is verified, then restored atomically on all members while they keep running.\n" +
+			"This replaces all existing keys, but not the cluster membership. Watches are closed, and\n" +
+			"their clients must read the keys again. If the store is not empty, the command prompts for\n" +
+			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
+			"With --data-dir, the command works offline: it creates a new single-member cluster in an\n" +
+			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
+			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline one.
+			&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this new or empty data `DIRECTORY`", Local: true},
+		},
+		Action: snapshotRestore,
+	}
+}
+
+func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "FILE")
+	if err != nil {
+		return err
+	}
+	if cmd.IsSet("data-dir") {
+		return restoreOffline(ctx, cmd, args[0])
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	file, err := openArchive(ctx, cmd, args[0])
+	if err != nil {
+		return fail("snapshot restore", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+	}
+	defer file.Close()
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	meta, info, err := archive.Verify(file)
+	if err != nil {
+		return fail("snapshot restore", args[0], plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
+	}
+	if !cmd.Bool("yes") {
+		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count); err != nil {
+			return err
+		}
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return fail("snapshot restore", args[0], err, "nothing was changed")
+	}
+	ctx, cancel := limitLong(ctx, cmd)
+	defer cancel()
+	var sent atomic.Int64
+	ended := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
+		if n := sent.Load(); n < size {
+			return fmt.Sprintf("%3d %% of %d MiB sent", 100*n/size, size>>20)
+		}
+		return "Upload complete; waiting for the members to apply the snapshot..."
+	})
+	err = c.Restore(ctx, file, size, sent.Store)
+	ended()
+	if err != nil {
+		return failRestore(c, err)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(cmd.Root().Writer, meta)
+	}
+	return write(cmd.Root().Writer, []byte("Restored snapshot\n"))
+}
+
+// restoreOffline creates a cluster of one from the snapshot in the named file.
+func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout", "yes"); err != nil {
+		return err
+	}
+	dir := cmd.String("data-dir")
+	if dir == "" {
+		return program.Usage(cmd, "--data-dir is empty; specify a directory, or omit the flag to restore into a running cluster")
+	}
+	var state *kernel.State
+	var meta archive.Meta
+	file, err := openArchive(ctx, cmd, name)
+	if err == nil {
+		defer file.Close()
+		meta, err = archive.Read(file, func(_ archive.Meta, from io.Reader) (err error) {
+			state, err = kernel.Restore(from)
+			return err
+		})
+	}
+	if err != nil {
+		return fail("snapshot restore", name, plainPath(err), "nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
+	}
+	if err := cluster.Restore(dir, state); err != nil {
+		return fmt.Errorf("snapshot restore: %w", err)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(cmd.Root().Writer, meta)
+	}
+	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new single-member cluster.\n"+
+		"Start the node with its usual configuration and this data directory.\n"+
+		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
+}
+
+// confirmReplace asks before a store that is not empty is replaced.
+func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
+	present, err := c.Snapshot(ctx, false)
+	if err != nil {
+		return failRestore(c, err)
+	}
+	if err := present.Close(); err != nil {
+		return failRestore(c, err)
+	}
+	lost := describeContents(present.Contents)
+	if lost == "" {
+		return nil
+	}
+	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?", present.Endpoint, lost, keys, file)
+	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
+		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", present.Endpoint, lost, err)
+	}
+	return nil
+}
+
+// describeContents names what a restore would replace. It returns "" for an empty store.
+func describeContents(c *kernel.Contents) string {
+	if c == nil {
+		return "its contents are unknown"
+	}
+	var parts []string
+	for _, part := range []struct {
+		count uint64
+		name  string
+	}{{c.Nodes, "keys and directories"}, {c.Secrets, "secrets"}, {c.Access, "users, roles and tokens"}} {
+		if part.count > 0 {
+			parts = append(parts, fmt.Sprintf("%s: %d", part.name, part.count))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+func failRestore(c *client.Client, err error) error {
+	var refusal *client.StoreError
+	var unknown *client.UnknownOutcomeError
+	var unreachable *client.UnreachableError
+	switch {
+	case errors.As(err, &refusal):
+		return fail("snapshot restore", refusal.Endpoint, codedError{errors.New(refusal.Message), exitCode(err)}, "see docs/backup.md")
+	case errors.As(err, &unknown):
+		return fail("snapshot restore", unknown.Endpoint, err, "check the store's contents, and restore again if they do not match the snapshot")
+	case errors.As(err, &unreachable):
+		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; check that --endpoints is correct and that the cluster has a leader")
+	}
+	return failRequest("snapshot restore", c, err)
+}

@@ -1,0 +1,131 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+func roleCommand() *cli.Command {
+	rights := func() []cli.Flag {
+		return []cli.Flag{
+			&cli.StringFlag{Name: "path", Usage: "`KEY`, or a key prefix followed by *", Local: true},
+			&cli.BoolFlag{Name: "read", Usage: "read permission", Local: true},
+			&cli.BoolFlag{Name: "write", Usage: "write permission", Local: true},
+			&cli.BoolFlag{Name: "readwrite", Aliases: []string{"rw"}, Usage: "read and write permission", Local: true},
+		}
+	}
+	return &cli.Command{
+		Name: "role", Category: cmdline.CategoryAccess,
+		Usage: "manage roles and their permissions",
+		Commands: []*cli.Command{
+			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
+			{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
+			{Name: "list", Usage: "list roles", Action: roleList},
+			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
+			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("grant")},
+			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("revoke")},
+		},
+	}
+}
+
+func roleAdd(ctx context.Context, cmd *cli.Command) error {
+	name, err := nameArgument(cmd, "ROLE")
+	if err != nil {
+		return err
+	}
+	if err := mustNotExist(ctx, cmd, "roles/"+name, "Role "+name); err != nil {
+		return err
+	}
+	return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, client.Role{Name: name}, "Role "+name+" created")
+}
+
+func roleRemove(ctx context.Context, cmd *cli.Command) error {
+	name, err := nameArgument(cmd, "ROLE")
+	if err != nil {
+		return err
+	}
+	return changeAccess(ctx, cmd, http.MethodDelete, "roles/"+name, nil, "Role "+name+" removed")
+}
+
+// canonicalPattern returns a pattern as keys are written, with a slash at its end if it has one.
+func canonicalPattern(text string) string {
+	clean := path.Clean("/" + text)
+	if strings.HasSuffix(text, "/") && clean != "/" {
+		clean += "/"
+	}
+	return clean
+}
+
+func roleRights(change string) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		name, err := nameArgument(cmd, "ROLE")
+		if err != nil {
+			return err
+		}
+		pattern := cmd.String("path")
+		if pattern == "" {
+			return program.Usage(cmd, "No path specified; please use `--path`")
+		}
+		if clean := canonicalPattern(pattern); clean != pattern {
+			return program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
+		}
+		read, write, both := cmd.Bool("read"), cmd.Bool("write"), cmd.Bool("readwrite")
+		if read && write || both == (read || write) {
+			return program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
+		}
+		var rights client.Rights
+		if read || both {
+			rights.KV.Read = []string{pattern}
+		}
+		if write || both {
+			rights.KV.Write = []string{pattern}
+		}
+		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: rights}, "Role "+name+" updated")
+	}
+}
+
+func roleGet(ctx context.Context, cmd *cli.Command) error {
+	name, err := nameArgument(cmd, "ROLE")
+	if err != nil {
+		return err
+	}
+	var r client.Role
+	raw, err := askAccess(ctx, cmd, http.MethodGet, "roles/"+name, nil, &r)
+	if err != nil {
+		return err
+	}
+	text := fmt.Sprintf("Role: %s\nKV Read:\n", r.Name)
+	for _, pattern := range r.Permissions.KV.Read {
+		text += "\t" + pattern + "\n"
+	}
+	text += "KV Write:\n"
+	for _, pattern := range r.Permissions.KV.Write {
+		text += "\t" + pattern + "\n"
+	}
+	return printAccess(cmd, raw, text)
+}
+
+func roleList(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	var list struct{ Roles []client.Role }
+	raw, err := askAccess(ctx, cmd, http.MethodGet, "roles", nil, &list)
+	if err != nil {
+		return err
+	}
+	text := ""
+	for _, r := range list.Roles {
+		text += r.Name + "\n"
+	}
+	return printAccess(cmd, raw, text)
+}

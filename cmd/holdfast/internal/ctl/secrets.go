@@ -1,0 +1,197 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/node/keystore"
+
+	"github.com/urfave/cli/v3"
+	"golang.org/x/term"
+)
+
+func secretsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "secrets", Category: cmdline.CategoryAccess,
+		Usage: "manage secrets referenced by the configuration",
+		Commands: []*cli.Command{
+			{Name: "list", Usage: "list secret names and sources", Action: listSecrets},
+			{
+				Name: "set", Usage: "create or replace a secret", ArgsUsage: "NAME", Action: setSecret,
+				Description: "The value is read from standard input, and a trailing newline is removed. On a terminal,\n" +
+					"the command prompts for the value without echoing it. The value cannot be passed as an\n" +
+					"argument, because arguments are visible to other users.",
+			},
+			{Name: "delete", Usage: "delete a stored secret", ArgsUsage: "NAME", Action: deleteSecret},
+			{Name: "rotate", Usage: "re-encrypt all stored secrets with a new key", Action: rotateSecrets},
+		},
+	}
+}
+
+// askSecrets sends a request about secrets to the first endpoint that responds. what is the command.
+func askSecrets(ctx context.Context, cmd *cli.Command, what, method, path string, body any) ([]byte, error) {
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	answer, err := c.Antfly(ctx, method, "/secrets"+path, body)
+	var refusal *client.SentenceError
+	if errors.As(err, &refusal) {
+		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
+	}
+	if err != nil {
+		return nil, failManage(cmd, c, err)
+	}
+	return answer, nil
+}
+
+func listSecrets(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	answer, err := askSecrets(ctx, cmd, "secrets list", http.MethodGet, "", nil)
+	if err != nil {
+		return err
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, answer)
+	}
+	var list struct {
+		Secrets []struct {
+			Key, Status, Error string
+			EnvVar             string    `json:"env_var"`
+			UpdatedAt          time.Time `json:"updated_at"`
+		}
+	}
+	if err := json.Unmarshal(answer, &list); err != nil {
+		return fail("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
+	}
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	if len(list.Secrets) > 0 {
+		fmt.Fprintln(table, "NAME\tFROM\tVARIABLE\tUPDATED")
+	}
+	problems := ""
+	for _, s := range list.Secrets {
+		updated := "-"
+		if !s.UpdatedAt.IsZero() {
+			updated = s.UpdatedAt.Format(time.RFC3339)
+		}
+		from := map[string]string{"configured_keystore": "store", "configured_env": "environment", "configured_both": "store, environment"}[s.Status]
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", s.Key, from, s.EnvVar, updated)
+		if s.Error != "" {
+			problems += fmt.Sprintf("%s cannot be used: %s\n", s.Key, s.Error)
+		}
+	}
+	_ = table.Flush() // a builder takes everything
+	return write(cmd.Root().Writer, []byte(text.String()+problems))
+}
+
+func setSecret(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, -1, "NAME")
+	if err != nil {
+		return err
+	}
+	if len(args) > 1 { // the message must not show it
+		return program.Usage(cmd, "the value cannot be passed as an argument; pass it on standard input")
+	}
+	what := "secrets set " + args[0]
+	value, err := readSecret(ctx, cmd, args[0])
+	if err != nil {
+		return fail(what, "standard input", err, "pipe the value to the command")
+	}
+	if !utf8.ValidString(value) {
+		return fail(what, "standard input", errors.New("the value is not valid UTF-8"), "encode it, for example with base64")
+	}
+	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
+}
+
+// changeSecret sends a request about one secret.
+func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name string, body any) error {
+	if name == "." || name == ".." { // no path can end with them
+		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
+	}
+	_, err := askSecrets(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
+	return err
+}
+
+// readSecret reads a value from the standard input, or asks for it on a terminal.
+func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, error) {
+	in := cmd.Root().Reader
+	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		fmt.Fprintf(cmd.Root().ErrWriter, "Value for %s: ", name)
+		defer fmt.Fprintln(cmd.Root().ErrWriter)
+		return readHidden(ctx, int(f.Fd()))
+	}
+	const tooLong = keystore.MaxValueBytes + 3 // with "\r\n"
+	value, err := io.ReadAll(io.LimitReader(in, tooLong))
+	return strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r"), err
+}
+
+// readHidden reads a line from a terminal that does not show it. If the command is interrupted, the terminal shows
+// again what is typed.
+func readHidden(ctx context.Context, terminal int) (string, error) {
+	before, err := term.GetState(terminal)
+	if err != nil {
+		return "", err
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	type line struct {
+		text []byte
+		err  error
+	}
+	typed := make(chan line, 1)
+	go func() { // ends with the process if nobody answers
+		text, err := term.ReadPassword(terminal)
+		typed <- line{text, err}
+	}()
+	select {
+	case l := <-typed:
+		return string(l.text), l.err
+	case <-ctx.Done():
+		return "", errors.Join(errors.New("interrupted: nothing was changed"), term.Restore(terminal, before))
+	}
+}
+
+func deleteSecret(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "NAME")
+	if err != nil {
+		return err
+	}
+	return changeSecret(ctx, cmd, "secrets delete "+args[0], http.MethodDelete, args[0], nil)
+}
+
+func rotateSecrets(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	answer, err := askSecrets(ctx, cmd, "secrets rotate", http.MethodPost, "/rotate", nil)
+	if err != nil {
+		return err
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, answer)
+	}
+	var done struct{ Secrets int }
+	if err := json.Unmarshal(answer, &done); err != nil {
+		return fail("secrets rotate", "invalid response", err, "check that --endpoints is the client URL of a member")
+	}
+	return write(cmd.Root().Writer, fmt.Appendf(nil, "Re-encrypted %d secrets with a new key.\n", done.Secrets))
+}

@@ -1,0 +1,185 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/node/archive"
+
+	"github.com/urfave/cli/v3"
+)
+
+func snapshotCommand() *cli.Command {
+	return &cli.Command{
+		Name: "snapshot", Category: cmdline.CategoryBackup,
+		Usage: "back up and restore the entire store",
+		Commands: []*cli.Command{
+			{
+				Name: "save", Usage: "save a snapshot of the store",
+				ArgsUsage: "FILE",
+				Description: "The snapshot contains all keys and values, and is readable only by its owner. An existing\n" +
+					"FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
+					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
+					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.",
+				Flags: []cli.Flag{
+					&cli.BoolFlag{Name: "stale", Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log", Local: true},
+				},
+				Action: snapshotSave,
+			},
+			snapshotRestoreCommand(),
+			snapshotListCommand(),
+			{
+				Name: "inspect", Usage: "verify a snapshot and summarize its contents",
+				ArgsUsage:   "FILE",
+				Description: "FILE may be s3://bucket/key, or - for standard input.",
+				Action:      snapshotInspect,
+			},
+		},
+	}
+}
+
+func snapshotSave(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "FILE")
+	if err != nil {
+		return err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	// Create the file first, so that no member writes an archive in vain.
+	file, about, err := createArchive(ctx, cmd, args[0])
+	if err != nil {
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
+	}
+	defer file.discard()
+	from, err := c.Snapshot(ctx, cmd.Bool("stale"))
+	if err != nil {
+		return failSave(c, err, cmd.Bool("stale"))
+	}
+	defer from.Close()
+	meta, _, err := archive.Verify(io.TeeReader(from, file))
+	if err != nil {
+		return fail("snapshot save", from.Endpoint, err, adviseSave(err, file.failed()))
+	}
+	if err := file.commit(); err != nil {
+		return fail("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(about, meta)
+	}
+	text := fmt.Appendf(nil, "Saved and verified snapshot at index %d\n", meta.Index)
+	if meta.Committed != 0 {
+		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n", meta.Committed)
+	}
+	return write(about, text)
+}
+
+// failSave returns the error for a snapshot that did not begin. A member without a leader
+// answers with an error after some time, which may be longer than the timeout of the command.
+func failSave(c *client.Client, err error, stale bool) error {
+	var refusal *client.StoreError
+	var unreachable *client.UnreachableError
+	switch {
+	case errors.As(err, &refusal) && stale:
+		return fail("snapshot save", refusal.Endpoint, err, "try again, or specify another member with --endpoints")
+	case errors.As(err, &refusal):
+		return fail("snapshot save", refusal.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
+	case errors.As(err, &unreachable) && !stale:
+		return fail("snapshot save", unreachable.Endpoints(), err, "check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
+	}
+	return failRequest("snapshot save", c, err)
+}
+
+// adviseSave says what to do meta an archive that did not arrive complete.
+func adviseSave(err error, disk bool) string {
+	switch {
+	case disk:
+		return "nothing was saved; check the disk and its free space, then try again"
+	case errors.Is(err, kernel.ErrNewerVersion):
+		return "nothing was saved; upgrade this holdfast binary to the cluster's version"
+	case errors.Is(err, archive.ErrDamaged):
+		return "nothing was saved; check that --endpoints is a node's client URL and that no proxy alters the response"
+	}
+	return "nothing was saved; try again"
+}
+
+func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "FILE")
+	if err != nil {
+		return err
+	}
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
+		return err
+	}
+	file, err := openArchive(ctx, cmd, args[0])
+	if err != nil {
+		return fail("snapshot inspect", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+	}
+	defer file.Close()
+	meta, info, err := archive.Verify(file)
+	if err != nil {
+		advice := `do not restore this file; use an intact file created by "holdfast snapshot save"`
+		if errors.Is(err, kernel.ErrNewerVersion) {
+			advice = "upgrade this holdfast binary to the version that created the snapshot"
+		}
+		return fail("snapshot inspect", args[0], plainPath(err), advice)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSON(cmd.Root().Writer, struct {
+			archive.Meta
+			Contents map[string]kernel.RecordCount `json:"Holds"`
+		}{meta, map[string]kernel.RecordCount{
+			"Members": info.Members, "RemovedMembers": info.Removed, "Secrets": info.Secrets, "Access": info.Access, "Directories": info.Dirs,
+			"Keys": info.Keys, "WithTTL": info.WithTTL, "Events": info.Events,
+		}})
+	}
+	return write(cmd.Root().Writer, describeSnapshot(meta, info))
+}
+
+// describeSnapshot formats Consul's fields and our own.
+func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
+	var text bytes.Buffer
+	w := tabwriter.NewWriter(&text, 0, 8, 6, ' ', 0)
+	type field struct {
+		name  string
+		value any
+	}
+	fields := []field{
+		{"ID", meta.ID}, {"Size", meta.Size}, {"Index", meta.Index}, {"Term", meta.Term}, {"Version", meta.Version},
+		{"StoreIndex", meta.StoreIndex}, {"ClusterID", meta.ClusterID}, {"Taken", meta.Time.UTC().Format(time.RFC3339)},
+	}
+	if meta.Committed != 0 {
+		fields = append(fields, field{"Committed", fmt.Sprintf("%d (later entries may also be committed)", meta.Committed)})
+	}
+	for _, field := range fields {
+		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
+	}
+	fmt.Fprintf(w, "\nType\tCount\tSize\n")
+	for _, kind := range []struct {
+		name  string
+		tally kernel.RecordCount
+	}{
+		{"Members", info.Members}, {"Removed members", info.Removed}, {"Secrets", info.Secrets}, {"Users and roles", info.Access}, {"Directories", info.Dirs}, {"Keys", info.Keys},
+		{"  Entries with TTL", info.WithTTL}, {"Events", info.Events},
+	} {
+		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
+	}
+	_ = w.Flush() // a buffer takes everything
+	return text.Bytes()
+}

@@ -1,0 +1,165 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"text/tabwriter"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+// errNotServing is the error of "status" if the cluster does not serve.
+var errNotServing = errors.New("the cluster cannot serve reads and writes")
+
+func statusCommand() *cli.Command {
+	return &cli.Command{
+		Name: "status", Category: cmdline.CategoryCluster, Action: status,
+		Usage: "show the cluster's health and members",
+		Description: "The cluster's health is one of:\n" +
+			"  healthy    there is a leader, and every voter has all committed entries\n" +
+			"  degraded   reads and writes succeed, but a voter is unreachable or lagging, a restore is running,\n" +
+			"             the store uses 80% of its quota, a certificate expires soon, or snapshots are overdue\n" +
+			"  unhealthy  there is no leader\n" +
+			"  error      member states have diverged\n" +
+			"  unknown    the node is not part of a cluster\n\n" +
+			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
+			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
+			"it succeeds only when every member is a voter, has caught up, and has responded since the command started.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "wait", Usage: "wait until every member is a voter, is reachable and has caught up"},
+		},
+	}
+}
+
+const (
+	// defaultWaitTimeout is the timeout of "status --wait" without --timeout.
+	defaultWaitTimeout = time.Minute
+	// waitInterval is the pause between two of its requests.
+	waitInterval = 100 * time.Millisecond
+)
+
+// clusterStatus is the answer to /api/v1/status.
+type clusterStatus struct {
+	Health      string      `json:"health"`
+	Causes      []string    `json:"causes"`
+	Confirmed   bool        `json:"confirmed"`
+	GuestAccess guestAccess `json:"guest_access"`
+	Members     []struct {
+		Name    string `json:"name"`
+		UID     uint64 `json:"uid"`
+		Address string `json:"address"`
+		State   string `json:"state"`
+		Leader  bool   `json:"leader"`
+		Voter   bool   `json:"voter"`
+	} `json:"members"`
+}
+
+func status(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	warnOfExpiry(cmd)
+	var answer client.Answer
+	timeout := defaultWaitTimeout
+	if cmd.IsSet("timeout") {
+		timeout = cmd.Duration("timeout")
+	}
+	if cmd.Bool("wait") {
+		answer, err = awaitConfirmed(ctx, c, timeout)
+	} else {
+		answer, err = c.Get(ctx, statusPath, nil)
+	}
+	if err != nil {
+		return failRequest("status", c, err)
+	}
+	var s clusterStatus
+	if err := json.Unmarshal(answer.Body, &s); err != nil || s.Health == "" {
+		return fail("status", answer.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		err = printRaw(cmd.Root().Writer, answer.Body)
+	} else {
+		err = printStatus(cmd, &s)
+	}
+	switch {
+	case err != nil:
+		return err
+	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
+		return fail("status", answer.Endpoint, fmt.Errorf("not all members are ready after %v", timeout), "do not stop another member; see docs/monitoring.md")
+	case !s.serves():
+		return fail("status", answer.Endpoint, errNotServing, "see docs/monitoring.md")
+	}
+	return nil
+}
+
+const statusPath = "/api/v1/status"
+
+func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
+
+// awaitConfirmed requests a fresh status until it confirms all members. After the timeout it returns the last result.
+func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Answer, lastErr error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for first := true; ; first = false {
+		answer, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
+		if ctx.Err() != nil && err != nil && !first {
+			return last, lastErr
+		}
+		var s clusterStatus
+		var protocol *client.ProtocolError
+		if err == nil && (json.Unmarshal(answer.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
+			client.WantsCertificate(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
+			return answer, err
+		}
+		last, lastErr = answer, err
+		select {
+		case <-time.After(waitInterval):
+		case <-ctx.Done():
+			return last, lastErr
+		}
+	}
+}
+
+func printStatus(cmd *cli.Command, s *clusterStatus) error {
+	var text bytes.Buffer
+	fmt.Fprintln(&text, s.Health)
+	for _, cause := range s.Causes {
+		fmt.Fprintln(&text, "  "+cause)
+	}
+	if len(s.Members) > 0 {
+		table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(table, "\nUID\tName\tAddress\tState\tRole")
+		for _, m := range s.Members {
+			role := "joining"
+			switch {
+			case m.Leader:
+				role = "leader"
+			case m.Voter:
+				role = "voter"
+			}
+			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
+		}
+		if err := table.Flush(); err != nil {
+			return err
+		}
+	}
+	if notice := s.GuestAccess.notice(); notice != "" {
+		text.WriteString("\n" + notice)
+	}
+	return write(cmd.Root().Writer, text.Bytes())
+}

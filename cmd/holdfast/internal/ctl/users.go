@@ -1,0 +1,205 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+// The commands for users, roles and authentication are those of etcdctl with ETCDCTL_API=2.
+
+func userCommand() *cli.Command {
+	roles := func() []cli.Flag {
+		return []cli.Flag{&cmdline.ListFlag{Name: "roles", Config: cmdline.ParseList, Usage: "comma-separated `ROLES`", Local: true}}
+	}
+	return &cli.Command{
+		Name: "user", Category: cmdline.CategoryAccess,
+		Usage: "manage users",
+		Commands: []*cli.Command{
+			{
+				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: userAdd,
+				Description: "The command prompts for the password, or reads the first line of standard input if it is not\n" +
+					"a terminal. USER:PASSWORD is accepted as in etcdctl, but exposes the password to other users.",
+			},
+			{Name: "get", Usage: "show a user's roles", ArgsUsage: "USER", Action: userGet},
+			{Name: "list", Usage: "list users", Action: userList},
+			{Name: "remove", Usage: "remove a user", ArgsUsage: "USER", Action: userRemove},
+			{Name: "grant", Usage: "grant roles to a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("grant")},
+			{Name: "revoke", Usage: "revoke roles from a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("revoke")},
+			{
+				Name: "passwd", Usage: "change a user's password", ArgsUsage: "USER", Action: userPassword,
+				Flags: []cli.Flag{&cli.StringFlag{
+					Name: "data-dir", Local: true, TakesFile: true,
+					Usage: "data `DIRECTORY` of a running member, used to reset a lost password (requires write access)",
+				}},
+			},
+		},
+	}
+}
+
+// askAccess sends a request below /v2/auth.
+func askAccess(ctx context.Context, cmd *cli.Command, method, path string, request, result any) ([]byte, error) {
+	c, err := newClient(cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	raw, err := c.Access(ctx, method, path, request, result)
+	if err != nil {
+		return nil, failRequest(program.CommandName(cmd), c, err)
+	}
+	return raw, nil
+}
+
+// changeAccess sends a change and prints done.
+func changeAccess(ctx context.Context, cmd *cli.Command, method, path string, request any, done string) error {
+	if _, err := askAccess(ctx, cmd, method, path, request, nil); err != nil {
+		return err
+	}
+	return write(cmd.Root().Writer, []byte(done+"\n"))
+}
+
+// nameArgument returns the only argument of a command: the name of a user, role or token.
+func nameArgument(cmd *cli.Command, what string) (string, error) {
+	args, err := program.Arguments(cmd, 1, 1, what)
+	if err == nil && args[0] == "" {
+		err = program.Usage(cmd, "%s is missing", what)
+	}
+	if err != nil {
+		return "", err
+	}
+	return args[0], nil
+}
+
+// userArgument returns the name of an existing user. It refuses USER:PASSWORD, which would be sent as a name, and does not
+// repeat it.
+func userArgument(cmd *cli.Command) (string, error) {
+	name, err := nameArgument(cmd, "USER")
+	if err == nil && strings.Contains(name, ":") {
+		err = program.Usage(cmd, "specify only the user name, without a colon or password")
+	}
+	return name, err
+}
+
+func userAdd(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "USER")
+	if err != nil {
+		return err
+	}
+	name, password, given := strings.Cut(args[0], ":")
+	if name == "" {
+		return program.Usage(cmd, "USER is missing")
+	}
+	if err := mustNotExist(ctx, cmd, "users/"+name, "User "+name); err != nil {
+		return err
+	}
+	if !given {
+		if password, err = newPassword(cmd); err != nil {
+			return err
+		}
+	}
+	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "User "+name+" created")
+}
+
+// mustNotExist returns an error if there is something at a path: the request that creates a user would change the
+// password of an existing one.
+func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) error {
+	_, err := askAccess(ctx, cmd, http.MethodGet, path, nil, nil)
+	var refusal *client.StoreError
+	switch {
+	case err == nil:
+		return fail(program.CommandName(cmd), "name", codedError{errors.New(what + " already exists"), exitCondition}, "choose another name")
+	case errors.As(err, &refusal) && refusal.Status == http.StatusNotFound:
+		return nil
+	}
+	return err
+}
+
+func userPassword(ctx context.Context, cmd *cli.Command) error {
+	name, err := userArgument(cmd)
+	if err != nil {
+		return err
+	}
+	if dir := cmd.String("data-dir"); dir != "" {
+		return replaceLostPassword(ctx, cmd, name, dir)
+	}
+	if _, err := askAccess(ctx, cmd, http.MethodGet, "users/"+name, nil, nil); err != nil {
+		return err
+	}
+	password, err := newPassword(cmd)
+	if err != nil {
+		return err
+	}
+	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "Password updated")
+}
+
+func userRemove(ctx context.Context, cmd *cli.Command) error {
+	name, err := userArgument(cmd)
+	if err != nil {
+		return err
+	}
+	return changeAccess(ctx, cmd, http.MethodDelete, "users/"+name, nil, "User "+name+" removed")
+}
+
+func userRoles(change string) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		name, err := userArgument(cmd)
+		if err != nil {
+			return err
+		}
+		roles := cmd.StringSlice("roles")
+		if len(roles) == 0 {
+			return program.Usage(cmd, "No roles specified; please use `--roles`")
+		}
+		return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]any{"user": name, change: roles}, "User "+name+" updated")
+	}
+}
+
+func userGet(ctx context.Context, cmd *cli.Command) error {
+	name, err := userArgument(cmd)
+	if err != nil {
+		return err
+	}
+	var u client.User
+	raw, err := askAccess(ctx, cmd, http.MethodGet, "users/"+name, nil, &u)
+	if err != nil {
+		return err
+	}
+	names := make([]string, len(u.Roles))
+	for i, r := range u.Roles {
+		names[i] = r.Name
+	}
+	// etcdctl prints a further space for each role.
+	return printAccess(cmd, raw, fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
+}
+
+func userList(ctx context.Context, cmd *cli.Command) error {
+	if _, err := program.Arguments(cmd, 0, 0); err != nil {
+		return err
+	}
+	var list struct{ Users []client.User }
+	raw, err := askAccess(ctx, cmd, http.MethodGet, "users", nil, &list)
+	if err != nil {
+		return err
+	}
+	text := ""
+	for _, u := range list.Users {
+		text += u.Name + "\n"
+	}
+	return printAccess(cmd, raw, text)
+}
+
+func printAccess(cmd *cli.Command, raw []byte, text string) error {
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, raw)
+	}
+	return write(cmd.Root().Writer, []byte(text))
+}

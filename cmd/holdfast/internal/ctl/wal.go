@@ -1,0 +1,90 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/wal"
+
+	"github.com/urfave/cli/v3"
+)
+
+func walCommand() *cli.Command {
+	return &cli.Command{
+		Name: "wal", Category: cmdline.CategoryLocal,
+		Usage: "examine a member's write-ahead log",
+		Commands: []*cli.Command{
+			{
+				Name: "inspect", Usage: "print the contents of each log file and any errors",
+				ArgsUsage: "DIR", Description: "DIR is a data directory or its raft subdirectory. No files are modified.",
+				Action: walInspect,
+			},
+			{
+				Name: "verify", Usage: "check the log and snapshots for corruption",
+				ArgsUsage: "DIR", Description: "DIR is a data directory or its raft subdirectory. No files are modified.\n" +
+					"On a running member, a write in progress may be reported as an interrupted write.",
+				Action: walVerify,
+			},
+		},
+	}
+}
+
+func walInspect(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "DIR")
+	if err != nil {
+		return err
+	}
+	if err := wal.Inspect(cmd.Root().Writer, args[0]); err != nil {
+		return fmt.Errorf("wal %w", err)
+	}
+	return nil
+}
+
+func walVerify(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "DIR")
+	if err != nil {
+		return err
+	}
+	report, err := wal.Verify(args[0])
+	if err != nil {
+		return fmt.Errorf("wal %w", err)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		answer, err := json.Marshal(report)
+		if err != nil {
+			return fmt.Errorf("encode report: %w", err)
+		}
+		return printRaw(cmd.Root().Writer, answer)
+	}
+	return write(cmd.Root().Writer, describeReport(report))
+}
+
+// describeReport describes an intact directory.
+func describeReport(report wal.Report) []byte {
+	var text bytes.Buffer
+	switch {
+	case report.Reset != 0:
+		fmt.Fprintf(&text, "log: reset to index %d is in progress\n", report.Reset)
+	case report.LastIndex == 0:
+		fmt.Fprintf(&text, "log: no entries\n")
+	default:
+		fmt.Fprintf(&text, "log: entries %d to %d, %d bytes in %d segments\n",
+			report.FirstIndex, report.LastIndex, report.Bytes, report.Segments)
+	}
+	if report.InterruptedWrite != "" {
+		fmt.Fprintf(&text, "log: ends with an interrupted write, which will be truncated at the next start: %s\n", report.InterruptedWrite)
+	}
+	fmt.Fprintf(&text, "term: %d\n", report.Term)
+	for _, snapshot := range report.Snapshots {
+		fmt.Fprintf(&text, "snapshot: %s\n", snapshot)
+	}
+	for _, note := range report.Notes {
+		fmt.Fprintf(&text, "note: %s\n", note)
+	}
+	text.WriteString("no corruption found\n")
+	return text.Bytes()
+}
