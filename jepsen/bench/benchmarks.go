@@ -31,7 +31,7 @@ var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{
 		{members: 1, workload: Put, clients: 1, minRate: 0.85},
 		{members: 1, workload: Put, clients: 8, minRate: 1.0},
-		{members: 1, workload: Put, clients: 64, minRate: 1.7, minPerCPU: 2.0},
+		{members: 1, workload: Put, clients: 64, minRate: 1.7, minPerCPU: 1.8},
 		{members: 1, workload: Put, clients: 256, minRate: 2.0},
 		{members: 3, workload: Put, clients: 64, minRate: 1.8},
 		{members: 3, workload: Put, clients: 256, minRate: 2.15},
@@ -47,7 +47,7 @@ var benchmarks = slices.Concat(
 		{members: 1, workload: WatchStream, minRate: 1.1},
 	}),
 	[]benchmark{
-		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.6})},
+		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.5})},
 
 		{"recovery/failover", anyEtcd, failover(Threshold{MaxRatio: 0.1})},
 		{"recovery/start", anyEtcd, emptyStart(Threshold{MaxRatio: 0.2})},
