@@ -105,6 +105,9 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check
 	bin/holdfast-sim sweep --preset release --resume bin/release-$$(git rev-parse --short HEAD).ledger
 	bin/holdfast-jepsen all
+	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
+	for preset in members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
+	$(GO) test -tags gate -timeout 2h ./cmd/holdfast/acceptance/restore -full
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
 	bin/holdfast-bench run --only .

@@ -2,7 +2,7 @@
 // hostile clients.
 //
 //	holdfast-jepsen --help
-//	holdfast-jepsen soak --for 2m
+//	holdfast-jepsen run --time 2m
 //	holdfast-jepsen all
 //
 // The first lists the experiments, the second runs one, and the last one all. Each starts the daemons that it needs, in a

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -18,83 +16,12 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen/diskfault"
 	"holdfast/jepsen/hostile"
-	"holdfast/jepsen/powercut"
-	"holdfast/jepsen/soak"
 )
 
 // linuxCommands returns the commands that break disks or measure the resources of processes.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
-		runCommand(), powercutCommand(), diskFaultsCommand(), hostileCommand(), soakCommand(),
-	}
-}
-
-// seedFlag decides all random choices.
-func seedFlag() cli.Flag {
-	return &cli.Uint64Flag{Name: "seed", Usage: "`SEED` for all random choices (default: derived from the clock)", Local: true}
-}
-
-func seedOf(r *experiment.Run) uint64 {
-	seed := r.Uint64("seed")
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	fmt.Fprintf(r.Out, "seed %d\n", seed)
-	return seed
-}
-
-func powercutCommand() *cli.Command {
-	return experiment.Experiment{
-		Name: "powercut", Bin: experiment.Faults,
-		Usage: "simulate power failures on a member and check for lost writes",
-		Description: `Starts a member built with the "faults" tag and sends writes to it. Repeatedly kills the
-member between a write and its sync, corrupts the unsynced data as a power failure would,
-and restarts it. Then repeats the test with members that deliberately skip a sync, to check
-that the test detects the data loss.`,
-		Flags: []cli.Flag{program.Int("rounds", 200, 1, maxCount, "`NUMBER` of power cuts"), seedFlag()},
-		Do: func(ctx context.Context, r *experiment.Run) error {
-			cfg := powercut.Config{Program: r.Program, Dir: r.Dir, Rounds: r.Int("rounds"), Seed: seedOf(r), Progress: r.Progress}
-			rep, err := powercut.Run(ctx, cfg)
-			if err != nil {
-				return err
-			}
-			showCuts(r.Out, rep)
-			if err := rep.Err(); err != nil {
-				return err
-			}
-			return plantCuts(ctx, cfg, r.Out)
-		},
-	}.Command()
-}
-
-// plantCuts tests daemons that leave out a sync, and fails if one is not detected.
-func plantCuts(ctx context.Context, cfg powercut.Config, out io.Writer) error {
-	all, err := powercut.Plant(ctx, cfg)
-	if err != nil {
-		return err
-	}
-	for _, p := range all {
-		if p.Found == "" {
-			return fmt.Errorf("skipping %s went undetected in %d power cuts, so the test is not effective", p.Name, p.Cuts)
-		}
-		found, _, _ := strings.Cut(p.Found, "\n")
-		fmt.Fprintf(out, "injected bug: skipping %s was detected after %d cuts: %.160s\n", p.Name, p.Cuts, found)
-	}
-	return nil
-}
-
-func showCuts(out io.Writer, r *powercut.Report) {
-	fmt.Fprintf(out, "power cuts     %d, of which %d hit an unsynced tail of the log\n", r.Rounds, r.Tails)
-	fmt.Fprintf(out, "starts         %d checked against acknowledged writes; the other cuts occurred during startup\n", r.Starts)
-	fmt.Fprintf(out, "acknowledged   %d writes; %d keys checked after cuts\n", r.Acknowledged, r.Compared)
-	for _, name := range slices.Sorted(maps.Keys(r.Cuts)) {
-		fmt.Fprintf(out, "cut            %s: %d\n", name, r.Cuts[name])
-	}
-	for _, name := range slices.Sorted(maps.Keys(r.Damage)) {
-		fmt.Fprintf(out, "damage         %s: %d\n", name, r.Damage[name])
-	}
-	if r.Wrong == "" {
-		fmt.Fprintln(out, "the member restarted with intact data after every cut, and no acknowledged write was lost")
+		runCommand(), diskFaultsCommand(), hostileCommand(),
 	}
 }
 
@@ -168,38 +95,4 @@ func writeTable(name string, write func(io.Writer) error) error {
 		return err
 	}
 	return os.WriteFile(name, page.Bytes(), 0o644)
-}
-
-func soakCommand() *cli.Command {
-	return experiment.Experiment{
-		Name:  "soak",
-		Usage: "run a long test under load and faults, and check for data loss and resource leaks",
-		Description: `Starts three members, measures their maximum throughput, and applies a fraction of that load
-for the given time while stopping, killing, and pausing members. Fails if a member's
-goroutines, file descriptors, memory, or disk usage keep growing, a member exits
-unexpectedly, a request gets no response while no fault is active, an acknowledged write is
-lost, or the members' histories diverge. See docs/testing.md.`,
-		Flags: []cli.Flag{
-			program.Duration("for", time.Hour, soak.LeastFor, 1000*time.Hour, "`DURATION` of the load"),
-			program.Int("load", 70, 1, 99, "`PERCENT` of the maximum throughput to apply"),
-			seedFlag(),
-			program.Text("out", "", "write an SVG chart to `FILE`"),
-		},
-		Do: func(ctx context.Context, r *experiment.Run) error {
-			if !r.Program.Ops {
-				return program.Usage(r.Command, "--bin %s does not export metrics; specify a holdfast executable", r.String("bin"))
-			}
-			rep, err := soak.Run(ctx, soak.Config{
-				Program: r.Program, Dir: r.Dir, For: r.Duration("for"), Load: float64(r.Int("load")) / 100, Seed: seedOf(r), Progress: r.Progress,
-			})
-			if rep == nil {
-				return err
-			}
-			rep.Show(r.Out)
-			if name := r.String("out"); name != "" {
-				err = errors.Join(err, writeTable(name, rep.WritePicture))
-			}
-			return errors.Join(err, rep.Err())
-		},
-	}.Command()
 }

@@ -20,14 +20,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		Name:   "holdfast-jepsen",
 		Usage:  "test real Holdfast processes against disk faults, network faults, and hostile clients",
 		Writer: stdout, ErrWriter: stderr,
-		Commands: append(slices.Concat(memberCommands(), dataCommands(), clientCommands(), linuxCommands()), allCommand()),
+		Commands: append(slices.Concat(memberCommands(), clientCommands(), linuxCommands()), allCommand()),
 	}, args)
 }
 
 func allCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "all",
-		Usage:       "run all other commands with their default settings (about three hours)",
+		Usage:       "run all other commands with their default settings",
 		Description: "Continues after a failure and lists the failed commands at the end. Requires root.",
 		Action: func(ctx context.Context, cmd *cli.Command) (all error) {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {

@@ -4,22 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v3"
 
 	"holdfast/cmd/internal/experiment"
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen/bootstrap"
-	"holdfast/jepsen/figures"
 	"holdfast/jepsen/health"
-	"holdfast/jepsen/members"
 	"holdfast/jepsen/mistakes"
-	"holdfast/jepsen/process"
 	"holdfast/jepsen/redis"
 )
 
@@ -70,17 +64,6 @@ state and its cause appear in the status endpoint, /readyz, the metrics, and
 				return health.WriteTable(r.Out, seen)
 			},
 		}.Command(),
-		experiment.Experiment{
-			Name:  "members",
-			Usage: "change cluster membership under load, and compare with etcd 3.4",
-			Description: `Grows a cluster from one member to five, shrinks it to three, replaces each member with one
-that has an empty disk, and restarts each member, while clients write, read, and watch.
-Prints the longest write stall of each step. Fails if an acknowledged write is lost or a
-watch misses an event.`,
-			Flags:  []cli.Flag{program.Text("against", "etcd", "etcd executable `FILE` to compare with; an empty value disables the comparison")},
-			Others: []string{"against"},
-			Do:     changeMembers,
-		}.Command(),
 		scenarios("mistakes", experiment.Daemon, mistakes.Scenarios(), "reproduce operator mistakes with member identities and check for lost writes",
 			`Starts members with inconsistent member lists, with lost, swapped, cloned, or outdated data
 directories, and at the addresses of other members. Fails if an acknowledged key is lost or
@@ -91,37 +74,6 @@ restart. The lost members then return, one with its old disk and one with an emp
 Also kills the recovery at every disk operation. Fails if an acknowledged key is lost or an
 error message does not explain how to fix the problem.`),
 	}
-}
-
-// changeMembers runs the steps with each program and prints a table. Only what the first one does wrong is an error.
-func changeMembers(ctx context.Context, r *experiment.Run) error {
-	programs := []process.Program{r.Program}
-	if other, ok := r.Others["against"]; ok {
-		programs = append(programs, other)
-	}
-	pauses := figures.Table{Heads: []string{"longest write stall"}}
-	reports := make([]*members.Report, len(programs))
-	for i, p := range programs {
-		dir := filepath.Join(r.Dir, fmt.Sprint(i+1))
-		err := os.Mkdir(dir, 0o755)
-		if err == nil {
-			reports[i], err = members.Run(ctx, members.Config{Program: p, Dir: dir, Progress: r.Progress})
-		}
-		if err != nil {
-			return err
-		}
-		pauses.Heads = append(pauses.Heads, p.Title)
-	}
-	for n, s := range reports[0].Steps {
-		row := []any{s.Name}
-		for _, report := range reports {
-			row = append(row, report.Steps[n].Pause.Round(time.Millisecond))
-		}
-		pauses.Add(row...)
-	}
-	err := pauses.WriteText(r.Out)
-	fmt.Fprintf(r.Out, "%s: %d writes acknowledged, %d lost or missed by the watch\n", programs[0].Title, reports[0].Writes, len(reports[0].Wrong))
-	return errors.Join(err, reports[0].Err())
 }
 
 // maxCount limits counts of runs.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -87,7 +88,7 @@ func Run(ctx context.Context, cfg Config) (result *Result, err error) {
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r := &runner{cluster: cluster{cfg: &cfg}, began: time.Now(), recorder: jepsen.NewRecorder(history), cancel: cancel, owned: map[*node]bool{}}
-	err = r.run(running)
+	err = r.run(running, history)
 	if err := errors.Join(cmp.Or(ctx.Err(), err), r.close()); err != nil {
 		return nil, err
 	}
@@ -125,7 +126,7 @@ func (r *runner) abort(checker string, err error) {
 }
 
 // run does everything that requires running nodes. ctx also ends when the run is aborted.
-func (r *runner) run(ctx context.Context) error {
+func (r *runner) run(ctx context.Context, history io.Writer) error {
 	enabled, err := r.setUp(ctx)
 	if err != nil {
 		return fmt.Errorf("start the cluster: %w", err)
@@ -135,10 +136,11 @@ func (r *runner) run(ctx context.Context) error {
 	working, stopWorking := context.WithCancel(ctx)
 	var background errgroup.Group
 	background.Go(func() error { r.monitor(working); return nil })
+	env := r.env()
 	if r.cfg.Soak {
+		env.Timeout, env.Recorder = requestTimeout, jepsen.NewRecorder(&snapshotThinner{w: history})
 		background.Go(func() error { r.checkGrowth(working); return nil })
 	}
-	env := r.env()
 	for _, name := range r.cfg.Workloads {
 		own := env
 		background.Go(func() error {
@@ -231,9 +233,6 @@ func (r *runner) env() jepsen.Env {
 		Clients: ClientsPerWorkload, Dial: r.dial, Now: r.now, Recorder: r.recorder, Seed: r.cfg.Seed, Ring: historyEvents, Users: r.cfg.Auth,
 		Bulk:  1000, // so that log records cross disk sectors
 		Pause: jepsen.PauseFor(ClientsPerWorkload*len(r.cfg.Workloads), float64(r.cfg.Rate)),
-	}
-	if r.cfg.Soak {
-		env.Timeout = requestTimeout
 	}
 	if !r.cfg.holdfast() { // without a log, writes with an unknown outcome make the search expensive
 		env.Keys, env.Timeout = 12, 3*time.Second

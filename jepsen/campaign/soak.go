@@ -5,8 +5,10 @@ package campaign
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"path/filepath"
@@ -148,4 +150,29 @@ func checkAvailability(h jepsen.History, faults []Fault, stalls []jepsen.Stall, 
 		}
 	}
 	return nil
+}
+
+// snapshotThinner drops most saved snapshots from a history. They would take gigabytes in a long run, and the checkers
+// only need enough of them for their event histories to overlap.
+type snapshotThinner struct {
+	w    io.Writer
+	last time.Time
+}
+
+// Write takes one operation.
+func (t *snapshotThinner) Write(line []byte) (int, error) {
+	var o struct {
+		Op      jepsen.Kind
+		Outcome jepsen.Outcome
+	}
+	if err := json.Unmarshal(line, &o); err != nil {
+		return 0, err
+	}
+	if (o.Op == jepsen.Save || o.Op == jepsen.StaleSave) && o.Outcome == jepsen.OK {
+		if time.Since(t.last) < time.Second {
+			return len(line), nil
+		}
+		t.last = time.Now()
+	}
+	return t.w.Write(line)
 }

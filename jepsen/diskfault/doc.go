@@ -11,5 +11,5 @@
 //     start it must also refuse the second time, and "holdfast wal verify" must find the damage.
 //   - Each row names the section of docs/troubleshooting.md that explains the message.
 //
-// Power cuts are tested by jepsen/powercut. After them a daemon must never refuse to start.
+// Power cuts are tested by jepsen/campaign. After them a daemon must never refuse to start.
 package diskfault

@@ -10,7 +10,7 @@
 //   - A run fails if a key is missing, if there is no message about a refusal, or if a member does
 //     not behave as the scenario expects.
 //
-// Members that fail by themselves are tested by jepsen/soak, which kills them, and
+// Members that fail by themselves are tested by jepsen/campaign, which kills them, and
 // jepsen/diskfault, which breaks their disks. The simulator makes more of such mistakes than real
 // processes can.
 package mistakes

@@ -17,6 +17,6 @@
 //
 // # Limits of this package
 //
-// It damages no files. jepsen/powercut uses the record and the data directory to choose what a power cut
+// It damages no files. jepsen/campaign uses the record and the data directory to choose what a power cut
 // leaves. Each sync copies the whole file, so use it only with small segments.
 package faults

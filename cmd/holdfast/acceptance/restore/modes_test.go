@@ -1,4 +1,6 @@
-package backups
+//go:build gate
+
+package restore
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
-//go:build gate
+//go:build linux
 
-package soak
+package campaign
 
 import (
 	"math"
@@ -8,13 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen"
+
 	"github.com/stretchr/testify/assert"
 )
 
 // series returns an hour of samples.
-func series(value func(second float64) float64) (points []Point) {
+func series(value func(second float64) float64) (points []point) {
 	for s := 0.0; s < 3600; s += 6 {
-		points = append(points, Point{time.Duration(s) * time.Second, value(s)})
+		points = append(points, point{time.Duration(s) * time.Second, value(s)})
 	}
 	return points
 }
@@ -22,7 +24,7 @@ func series(value func(second float64) float64) (points []Point) {
 // A flat series is accepted despite noise, spikes and cycles. Growth is detected.
 func TestEvaluate(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	q := Quantity{Name: "heap in use", Unit: "MiB", Share: 0.15, More: 8}
+	q := resource{"live heap", 0.15, 8}
 	noise := func() float64 { return 3 * rng.NormFloat64() }
 	restarts := func(s, peak float64) float64 { // each process starts low and reaches its level soon
 		if age := math.Mod(s, 180); age < 20 {
@@ -65,8 +67,8 @@ func TestEvaluate(t *testing.T) {
 		{"from nothing", func(s float64) float64 { return s / 200 }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			v := Evaluate("n1", q, series(c.value))
-			assert.Equal(t, c.flat, v.Wrong == "", "%+v", v)
+			summary, err := q.evaluate(series(c.value))
+			assert.Equal(t, c.flat, err == nil, summary)
 		})
 	}
 }
@@ -74,17 +76,16 @@ func TestEvaluate(t *testing.T) {
 // A series with few samples does not count as flat.
 func TestEvaluateNeedsSamples(t *testing.T) {
 	flat := series(func(float64) float64 { return 1 })
-	assert.NotEmpty(t, Evaluate("n1", Quantities()[0], nil).Wrong)
-	assert.NotEmpty(t, Evaluate("n1", Quantities()[0], flat[:3*minPoints-1]).Wrong)
-	assert.NotEmpty(t, Evaluate("n1", Quantities()[0], append(flat[:200:200], flat[598:]...)).Wrong)
-	assert.Empty(t, Evaluate("n1", Quantities()[0], flat).Wrong)
+	for _, points := range [][]point{nil, flat[:2*minSamples], append(flat[:200:200], flat[598:]...)} {
+		_, err := resources[0].evaluate(points)
+		assert.ErrorIs(t, err, errTooFewSamples)
+	}
 }
 
-func TestSlopeOfManyPoints(t *testing.T) {
-	var points []Point
-	for i := range 5000 {
-		points = append(points, Point{time.Duration(i) * time.Second, float64(3 * i)})
-	}
-	assert.InDelta(t, 3, slope(points), 1e-9)
-	assert.Zero(t, slope(points[:1]))
+func TestAvailability(t *testing.T) {
+	const second = int64(time.Second)
+	failed := jepsen.History{{Op: jepsen.Write, Key: "/k", Call: 20 * second, Return: 21 * second, Outcome: jepsen.Unknown}}
+	assert.Error(t, checkAvailability(failed, []Fault{{Start: second, End: 10 * second}}, nil, 60*second))
+	assert.NoError(t, checkAvailability(failed, []Fault{{Start: second, End: 19 * second}}, nil, 60*second))
+	assert.NoError(t, checkAvailability(failed, nil, []jepsen.Stall{{From: 19 * second, To: 20 * second}}, 60*second))
 }

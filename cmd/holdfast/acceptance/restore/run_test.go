@@ -1,4 +1,6 @@
-package backups
+//go:build gate
+
+package restore
 
 import (
 	"context"
@@ -27,6 +29,9 @@ type Config struct {
 	Keys int
 	// Stall is how long the S3 service holds some requests before it closes their connections.
 	Stall time.Duration
+	// SnapshotKills is the number of snapshot restores during which the leader is killed. Corrupted is the number of
+	// corrupted archives.
+	SnapshotKills, Corrupted int
 	// Out gets a line for each step.
 	Out io.Writer
 }
@@ -95,7 +100,7 @@ func (r *run) run() (err error) {
 		defer close(ended)
 		r.reader.run(reading)
 	}()
-	for _, part := range []func() error{r.restoreInEachMode, r.killDuringBackups, r.killDuringRestores, r.fullDisks} {
+	for _, part := range []func() error{r.restoreInEachMode, r.killDuringBackups, r.killDuringRestores, r.fullDisks, r.snapshots} {
 		if err = part(); err != nil {
 			break
 		}

@@ -1,8 +1,9 @@
 //go:build gate
 
-package backups
+package restore
 
 import (
+	"flag"
 	"io"
 	"net/http"
 	"os"
@@ -22,10 +23,16 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
-func TestBackups(t *testing.T) {
+var full = flag.Bool("full", false, "run the scenarios at full size")
+
+func TestBackupsAndSnapshots(t *testing.T) {
 	program := process.TestProgram(t)
-	t.Run("planted", func(t *testing.T) { partsOfTwoStates(t, program) })
-	rep, err := Run(t.Context(), Config{Program: program, Dir: t.TempDir(), Keys: 2000, Stall: 100 * time.Millisecond, Out: t.Output()})
+	t.Run("mixed states are detected", func(t *testing.T) { partsOfTwoStates(t, program) })
+	cfg := Config{Program: program, Dir: t.TempDir(), Keys: 2000, Stall: 100 * time.Millisecond, SnapshotKills: 1, Corrupted: 50, Out: t.Output()}
+	if *full { // the stall is longer than members wait for S3
+		cfg.Keys, cfg.Stall, cfg.SnapshotKills, cfg.Corrupted = 1_000_000, 35*time.Second, 10, 1000
+	}
+	rep, err := Run(t.Context(), cfg)
 	require.NoError(t, err)
 	assert.Equal(t, len(backupKills)+len(restoreKills), rep.Kills)
 	assert.Positive(t, rep.Reads)
