@@ -47,7 +47,7 @@ func (s *State) ExpireHere(later Time) {
 		if !ok || d.at > s.clock.now+later {
 			return
 		}
-		for _, n := range append(s.below(d.path), s.tree.get(d.path)) {
+		for _, n := range append(s.tree.below(d.path), s.tree.get(d.path)) {
 			s.drop(n)
 		}
 	}
