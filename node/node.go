@@ -117,7 +117,7 @@ func (n *Node) supervise() {
 		}
 	}
 	select {
-	case <-n.agent.Ended():
+	case <-n.agent.Done():
 		n.finish(nil)
 	case <-n.ctx.Done():
 	}

@@ -76,7 +76,7 @@ func (n *Node) UnavailableReason() string {
 	if !n.started.Load() {
 		return "this member is starting; try again"
 	}
-	return n.agent.Lacks()
+	return n.agent.UnavailableReason()
 }
 
 // Stats are the counters of the operations in this package since the start.

@@ -178,12 +178,12 @@ func (b *Bootstrap) status() Status {
 // unfinished returns the action that has made the cluster of this node and not completed it, or "", and the path from which it
 // recovers. Only that one may go on, and only while everybody may manage the cluster anyway.
 func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
-	action, from, _ = strings.Cut(b.agent.Unfinished(), " ")
+	action, from, _ = strings.Cut(b.agent.DataDir().Unfinished(), " ")
 	switch {
 	case action == "" || !r.Access().Enabled:
 		return action, from
 	case r.Applied().Access.Enabled: // and not only in an entry that may be lost
-		_ = b.agent.SetUnfinished("") // else the next call tries again
+		_ = b.agent.DataDir().SetUnfinished("") // else the next call tries again
 	}
 	return "", ""
 }
@@ -210,7 +210,7 @@ var ErrValidating = errors.New("another validation is in progress; try again")
 func (b *Bootstrap) Conflict() ConflictError { return b.conflict(b.Status().State) }
 
 func (b *Bootstrap) conflict(state State) ConflictError {
-	if action, _, _ := strings.Cut(b.agent.Unfinished(), " "); action != "" && state == Failed {
+	if action, _, _ := strings.Cut(b.agent.DataDir().Unfinished(), " "); action != "" && state == Failed {
 		return ConflictError("this node has not finished setting up its cluster; the only allowed action is " + action)
 	}
 	return ConflictError("this node's bootstrap state is " + state + "; a bootstrap can start only in the idle or error state")
@@ -347,7 +347,7 @@ func (b *Bootstrap) complete(ctx context.Context) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
 	}
-	return b.agent.SetUnfinished("")
+	return b.agent.DataDir().SetUnfinished("")
 }
 
 // labels are those of this node. Their member only has to differ from 0.

@@ -29,11 +29,11 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 		return err
 	}
 	if b.agent.Member() == nil {
-		if err := b.agent.CheckPaths(r.Node.Paths.Persistent, r.Node.Paths.Ephemeral); err != nil {
+		if err := b.agent.DataDir().CheckPaths(r.Node.Paths.Persistent, r.Node.Paths.Ephemeral); err != nil {
 			return err
 		}
 	}
-	persistent, ephemeral := b.agent.Paths()
+	persistent, ephemeral := b.agent.DataDir().Paths()
 	if r.Node.Paths.Persistent != "" {
 		persistent = r.Node.Paths.Persistent
 	}

@@ -100,7 +100,7 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 // savedPath returns where a request finds what is saved, and whether that is a directory.
 func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
 	if path = r.RecoveryFilename; !filepath.IsAbs(path) {
-		persistent, _ := b.agent.Paths()
+		persistent, _ := b.agent.DataDir().Paths()
 		if r.Node.Paths.Persistent != "" {
 			persistent = r.Node.Paths.Persistent
 		}

@@ -11,23 +11,6 @@ import (
 	"holdfast/node/replica"
 )
 
-// logLeader logs a change of the leader.
-func (t *tending) logLeader(a *Agent, m *Member) {
-	leader := m.replica.Status().LeaderID
-	if leader == t.leader {
-		return
-	}
-	t.leader = leader
-	switch leader {
-	case 0:
-		a.logf("the cluster has no leader")
-	case m.id:
-		a.logf("cluster leadership acquired")
-	default:
-		a.logf("new leader elected: %s", m.nameOf(leader))
-	}
-}
-
 // nameOf returns the name of a member, or its id if it has none.
 func (m *Member) nameOf(id uint64) string {
 	known, _, _ := m.replica.Cluster()
@@ -47,7 +30,7 @@ func (m *Member) lists(id uint64) bool {
 
 // catchUp waits until this member has the cluster's current members and permissions.
 func (m *Member) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if _, err := m.replica.Linearizable(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errNotReady, err)
@@ -67,7 +50,7 @@ func (m *Member) expects(id uint64, addr string) bool {
 // admit adds the idle server with an ID and a peer address, on behalf of the caller in ctx, and returns the member ID
 // that the server must use. A member that "member add" created at that address is consent enough, and supplies the ID.
 // Otherwise the error is replica.ErrForbidden if authentication is on and the caller is not root.
-func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (uint64, error) {
+func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := "http://" + addr
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
@@ -78,10 +61,10 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 	case added < 0 && !replica.Permitted(ctx, m.replica.Access()):
 		return 0, replica.ErrForbidden
 	}
-	n, err := a.statusOf(ctx, addr)
+	n, err := p.statusOf(ctx, addr)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls", a.cfg.Name, err)
+		return 0, fmt.Errorf("member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls", m.cfg.Name, err)
 	case n.Member == id && n.Starting:
 		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
 	case n.Member != id || n.PeerAddr != addr || !n.idle():
@@ -98,7 +81,7 @@ func (a *Agent) admit(ctx context.Context, m *Member, addr string, id uint64) (u
 		err = m.changeMembers(ctx, &kernel.AddMember{Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}}})
 	}
 	if err == nil {
-		a.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
+		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
 	} else if !m.lists(id) { // else a concurrent request has added it
 		return 0, err
 	}

@@ -64,7 +64,7 @@ func joining(addr string, credential Credential) func(*Config) {
 func (r *runningServer) awaitsConsent() {
 	r.servers.t.Helper()
 	eventually(r.servers.t, "the advice", func() bool {
-		return r.log.contain("requires root credentials; run 'holdfast --username root join " + r.peerAddr())
+		return r.log.contain("requires root credentials; run 'holdfast --username root join " + r.cfg.peerAddr())
 	})
 	require.Nil(r.servers.t, r.Member())
 	require.True(r.servers.t, r.ClusterRequiresAuth())
@@ -253,7 +253,7 @@ func TestAgentCertificate(t *testing.T) {
 	require.ErrorContains(t, rogue.requestAdmission(t.Context(), "a:2380", Credential{}), "agent certificate")
 	_, err = rogue.DescribeCluster(t.Context(), "a:2380", Credential{})
 	require.ErrorContains(t, err, "agent certificate")
-	_, err = a.admit(asRoot(t), a.Member(), "rogue:2380", rogue.memberID())
+	_, err = a.Member().admit(asRoot(t), a.prober, "rogue:2380", rogue.memberID())
 	require.ErrorIs(t, err, transport.ErrAgentCertificate)
 
 	// A member certificate that another CA has issued has no kind.
@@ -268,8 +268,8 @@ func TestAgentCertificate(t *testing.T) {
 		with(certs.Member, Server)(cfg)
 		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
 	})
-	require.Error(t, byName.query(t.Context(), []string{"other:2380"}).unknown)
-	require.Equal(t, alias.memberID(), byName.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
+	require.Error(t, byName.prober.query(t.Context(), []string{"other:2380"}).unknown)
+	require.Equal(t, alias.memberID(), byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 }
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
@@ -289,7 +289,7 @@ func TestOtherClusterCannotCapture(t *testing.T) {
 	early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
 	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, []string{"down:2380"} })
 	for _, victim := range []*runningServer{left, early, web} {
-		require.NoError(t, other.gossip.Join(t.Context(), victim.peerAddr()))
+		require.NoError(t, other.gossip.Join(t.Context(), victim.cfg.peerAddr()))
 	}
 	require.ErrorIs(t, left.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 	require.ErrorIs(t, early.requestAdmission(t.Context(), "", Credential{}), errNoMember)

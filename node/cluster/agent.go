@@ -3,61 +3,52 @@ package cluster
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/health"
 	"holdfast/transport"
 )
 
 // Agent is a process of a cluster, with what it knows of the others. It has a member, or is idle, or is
 // a client agent, which never has one. Its methods may be called from any goroutine.
 type Agent struct {
-	cfg  Config
-	lock io.Closer // of the data directory of an idle server
-	// disk is the lock of the directory in which raft/ is, if that is elsewhere.
-	disk   io.Closer
-	mux    *transport.Mux
-	gossip Gossip // nil without
-	health health.Cache
+	*viewTracker
+	cfg     Config
+	dir     DataDir
+	prober  *prober
+	founder *founder
+	mux     *transport.Mux
+	gossip  Gossip // nil without
 	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
 	retained        *kernel.Access
 	retainedLineage kernel.Lineage
 	// hasData is set if an idle server holds data from a cluster. formerPeers has the addresses of the members with retainedLineage.
 	hasData     bool
 	formerPeers []string
-	network     namedNetwork // wraps the network of the caller's Config
 	// former is the ID under which an idle server was added at another address before it ever voted, or 0.
 	former    uint64
-	contacts  contacts
 	contacted atomic.Bool // a node has responded at an address that the operator specified
 
 	changed  chan struct{} // has a token after a change of the nodes
 	admitted chan memberIdentity
-	ended    chan struct{} // closed when this process should end
+	done     chan struct{} // closed when this process should end
 	leaving  sync.Once
-	leaveErr error // set before ended is closed
+	leaveErr error // set before done is closed
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
 	// background ends with Close.
 	background context.Context //nolint:containedctx // for Go
 
 	joins atomic.Pointer[JoinHandler]
-	view  atomic.Pointer[clusterView] // of a client agent or an idle server; never nil
-	// surveying is a lock for updates of view and acceptor, and for waitsFor, the last logged reason not to create a cluster.
-	surveying chan struct{}
-	waitsFor  string
 
-	found    atomic.Bool // an idle server has got its identity
-	mu       sync.Mutex
-	member   *Member
-	self     Node     // as the others know it
-	acceptor acceptor // of an idle server, whose member ID it contains
-	entry    Entry
+	found  atomic.Bool // an idle server has got its identity
+	mu     sync.Mutex
+	member *Member
+	self   Node // as the others know it
+	entry  Entry
 }
 
 const (
@@ -70,9 +61,9 @@ const (
 	// idleSurveyTicks and clientSurveyTicks are the idleIntervals between two queries of the servers while nothing changes.
 	idleSurveyTicks   = 5
 	clientSurveyTicks = 10
-	// quietRefusals is the number of identical refusals after which an idle server logs the reason. The first ones are
+	// quietRejections is the number of identical rejections after which an idle server logs the reason. The first ones are
 	// often transient.
-	quietRefusals = 3
+	quietRejections = 3
 	// defaultPeerPort is the port of an address to join that has none.
 	defaultPeerPort = "2380"
 )
@@ -81,10 +72,15 @@ const (
 // Bootstrap have started when it returns. Other servers are idle: see Wait.
 func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 	a := &Agent{
-		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), ended: make(chan struct{}),
-		surveying: make(chan struct{}, 1), contacts: contacts{clusters: map[string]uint64{}},
+		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), done: make(chan struct{}),
 	}
-	a.network.Network, a.cfg.Network = cfg.Network, &a.network
+	a.dir.path = cfg.DataDir
+	a.prober = &prober{cfg: &a.cfg, network: namedNetwork{Network: cfg.Network}, contacts: contacts{clusters: map[string]uint64{}}}
+	a.cfg.Network = &a.prober.network
+	a.viewTracker = &viewTracker{cfg: &a.cfg, prober: a.prober, surveying: make(chan struct{}, 1)}
+	a.founder = &founder{
+		cfg: &a.cfg, prober: a.prober, found: func() uint64 { return a.view.Load().cluster }, claim: a.claim, admitted: a.admitted, wake: a.wake,
+	}
 	a.view.Store(&clusterView{})
 	a.background, a.stop = context.WithCancel(context.Background())
 	if err := a.start(ctx); err != nil {
@@ -97,13 +93,13 @@ func (a *Agent) start(ctx context.Context) error {
 	if err := a.open(ctx); err != nil {
 		return err
 	}
-	requests := a.mux.Listener(transport.ProtoNode)
-	a.wg.Go(func() { a.serveNodes(a.background, requests) })
+	rpc := a.newRPCServer()
+	a.wg.Go(func() { rpc.Serve(a.background) })
 	if err := a.startGossip(); err != nil {
 		return err
 	}
-	a.wg.Go(func() { a.tend(a.background) })
-	a.wg.Go(func() { a.locateMembers(a.background) })
+	a.wg.Go(func() { a.reconcile(a.background) })
+	a.wg.Go(func() { a.prober.locateMembers(a.background, a.Member) })
 	if a.gossip == nil {
 		return nil
 	}
@@ -143,7 +139,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if restart && a.cfg.Bootstrap {
 		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
 	}
-	if restart && id.JoinAddr != "" && id.JoinAddr != a.peerAddr() {
+	if restart && id.JoinAddr != "" && id.JoinAddr != a.cfg.peerAddr() {
 		// The cluster cannot reach it, and its log may not list any member to report the move to.
 		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
 		a.former = id.Member
@@ -151,17 +147,17 @@ func (a *Agent) openServer(ctx context.Context) error {
 		a.member, err = startMember(ctx, a.cfg, locked, nil, nil)
 		return err
 	}
-	a.acceptor.ID = NewMemberID()
+	a.founder.acceptor.ID = NewMemberID()
 	kept, err := keptDirs(a.cfg.DataDir, "")
 	if err == nil && !restart {
-		a.acceptor, err = loadAcceptor(a.cfg.DataDir)
+		a.founder.acceptor, err = loadAcceptor(a.cfg.DataDir)
 	}
 	if err != nil {
 		return errors.Join(err, locked.Close())
 	}
 	a.hasData = restart || len(kept) > 0
 	if a.cfg.Bootstrap && !a.hasData {
-		if a.cfg.Bootstrap, err = a.mayBootstrap(ctx); err != nil {
+		if a.cfg.Bootstrap, err = a.founder.mayBootstrap(ctx); err != nil {
 			return errors.Join(err, locked.Close())
 		}
 	}
@@ -186,8 +182,8 @@ func (a *Agent) openServer(ctx context.Context) error {
 	if a.hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
 		a.ignoreBootstrap(kept[0])
 	}
-	if a.lock = locked[0]; len(locked) > 1 {
-		a.disk = locked[1]
+	if a.dir.lock = locked[0]; len(locked) > 1 {
+		a.dir.disk = locked[1]
 	}
 	if a.mux, err = listenPeer(a.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}); err == nil {
 		a.mux.Listener(transport.ProtoRaft) // connections of a new leader wait until the replica has started
@@ -218,11 +214,11 @@ func (a *Agent) startGossip() error {
 	if err != nil {
 		return err
 	}
-	a.gossip = gossip
+	a.gossip, a.prober.gossip = gossip, gossip
 	return nil
 }
 
-// wake makes tend look at the nodes again.
+// wake makes reconcile look at the nodes again.
 func (a *Agent) wake() {
 	select {
 	case a.changed <- struct{}{}:
@@ -247,20 +243,23 @@ func (a *Agent) Wait(ctx context.Context) (*Member, error) {
 	case id := <-a.admitted:
 		return a.become(ctx, id)
 	case <-ctx.Done():
-	case <-a.ended:
+	case <-a.done:
 	}
 	return nil, nil
 }
 
-// Ended is closed when this node has left its cluster: the process should end.
-func (a *Agent) Ended() <-chan struct{} { return a.ended }
+// DataDir returns the agent's data directory.
+func (a *Agent) DataDir() *DataDir { return &a.dir }
 
-// tend does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
+// Done is closed when this node has left its cluster, and the process should exit.
+func (a *Agent) Done() <-chan struct{} { return a.done }
+
+// reconcile does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
 // a client agent updates its list of servers.
-func (a *Agent) tend(ctx context.Context) {
+func (a *Agent) reconcile(ctx context.Context) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
-	t := &tending{}
+	t := &reconcileState{}
 	for due := 0; ctx.Err() == nil; { // due is the tick of the next survey
 		select {
 		case <-a.changed:
@@ -293,16 +292,16 @@ func (a *Agent) tend(ctx context.Context) {
 	}
 }
 
-// tending is what tend remembers.
-type tending struct {
-	ticks     int
-	surveyed  int  // the tick of the last survey
-	slow      bool // there is a member
-	leader    uint64
-	dead      deadServers
-	refusal   string // why this idle server was last not admitted
-	refusals  int    // how often in a row
-	toldAlone bool   // it has logged that it knows no others
+// reconcileState is the state of reconcile.
+type reconcileState struct {
+	ticks       int
+	surveyed    int  // the tick of the last survey
+	slow        bool // there is a member
+	leader      uint64
+	dead        deadServers
+	rejection   string // why this idle server was last not admitted
+	rejections  int    // how often in a row
+	loggedAlone bool   // it has logged that it knows no others
 }
 
 // publish tells the others what has changed about this node.
@@ -324,17 +323,14 @@ func sameNode(a, b *Node) bool {
 // describe returns what the others should know about this node.
 func (a *Agent) describe() Node {
 	n := Node{
-		Name: a.cfg.Name, Role: RoleServer, PeerAddr: a.peerAddr(), Status: Alive, ClientURLs: a.cfg.ClientURLs,
+		Name: a.cfg.Name, Role: RoleServer, PeerAddr: a.cfg.peerAddr(), Status: Alive, ClientURLs: a.cfg.ClientURLs,
 		Bootstrap: a.cfg.Bootstrap, Expect: a.cfg.BootstrapExpect, Datacenter: a.cfg.Datacenter, Build: a.cfg.Build,
 	}
 	if a.cfg.Mode == Client {
 		n.Role = RoleClient
 	}
-	a.mu.Lock()
-	m := a.member
-	n.Member = a.acceptor.ID
-	a.mu.Unlock()
-	if m != nil {
+	n.Member = a.founder.ownAcceptor().ID
+	if m := a.Member(); m != nil {
 		id := m.mux.Identity()
 		n.Member, n.Cluster, n.Lineage = m.id, id.Cluster, id.Lineage
 		if m.leaving.Load() {
@@ -369,8 +365,25 @@ func (a *Agent) Close() error {
 	if a.mux != nil {
 		errs = errors.Join(errs, a.mux.Close())
 	}
-	return errors.Join(errs, closeLocks(a.lock, a.disk))
+	return errors.Join(errs, closeLocks(a.dir.lock, a.dir.disk))
 }
 
 func (a *Agent) logf(format string, args ...any)  { a.cfg.Log.Infof(format, args...) }
 func (a *Agent) warnf(format string, args ...any) { a.cfg.Log.Warnf(format, args...) }
+
+// logLeader logs a change of the leader.
+func (t *reconcileState) logLeader(a *Agent, m *Member) {
+	leader := m.replica.Status().LeaderID
+	if leader == t.leader {
+		return
+	}
+	t.leader = leader
+	switch leader {
+	case 0:
+		a.logf("the cluster has no leader")
+	case m.id:
+		a.logf("cluster leadership acquired")
+	default:
+		a.logf("new leader elected: %s", m.nameOf(leader))
+	}
+}

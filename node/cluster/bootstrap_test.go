@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/transport"
 )
 
@@ -40,7 +41,7 @@ func TestEnter(t *testing.T) {
 	})
 	_, err = a.Enter(t.Context(), entry)
 	require.ErrorIs(t, err, ErrHasCluster)
-	persistent, ephemeral := a.Paths()
+	persistent, ephemeral := a.DataDir().Paths()
 	assert.Equal(t, []string{disk, disk}, []string{persistent, ephemeral})
 	assert.True(t, HasMember(disk))
 
@@ -50,14 +51,14 @@ func TestEnter(t *testing.T) {
 
 	a = idleServer(t, memory, gossip, "n1", data)
 	require.NotNil(t, a.Member())
-	assert.Equal(t, "users", a.Unfinished())
-	require.NoError(t, a.CheckPaths(disk, ""), "its own path")
-	require.NoError(t, a.SetUnfinished(""))
-	require.NoError(t, a.SetUnfinished(""))
-	assert.Empty(t, a.Unfinished())
+	assert.Equal(t, "users", a.DataDir().Unfinished())
+	require.NoError(t, a.DataDir().CheckPaths(disk, ""), "its own path")
+	require.NoError(t, a.DataDir().SetUnfinished(""))
+	require.NoError(t, a.DataDir().SetUnfinished(""))
+	assert.Empty(t, a.DataDir().Unfinished())
 
 	b := idleServer(t, memory, gossip, "n2", t.TempDir())
-	require.ErrorContains(t, b.CheckPaths(disk, ""), "already contains a member's data")
+	require.ErrorContains(t, b.DataDir().CheckPaths(disk, ""), "already contains a member's data")
 	joined, err := b.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7})
 	require.NoError(t, err)
 	self, ok := joined.Replica().Applied(), false
@@ -69,7 +70,7 @@ func TestEnter(t *testing.T) {
 	c := idleServer(t, memory, gossip, "n3", t.TempDir())
 	_, err = c.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7, Timeout: time.Second})
 	require.ErrorContains(t, err, "did not add this server")
-	pause(t.Context(), time.Second)
+	wait.Sleep(t.Context(), time.Second)
 	assert.Nil(t, c.Member())
 	require.NoError(t, c.Join(t.Context(), "n1:2380", Credential{}))
 	eventually(t, "joined", func() bool { return c.Member() != nil })

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1" //nolint:gosec // an identity, not a secret
 	"encoding/binary"
@@ -14,6 +15,7 @@ import (
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 )
 
 // Errors of Start. They are wrapped in errors that say what to do.
@@ -136,8 +138,8 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
-// askTimeout limits one request to a peer at the start.
-const askTimeout = 2 * time.Second
+// queryTimeout limits one request to a peer at the start.
+const queryTimeout = 2 * time.Second
 
 // memberID returns the id of a member of a static cluster. All members compute the same ids
 // from the same flags.
@@ -178,4 +180,20 @@ func hasPeerURL(m *kernel.Member, url string) bool {
 		addr, err := hostPort(u)
 		return err == nil && addr == wanted
 	})
+}
+
+// joinList returns all configured addresses to join.
+func (c *Config) joinList() []string { return slices.Concat(c.Join, c.RetryJoin) }
+
+func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatacenter) }
+
+// peerAddr returns the address at which others reach this node.
+func (c *Config) peerAddr() string {
+	addr, _ := hostPort(c.PeerURL) // checked at the start
+	return addr
+}
+
+// anonymous returns an RPC client that does not claim to belong to a cluster.
+func (c *Config) anonymous() peer.Client {
+	return peer.Client{Network: c.Network, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
 }

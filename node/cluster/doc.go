@@ -1,19 +1,19 @@
-// Package cluster starts a member of a cluster, as etcd's bootstrap code does.
+// Package cluster manages a node's place in a cluster: its data directory and identity, and how it creates, joins and
+// leaves a cluster. APIs use it through package node.
 //
-// [Start] decides from the data directory and the options whether the member is
-// new or restarts. It determines the ids of the member and of the cluster,
-// starts the replica, and publishes the member's name and client URLs through
-// the log.
+// [StartAgent] starts a node in one of three modes. A [Static] member gets its peers from a list, as in etcd. A [Server]
+// is idle until it creates a cluster or a member admits it, as in Consul. A [Client] agent only tracks the servers. Gossip
+// suggests which nodes exist, and RPCs on the peer port confirm it.
 //
-// A member of a static cluster that has lost its log cannot start. Under its old
-// id it could vote a second time in a term, and committed data could be lost.
+// A [Member] runs a replica, and publishes its name and client URLs through the log. A member that has lost its log cannot
+// start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] and [Restore] create
+// a cluster of one member offline.
 //
 // # Terms
 //
-//	member   a process and its data directory
-//	peer     another member
-//	server   a member in raft's configuration
-//	replica  the part of a member that runs raft, in package node/replica
-//
-// HTTP and the command line flags are in packages above this one.
+//	node          a running process
+//	member        a node in the raft configuration: a voter or a learner
+//	idle server   a node that is waiting to become a member
+//	client agent  a node that stores nothing, and proxies requests
+//	replica       the part of a member that runs raft: see package node/replica
 package cluster

@@ -182,7 +182,7 @@ func TestExisting(t *testing.T) {
 	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
 
 	added := &kernel.AddMember{Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
-	require.NoError(t, first.propose(context.Background(), added))
+	require.NoError(t, first.initializer().propose(context.Background(), added))
 	second := start(t, cfg)
 	require.Equal(t, uint64(0xabc), second.ID())
 	require.Equal(t, first.Replica().Status().ClusterID, second.Replica().Status().ClusterID)

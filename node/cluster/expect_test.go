@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/node/replica"
-
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holdfast/node/replica"
 )
 
 // However servers interleave, and however stale and partial their views are, only one configuration is chosen while quorums
@@ -157,7 +157,7 @@ func TestAddressIsNotAnIdentity(t *testing.T) {
 
 	d = c.start("d", expecting(2, "d:2380", "e:2380"))
 	b.reconnect(t.Context(), []Node{lost})
-	require.Empty(t, d.contacts.addrs())
+	require.Empty(t, d.prober.contacts.addrs())
 	require.ErrorIs(t, d.checkGossip(nil, []Node{a.Self()}), ErrNotJoined)
 	_, err := a.contact(t.Context(), false, "d:2380") // a join list that is out of date
 	require.NoError(t, err)
@@ -280,7 +280,7 @@ func TestDualStackNameCountsOnce(t *testing.T) {
 	a := newServers(t).start("a", func(cfg *Config) {
 		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
 	})
-	r := a.query(t.Context(), []string{"down:2380"})
+	r := a.prober.query(t.Context(), []string{"down:2380"})
 	require.NoError(t, r.unknown)
 	require.Equal(t, 1, r.down)
 }

@@ -65,17 +65,3 @@ func (m *Member) compareFlags(id memberIdentity) error {
 func (m *Member) logIgnoredFlag(flag, instead string) {
 	m.warnf("settings: %s is ignored: %s; the flag applies only when a member starts for the first time", flag, instead)
 }
-
-// logRename logs that this member is about to change its name, and which other member has the
-// same name.
-func (m *Member) logRename() {
-	known, _, _ := m.replica.Cluster()
-	for _, k := range known {
-		switch {
-		case k.ID == m.id && k.Name != "" && k.Name != m.cfg.Name:
-			m.logf("name: renaming this member from %q to %q, as set by --name", k.Name, m.cfg.Name)
-		case k.ID != m.id && k.Name == m.cfg.Name:
-			m.warnf("name: member %016x is also named %q; set a unique --name on each member", k.ID, k.Name)
-		}
-	}
-}

@@ -42,7 +42,7 @@ func TestRestartFlags(t *testing.T) {
 			cfg, logged := single(t, nw, dir)
 			c.change(&cfg)
 			m := start(t, cfg)
-			eventually(t, "published", m.isSetUp)
+			eventually(t, "published", m.initializer().isSetUp)
 			m.end(t)
 			for _, line := range c.logs {
 				require.True(t, logged.contain(line), line)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 
 	"holdfast/kernel"
 	"holdfast/node/replica"
@@ -218,3 +219,24 @@ func saveIdentity(dir string, id memberIdentity) error {
 }
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
+
+// identityFile is raft/id of a running member.
+type identityFile struct {
+	dir     string
+	mu      sync.Mutex
+	content memberIdentity
+}
+
+func (f *identityFile) get() memberIdentity {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.content
+}
+
+// update changes the identity and saves it.
+func (f *identityFile) update(change func(*memberIdentity)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&f.content)
+	return saveIdentity(f.dir, f.content)
+}

@@ -38,13 +38,13 @@ func (a *Agent) firstIdentity() (memberIdentity, error) {
 var errNoMember = errors.New("no cluster member is reachable")
 
 // findCluster is the periodic work of an idle server. It reports whether the next attempt should follow soon.
-func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
-	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.toldAlone {
-		t.toldAlone = true
+func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) {
+	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.loggedAlone {
+		t.loggedAlone = true
 		if a.JoinsAtStart() {
-			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.joinList(), ", "))
+			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.cfg.joinList(), ", "))
 		} else {
-			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.peerAddr())
+			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.cfg.peerAddr())
 		}
 	}
 	a.mu.Lock()
@@ -54,13 +54,13 @@ func (t *tending) findCluster(ctx context.Context, a *Agent) (soon bool) {
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
 		return false
 	}
-	if err.Error() != t.refusal {
-		t.refusal, t.refusals = err.Error(), 0
+	if err.Error() != t.rejection {
+		t.rejection, t.rejections = err.Error(), 0
 	}
-	if t.refusals++; t.refusals == quietRefusals {
+	if t.rejections++; t.rejections == quietRejections {
 		a.warnf("this server is not a member yet: %v", err)
 	}
-	return t.refusals < quietRefusals && !errors.Is(err, ErrNoConsent)
+	return t.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
 }
 
 // requestAdmission makes one attempt to obtain an identity for this idle server: from a member, or by creating the
@@ -73,19 +73,19 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		}
 		entries := []string{through}
 		if through == "" {
-			entries, credential = a.joinList(), a.cfg.JoinCredential
+			entries, credential = a.cfg.joinList(), a.cfg.JoinCredential
 		}
 		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // anyone may have specified through
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
-		if id := a.ownAcceptor().cluster(); r.reports(id) && a.startAsFounder() { // so the configuration was chosen
+		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() { // so the configuration was chosen
 			return nil
 		}
 		member := r.chooseMember(credential.Authorization != "")
 		if member == nil {
 			if through == "" {
-				a.expectServers(r, a.gossip.Nodes())
+				a.founder.expectServers(r, a.gossip.Nodes())
 			}
 			return errNoMember
 		}
@@ -94,11 +94,11 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		if !slices.Contains(r.named, member.dialed) {
 			credential = Credential{}
 		}
-		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.peerAddr()}
-		err = a.callAs(ctx, member.dialed, request{Op: opAdmit, Member: a.memberID(), PeerAddr: a.peerAddr()}, credential, &id.Member)
+		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.cfg.peerAddr()}
+		id.Member, err = callAs(ctx, admitMethod, a.cfg.anonymous(), member.dialed, joinRequest{Member: a.memberID(), PeerAddr: a.cfg.peerAddr()}, credential)
 		switch {
 		case errors.Is(err, ErrNoConsent):
-			return adviseConsent(err, a.peerAddr())
+			return adviseConsent(err, a.cfg.peerAddr())
 		case err == nil && id.Member == 0:
 			return fmt.Errorf("%s returned no member ID", member.dialed)
 		case err == nil && a.claim():
@@ -111,16 +111,16 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 // findMembers queries the nodes behind some entries, the contacts, and the servers that they or gossip suggest. The result
 // omits the nodes of clusters that this idle server may not enter. If unverified is set, the entries get no special trust.
 func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
-	own := a.ownAcceptor()
+	own := a.founder.ownAcceptor()
 	for _, v := range own.Voters {
-		a.contacts.add(v.Addr, 0)
+		a.prober.contacts.add(v.Addr, 0)
 	}
-	contacts := a.contacts.addrs()
+	contacts := a.prober.contacts.addrs()
 	var former []string
 	if a.JoinsAtStart() { // without a join list, a server that has left waits for an operator
 		former = a.formerPeers
 	}
-	r := a.query(ctx, entries, slices.Concat(contacts, former, a.suggested(a.gossip.Nodes()))...)
+	r := a.prober.query(ctx, entries, slices.Concat(contacts, former, a.prober.suggested(a.gossip.Nodes()))...)
 	named, err := r.namedCluster()
 	if err != nil {
 		return nil, err
@@ -135,18 +135,18 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 			continue
 		}
 		if trusted(s) || slices.Contains(contacts, addr) && a.follows(s.Found, s.FoundLineage) {
-			a.contacts.add(addr, s.Found)
+			a.prober.contacts.add(addr, s.Found)
 			if s.Cluster == 0 {
-				hints = append(hints, a.suggested(s.Members)...)
+				hints = append(hints, a.prober.suggested(s.Members)...)
 			}
 		}
 	}
-	maps.Copy(r.found, a.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool { return r.found[addr] != nil || r.failed[addr] != nil })))
+	maps.Copy(r.found, a.prober.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool { return r.found[addr] != nil || r.failed[addr] != nil })))
 	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
 		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
 			return true
 		}
-		return s.Cluster != 0 && !trusted(s) && !(a.contacts.leadTo(s.Cluster) && a.follows(s.Cluster, s.Lineage))
+		return s.Cluster != 0 && !trusted(s) && !(a.prober.contacts.leadTo(s.Cluster) && a.follows(s.Cluster, s.Lineage))
 	})
 	return r, nil
 }
@@ -181,18 +181,10 @@ func (r *round) chooseMember(preferNamed bool) *status {
 
 // memberID returns the id of this server.
 func (a *Agent) memberID() uint64 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.member != nil {
-		return a.member.id
+	if m := a.Member(); m != nil {
+		return m.id
 	}
-	return a.acceptor.ID
-}
-
-// peerAddr returns the address at which others reach this node.
-func (a *Agent) peerAddr() string {
-	addr, _ := hostPort(a.cfg.PeerURL) // already checked
-	return addr
+	return a.founder.ownAcceptor().ID
 }
 
 // become starts the member of a server that was idle. The data of an earlier member is set aside.
@@ -210,8 +202,8 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 	a.mu.Lock()
 	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
 	a.mu.Unlock()
-	m, err := startMember(ctx, a.cfg, locks{a.lock, a.disk}, a.mux, &id)
-	a.lock, a.disk = nil, nil // startMember has them
+	m, err := startMember(ctx, a.cfg, locks{a.dir.lock, a.dir.disk}, a.mux, &id)
+	a.dir.lock, a.dir.disk = nil, nil // startMember has them
 	if err != nil {
 		return nil, err
 	}

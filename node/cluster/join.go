@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/peer"
@@ -24,8 +25,8 @@ const (
 	// one that lacks only some nodes.
 	rejoinPause = time.Second
 	lostPause   = 10 * time.Second
-	// settleTime limits how long Join waits until the cluster has added the servers.
-	settleTime = 5 * time.Second
+	// settleTimeout limits how long Join waits until the cluster has added the servers.
+	settleTimeout = 5 * time.Second
 )
 
 var (
@@ -53,10 +54,10 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	var reason error
-	for ; ctx.Err() == nil; pause(ctx, idleInterval/2) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
 		var errs error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
 			done, err := a.settle(ctx, addr, peer, credential)
@@ -85,7 +86,7 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 // contact connects this node with every node behind some entries, except those of other clusters, and returns them. It fails if
 // there is none. direct means that an operator has just specified the entries.
 func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
-	r := a.query(ctx, entries)
+	r := a.prober.query(ctx, entries)
 	if err := a.chooseCluster(ctx, r, direct); err != nil {
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
@@ -141,7 +142,7 @@ func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error 
 		first := v.with(peer)
 		a.view.CompareAndSwap(v, &first)
 	}
-	a.contacts.add(peer.dialed, peer.Found)
+	a.prober.contacts.add(peer.dialed, peer.Found)
 	return nil
 }
 
@@ -157,11 +158,13 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 		return fmt.Errorf("join %s: %w", s.dialed, err)
 	}
 	if direct && self.Cluster == 0 {
-		a.contacts.add(s.dialed, s.Found)
+		a.prober.contacts.add(s.dialed, s.Found)
 	}
 	if introduce && s.idle() {
-		q := request{Op: opIntroduce, PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
-		if err := a.call(ctx, s.dialed, q, false, &struct{}{}); err != nil && self.Cluster != 0 {
+		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if _, err := introduceMethod.Call(ctx, a.cfg.anonymous(), s.dialed, q); err != nil && self.Cluster != 0 {
 			return fmt.Errorf("join %s: %w", s.dialed, err)
 		}
 	} else if s.idle() && s.Found != self.Found {
@@ -194,7 +197,7 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 	case !peer.idle():
 		return m.isVoter(m.id), m.checkRemoved(ctx, peer.dialed)
 	}
-	now, err := a.statusOf(ctx, peer.dialed)
+	now, err := a.prober.statusOf(ctx, peer.dialed)
 	switch {
 	case err != nil:
 		return false, err
@@ -204,7 +207,7 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 		return false, nil
 	}
 	if err = m.catchUp(ctx); err == nil {
-		_, err = a.admit(ctx, m, now.PeerAddr, now.Member)
+		_, err = m.admit(ctx, a.prober, now.PeerAddr, now.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
 		err = adviseConsent(ErrNoConsent, peer.PeerAddr)
@@ -222,13 +225,13 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	if addr == "" || m.lists(m.id) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if removed, err := replica.QueryRemoval(ctx, peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}, addr, m.id); err != nil || removed != replica.Removed {
 		return nil // the caller retries
 	}
 	m.fatal(replica.ErrRemoved)
-	return m.errRemoved(m.id)
+	return m.cfg.errRemoved(m.id)
 }
 
 // joinAtStart contacts the nodes of Config.Join. It is enough to reach one. A member that restarts may be
@@ -257,9 +260,9 @@ func (a *Agent) keepJoined(ctx context.Context) {
 		wg.Go(func() { a.reconnect(ctx, lost) })
 		m := a.Member()
 		if a.JoinsAtStart() && (!complete || !a.contacted.Load()) {
-			entries := a.joinList()
+			entries := a.cfg.joinList()
 			if a.cfg.Mode == Client && a.view.Load().cluster == 0 {
-				entries = append(entries, a.contacts.addrs()...)
+				entries = append(entries, a.prober.contacts.addrs()...)
 			}
 			_, err := a.contact(ctx, false, entries...)
 			// A member that is down or starts later needs no action.
@@ -274,9 +277,9 @@ func (a *Agent) keepJoined(ctx context.Context) {
 			_ = m.checkRemoved(ctx, member) // which reports it
 		}
 		if hasLeader && (member != "" || complete) || a.cfg.Mode == Client && complete {
-			pause(ctx, lostPause)
+			wait.Sleep(ctx, lostPause)
 		} else {
-			pause(ctx, rejoinPause)
+			wait.Sleep(ctx, rejoinPause)
 		}
 	}
 }
@@ -313,7 +316,7 @@ func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 	defer wg.Wait()
 	for _, n := range lost {
 		wg.Go(func() {
-			s, err := a.statusOf(ctx, n.PeerAddr)
+			s, err := a.prober.statusOf(ctx, n.PeerAddr)
 			if err != nil {
 				return
 			}
@@ -328,4 +331,22 @@ func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 			_ = a.connect(ctx, s, true, s.idle()) // the next round retries
 		})
 	}
+}
+
+// ErrNotJoined is the error of [GossipConfig.Check] for nodes of a cluster that an idle server was not joined to. It also occurs
+// briefly while a cluster forms.
+var ErrNotJoined = errors.New("this server is not configured to join that cluster")
+
+// checkGossip implements [GossipConfig.Check].
+func (a *Agent) checkGossip(ours, theirs []Node) error {
+	self := a.describe()
+	for _, n := range theirs {
+		if err := a.prober.checkDatacenter(&n); err != nil {
+			return err
+		}
+		if n.Cluster != 0 && self.idle() && !a.found.Load() && !a.prober.contacts.leadTo(n.Cluster) {
+			return ErrNotJoined
+		}
+	}
+	return checkMerge(ours, theirs)
 }

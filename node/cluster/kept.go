@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
 )
 
 // A server that has left a cluster keeps its data. When it becomes a member again, that data moves to a subdirectory, which
@@ -71,35 +70,6 @@ func setAside(dir string) (kept string, err error) {
 		return "", err
 	}
 	return kept, errors.Join(syncDir(kept), makeDir(current))
-}
-
-// finishJoin deletes the older copies of this cluster's data once this member has a new one. It reports whether that is done. The
-// caller has seen the member's own entry in the applied state.
-func (m *Member) finishJoin() bool {
-	m.mu.Lock()
-	id := m.identity
-	m.mu.Unlock()
-	if id.JoinAddr == "" {
-		return true
-	}
-	if !slices.ContainsFunc(m.replica.Servers(), func(s replica.Server) bool { return s.ID == m.id }) {
-		return false // the copy cannot be recovered yet
-	}
-	kept, err := keptDirs(m.cfg.DataDir, keptName(id.Lineage))
-	for _, dir := range kept {
-		// The identity is unreadable after an interrupted deletion. It has another lineage after a recovery.
-		if old, _, unreadable := loadIdentity(dir); unreadable != nil || old.Member == 0 || old.Lineage == id.Lineage {
-			err = errors.Join(err, removeAll(linkTarget(filepath.Join(dir, raftDir))), removeAll(dir))
-		}
-	}
-	if err != nil {
-		m.warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
-	}
-	if err := m.updateIdentity(func(id *memberIdentity) { id.JoinAddr = "" }); err != nil {
-		m.warnf("%v; retrying", err)
-		return false
-	}
-	return true
 }
 
 // completeCopy returns the data directory to recover: dir, or the data that was set aside there for a join that did not finish.

@@ -17,7 +17,7 @@ func (c *servers) interruptJoin(name string, a *runningServer) (id uint64) {
 	idle, err := StartAgent(t.Context(), c.config(name))
 	require.NoError(t, err)
 	eventually(t, "admission", func() bool {
-		_ = idle.requestAdmission(t.Context(), a.peerAddr(), Credential{}) // retried
+		_ = idle.requestAdmission(t.Context(), a.cfg.peerAddr(), Credential{}) // retried
 		return idle.found.Load()
 	})
 	eventually(t, "the entry", func() bool { return len(a.Member().replica.Servers()) == 2 })

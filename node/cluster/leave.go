@@ -25,23 +25,23 @@ var (
 )
 
 const (
-	// leaveTime limits how long a member waits until its removal is complete, if elections do not take long.
-	leaveTime = 10 * time.Second
-	// aloneTime is how long a member that leaves waits for a leader or another voter, at least.
-	aloneTime = 4 * time.Second
-	// readyTime limits how long a member that has just started catches up before it leaves.
-	readyTime = 3 * time.Second
+	// leaveTimeout limits how long a member waits until its removal is complete, if elections do not take long.
+	leaveTimeout = 10 * time.Second
+	// aloneTimeout is how long a member that leaves waits for a leader or another voter, at least.
+	aloneTimeout = 4 * time.Second
+	// readyTimeout limits how long a member that has just started catches up before it leaves.
+	readyTimeout = 3 * time.Second
 )
 
 // Leave removes this node from its cluster. Then, and also after an error, the process should end: see
-// Ended. The error says why a member stays one: it is the last voter, the others would have no quorum,
+// Done. The error says why a member stays one: it is the last voter, the others would have no quorum,
 // or there is no leader.
 func (a *Agent) Leave(ctx context.Context) error {
 	a.leaving.Do(func() {
 		if a.leaveErr = a.leave(ctx); a.leaveErr != nil {
 			a.warnf("%v", a.leaveErr)
 		}
-		close(a.ended)
+		close(a.done)
 	})
 	return a.leaveErr
 }
@@ -66,11 +66,11 @@ func (a *Agent) leave(ctx context.Context) error {
 // leave removes this member from the table of members. If it leads, it then hands over. It waits until
 // raft's configuration lacks it, too: until then its vote may be needed.
 func (m *Member) leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(leaveTime, 4*m.cfg.Replica.ElectionTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.cfg.Replica.ElectionTimeout))
 	defer cancel()
 	m.leaving.Store(true)
-	m.replica.WaitReady(readyTime) // if it has just started; the error comes from the change
-	m.replica.StopServing()        // a member that is removed does not learn the outcome of writes
+	m.replica.WaitReady(readyTimeout) // if it has just started; the error comes from the change
+	m.replica.StopServing()           // a member that is removed does not learn the outcome of writes
 	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
 	if err == nil || errors.Is(err, replica.ErrUnknown) {
 		if m.awaitRemoval(ctx) {
@@ -88,7 +88,7 @@ func (m *Member) leave(ctx context.Context) error {
 // awaitRemoval waits until raft's configuration lacks this member. It returns false if ctx ends, or if for some time there has
 // been no leader, or no other voter: the others may have left at the same moment.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
-	tick := time.NewTicker(max(aloneTime, 2*m.cfg.Replica.ElectionTimeout) / 4)
+	tick := time.NewTicker(max(aloneTimeout, 2*m.cfg.Replica.ElectionTimeout) / 4)
 	defer tick.Stop()
 	for alone := 0; alone < 4; {
 		select {
@@ -166,7 +166,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 
 // reaches reports whether a node answers at its peer port. Gossip notices a failure only after seconds.
 func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c, _, err := transport.DialProto(ctx, a.cfg.Network, peerAddr, transport.ProtoGossip, a.mux.Identity())
 	if err != nil {

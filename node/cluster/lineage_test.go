@@ -25,7 +25,7 @@ func TestMajorityRecreated(t *testing.T) {
 		published(t, m, "n1", "n2", "n3")
 	}
 	put(t, members[1].Member, "/a", "acknowledged")
-	lineage := members[1].identity.Lineage
+	lineage := members[1].identity.get().Lineage
 	require.NotZero(t, lineage)
 	for _, m := range members[1:] {
 		m.end(t)
@@ -45,7 +45,7 @@ func TestMajorityRecreated(t *testing.T) {
 		second, third = c.start(2), c.start(3)
 		put(t, third.Member, "/b", "of the new cluster")
 	}
-	require.NotEqual(t, lineage, second.identity.Lineage)
+	require.NotEqual(t, lineage, second.identity.get().Lineage)
 
 	logged := &lines{}
 	cfg := c.config(1)
@@ -53,7 +53,7 @@ func TestMajorityRecreated(t *testing.T) {
 	first := start(t, cfg)
 	eventually(t, "the survivor refuses them", func() bool {
 		return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") && logged.contain(lineage.String()) &&
-			logged.contain(second.identity.Lineage.String())
+			logged.contain(second.identity.get().Lineage.String())
 	})
 	require.False(t, first.Replica().Status().Ready)
 	put(t, third.Member, "/c", "they go on without it")
@@ -143,7 +143,7 @@ func TestMixedFiles(t *testing.T) {
 	m := start(t, cfg)
 	put(t, m.Member, "/a", "1")
 	m.end(t)
-	id := m.identity
+	id := m.identity.get()
 	id.Lineage = kernel.Lineage{1}
 	require.NoError(t, saveIdentity(cfg.DataDir, id))
 	fatal := make(chan error, 1)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -38,32 +38,31 @@ func (m *Member) hasMoved(known string) bool {
 // announceMove tells the cluster this member's new peer URL until raft's configuration has it. Its own
 // directory proves who it is: only a member of this lineage is heard.
 func (m *Member) announceMove(ctx context.Context) {
-	defer m.wg.Done()
-	addr, _ := hostPort(m.cfg.PeerURL) // already checked
+	addr := m.cfg.peerAddr()
 	reason := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) && ctx.Err() == nil; tries++ {
-		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		err := m.replica.Mover().Announce(asking, []string{m.cfg.PeerURL})
+		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+		err := m.replica.Mover().Announce(queryCtx, []string{m.cfg.PeerURL})
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
 			reason = err.Error()
 			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
 		}
-		pause(ctx, movePause)
+		wait.Sleep(ctx, movePause)
 	}
 }
 
 // locateMembers searches for members that have moved, while this member has no leader or after one has announced a move.
-func (a *Agent) locateMembers(ctx context.Context) {
+func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	var listed []string
-	for hadLeader := true; ctx.Err() == nil; pause(ctx, movePause) {
-		m := a.Member()
+	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, movePause) {
+		m := member()
 		if m == nil {
 			continue
 		}
 		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.Addresses().TakeAnnounced()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
-			seen, displaced, next, anyLeader := a.sightMembers(ctx, m, append(announced, listed...))
+			seen, displaced, next, anyLeader := p.sightMembers(ctx, m, append(announced, listed...))
 			listed = next
 			m.replica.Addresses().NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
 		}
@@ -73,56 +72,49 @@ func (a *Agent) locateMembers(ctx context.Context) {
 
 // sightMembers returns the members that respond, the members at whose configured address another node responds, the
 // addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
-func (a *Agent) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
-	addrs = append(addrs, a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...)...)
-	for _, i := range a.cfg.Initial {
+func (p *prober) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
+	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
+	for _, i := range p.cfg.Initial {
 		if addr, err := hostPort(i.PeerURL); err == nil {
 			addrs = append(addrs, addr)
 		}
 	}
-	if a.gossip != nil {
-		addrs = append(addrs, a.suggested(a.gossip.Nodes())...)
+	if p.gossip != nil {
+		addrs = append(addrs, p.suggested(p.gossip.Nodes())...)
 	}
 	configured := map[uint64]string{}
 	for _, s := range m.replica.Servers() {
 		configured[s.ID], addrs = s.Addr, append(addrs, s.Addr)
 	}
 	// Abandoned addresses are often silent, and delay every round by this timeout.
-	ctx, cancel := context.WithTimeout(ctx, max(askTimeout/2, 2*a.cfg.Replica.ElectionTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*p.cfg.Replica.ElectionTimeout))
 	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
 	at, registered, reached := map[uint64]string{}, map[uint64]members.LogPosition{}, map[string]bool{}
-	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
-		wg.Go(func() {
-			s, err := a.statusOf(ctx, addr)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				m.learnLineage(s)
+	for reply := range p.statuses(ctx, addrs) {
+		addr, s, err := reply.Addr, reply.Value, reply.Err
+		if err == nil {
+			m.learnLineage(s)
+		}
+		self := m.mux.Identity()
+		reached[addr] = err == nil || transport.IsRefused(err)
+		for id, old := range configured {
+			if err == nil && old == addr && s.Member != id {
+				displaced = append(displaced, id)
 			}
-			self := m.mux.Identity()
-			reached[addr] = err == nil || transport.IsRefused(err)
-			for id, old := range configured {
-				if err == nil && old == addr && s.Member != id {
-					displaced = append(displaced, id)
-				}
-			}
-			if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
-				return
-			}
-			anyLeader = anyLeader || !s.NoLeader
-			for _, n := range s.Members {
-				listed = append(listed, n.PeerAddr)
-			}
-			// A member at its configured address takes precedence over a copy.
-			old, known := configured[s.Member]
-			if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
-				at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
-			}
-		})
+		}
+		if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
+			continue
+		}
+		anyLeader = anyLeader || !s.NoLeader
+		for _, n := range s.Members {
+			listed = append(listed, n.PeerAddr)
+		}
+		// A member at its configured address takes precedence over a copy.
+		old, known := configured[s.Member]
+		if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
+			at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
+		}
 	}
-	wg.Wait()
 	for _, id := range slices.Sorted(maps.Keys(at)) {
 		seen = append(seen, members.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
 	}

@@ -3,6 +3,8 @@ package cluster
 import (
 	"cmp"
 	"slices"
+
+	"holdfast/node/health"
 )
 
 // Nodes returns all nodes, sorted by name. The names, IDs and addresses of members come from the log. Gossip adds their
@@ -46,7 +48,7 @@ func (a *Agent) observeMembers(members, gossiped []Node) {
 			unknown = append(unknown, n.PeerAddr)
 		}
 	}
-	found := a.survey(a.background, unknown)
+	found := a.prober.survey(a.background, unknown)
 	for i := range members {
 		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
 			n.Name = s.Name // it may not be in the log yet
@@ -91,39 +93,24 @@ func (n *Node) observe(from *Node) {
 // Self returns this node.
 func (a *Agent) Self() Node { return a.describe() }
 
-// ServerURLs returns the client URLs of the servers to which a client agent forwards requests: those that have a leader, or
-// else all that run. It is empty on other nodes.
-func (a *Agent) ServerURLs() []string {
-	var all, withLeader []string
-	leaderless := a.view.Load().leaderless
-	for _, n := range a.servers() {
-		if all = append(all, n.ClientURLs...); !leaderless[n.Member] {
-			withLeader = append(withLeader, n.ClientURLs...)
-		}
-	}
-	if len(withLeader) == 0 {
-		return all
-	}
-	return withLeader
-}
-
-// ServerRuns reports whether a client URL belongs to a running server of this client agent, with or without a leader.
-func (a *Agent) ServerRuns(url string) bool {
-	return slices.ContainsFunc(a.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
-}
-
-// servers returns the running servers of a client agent, sorted by address.
-func (a *Agent) servers() []Node {
-	if a.cfg.Mode != Client {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(a.view.Load().members), func(n Node) bool { return n.Status != Alive })
-}
-
-// Lacks says why a node without a replica cannot answer.
-func (a *Agent) Lacks() string {
+// UnavailableReason returns why a node without a member cannot serve requests.
+func (a *Agent) UnavailableReason() string {
 	if a.cfg.Mode == Client {
-		return "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
+		return noServers
 	}
 	return NoCluster
+}
+
+// Datacenter returns the name that all nodes of this cluster share.
+func (a *Agent) Datacenter() string { return a.cfg.datacenter() }
+
+// Health returns the health of the cluster. It is unknown on an idle server. A client agent queries the servers.
+func (a *Agent) Health() health.Report {
+	if m := a.Member(); m != nil {
+		return m.replica.Health().Report()
+	}
+	if a.cfg.Mode == Client {
+		return a.clientHealth()
+	}
+	return health.UnknownReport(NoCluster)
 }

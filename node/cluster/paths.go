@@ -14,6 +14,13 @@ import (
 // An idle server can be told to keep parts of its data directory elsewhere. These become symbolic links. So they
 // stay where they are after a restart, and all tools find them.
 
+// DataDir manages the layout of an agent's data directory.
+type DataDir struct {
+	path string
+	// An idle server holds the locks of the directory and, if raft/ is elsewhere, of its parent. They pass to its member.
+	lock, disk io.Closer
+}
+
 // PathError says why a directory cannot be used.
 type PathError struct{ Path, Reason string }
 
@@ -46,7 +53,7 @@ func checkDir(path string) error {
 }
 
 // CheckPaths returns the error that Enter would return because of the paths of an Entry, and changes nothing.
-func (a *Agent) CheckPaths(persistent, ephemeral string) error {
+func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	for _, path := range []string{persistent, ephemeral} {
 		if path == "" {
 			continue
@@ -60,19 +67,19 @@ func (a *Agent) CheckPaths(persistent, ephemeral string) error {
 	}
 	target := filepath.Join(persistent, raftDir)
 	switch {
-	case a.isRaftDir(target):
+	case d.isRaftDir(target):
 		return nil // old data in it is set aside, or replaced, as always
 	case HasMember(persistent):
 		return &PathError{target, "already contains a member's data; specify another directory, or use recover_cluster to keep the data"}
 	case !isUnused(target):
 		return &PathError{target, "is not empty; specify another directory"}
 	}
-	return a.checkOwnRaftDir()
+	return d.checkOwnRaftDir()
 }
 
 // checkOwnRaftDir returns an error if another raft/ cannot take the place of this server's own.
-func (a *Agent) checkOwnRaftDir() error {
-	if own := filepath.Join(a.cfg.DataDir, raftDir); !isEmpty(own) {
+func (d *DataDir) checkOwnRaftDir() error {
+	if own := filepath.Join(d.path, raftDir); !isEmpty(own) {
 		return &PathError{own, "contains data from this server's former cluster; move the data elsewhere, or omit the path"}
 	}
 	return nil
@@ -92,19 +99,19 @@ func isUnused(dir string) bool {
 
 // usePaths makes an idle server keep its log and snapshots in the directory persistent, and what may be deleted in
 // ephemeral. "" changes nothing.
-func (a *Agent) usePaths(persistent, ephemeral string) error {
-	if err := a.CheckPaths(persistent, ephemeral); err != nil {
+func (d *DataDir) usePaths(persistent, ephemeral string) error {
+	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
 	}
-	if persistent != "" && !a.isRaftDir(filepath.Join(persistent, raftDir)) {
+	if persistent != "" && !d.isRaftDir(filepath.Join(persistent, raftDir)) {
 		locked, err := lock(persistent)
 		if err != nil {
 			return &PathError{persistent, err.Error()}
 		}
-		if err := a.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
+		if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
 			return errors.Join(err, locked.Close())
 		}
-		if err := a.keepDisk(locked); err != nil {
+		if err := d.keepDisk(locked); err != nil {
 			return err
 		}
 	}
@@ -112,18 +119,18 @@ func (a *Agent) usePaths(persistent, ephemeral string) error {
 		return nil
 	}
 	// Several servers of a machine may get the same directory.
-	own, err := filepath.Abs(a.cfg.DataDir)
+	own, err := filepath.Abs(d.path)
 	if err != nil {
 		return err
 	}
 	name := fnv.New32a()
 	_, _ = name.Write([]byte(own)) // never fails
-	return a.link(tmpDir, filepath.Join(ephemeral, fmt.Sprintf("holdfast-%08x", name.Sum32())))
+	return d.link(tmpDir, filepath.Join(ephemeral, fmt.Sprintf("holdfast-%08x", name.Sum32())))
 }
 
 // isRaftDir reports whether a directory is raft/ of this server already.
-func (a *Agent) isRaftDir(path string) bool {
-	own, err := os.Stat(filepath.Join(a.cfg.DataDir, raftDir))
+func (d *DataDir) isRaftDir(path string) bool {
+	own, err := os.Stat(filepath.Join(d.path, raftDir))
 	if err != nil {
 		return false
 	}
@@ -132,8 +139,8 @@ func (a *Agent) isRaftDir(path string) bool {
 }
 
 // link puts a link to the directory target in the place of one of the data directory. raft/ must be empty.
-func (a *Agent) link(name, target string) error {
-	link := filepath.Join(a.cfg.DataDir, name)
+func (d *DataDir) link(name, target string) error {
+	link := filepath.Join(d.path, name)
 	if linkTarget(link) == target {
 		return nil
 	}
@@ -152,7 +159,7 @@ func (a *Agent) link(name, target string) error {
 		err = diskOp("symlink", link, func() error { return os.Symlink(target, link) })
 	}
 	if err == nil {
-		err = syncDir(a.cfg.DataDir)
+		err = syncDir(d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
@@ -161,11 +168,11 @@ func (a *Agent) link(name, target string) error {
 }
 
 // Paths returns the directories in which this node keeps its log and snapshots, and what may be deleted.
-func (a *Agent) Paths() (persistent, ephemeral string) {
+func (d *DataDir) Paths() (persistent, ephemeral string) {
 	place := func(name string) string {
-		path, err := filepath.Abs(linkTarget(filepath.Join(a.cfg.DataDir, name)))
+		path, err := filepath.Abs(linkTarget(filepath.Join(d.path, name)))
 		if err != nil {
-			return a.cfg.DataDir
+			return d.path
 		}
 		return filepath.Dir(path)
 	}
@@ -231,4 +238,78 @@ func closeLocks(list ...io.Closer) (err error) {
 		}
 	}
 	return err
+}
+
+// adopt makes the data of a stopped member that of this server. The lock on it stays.
+func (d *DataDir) adopt(r *Recovery) error {
+	dir, err := filepath.Abs(r.target)
+	if err == nil {
+		err = d.checkOwnRaftDir()
+	}
+	if err == nil && !r.alone {
+		err = r.Run()
+	}
+	err = errors.Join(err, r.member.Close())
+	if err == nil {
+		err = d.linkKeys(filepath.Join(dir, keystoreDir))
+	}
+	if err == nil {
+		err = d.link(raftDir, linkTarget(filepath.Join(dir, raftDir)))
+	}
+	if err != nil {
+		return errors.Join(err, r.lock.Close())
+	}
+	return d.keepDisk(r.lock)
+}
+
+// keepDisk keeps the lock of the directory in which raft/ is now, and frees that of the last one.
+func (d *DataDir) keepDisk(lock io.Closer) error {
+	old := d.disk
+	d.disk = lock
+	return closeLocks(old)
+}
+
+// linkKeys lets this server use the key of the secrets that is beside the log of another one, unless it has its own.
+func (d *DataDir) linkKeys(dir string) error {
+	ours := filepath.Join(d.path, keystoreDir)
+	if _, err := os.Lstat(ours); !errors.Is(err, fs.ErrNotExist) || isEmpty(dir) {
+		return nil
+	}
+	if err := os.Symlink(dir, ours); err != nil {
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+	}
+	return nil
+}
+
+// unfinishedFile says what a cluster lacks that this server has made.
+const unfinishedFile = "unfinished"
+
+// Unfinished returns what [DataDir.SetUnfinished] has noted, also after a restart, or "".
+func (d *DataDir) Unfinished() string {
+	text, err := os.ReadFile(filepath.Join(d.path, unfinishedFile))
+	if err != nil {
+		return ""
+	}
+	return string(text)
+}
+
+// SetUnfinished notes what the cluster still lacks that this server has made, or with "" that it is complete.
+func (d *DataDir) SetUnfinished(what string) error {
+	path := filepath.Join(d.path, unfinishedFile)
+	var err error
+	if what == "" {
+		err = os.Remove(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	} else {
+		err = writeSynced(path, []byte(what))
+	}
+	if err == nil {
+		err = syncDir(d.path)
+	}
+	if err != nil {
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+	}
+	return nil
 }

@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"holdfast/kernel"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 	"holdfast/wal"
 )
 
@@ -175,7 +175,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	} else if r.alone = false; single {
 		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
 	}
-	running, foreign, err := r.askServers(ctx, network, slices.DeleteFunc(slices.Clone(voters), isSelf))
+	running, foreign, err := r.queryServers(ctx, network, slices.DeleteFunc(slices.Clone(voters), isSelf))
 	if err != nil {
 		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
@@ -198,27 +198,23 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	return nil
 }
 
-// askServers returns the addresses of those servers that answer as members of this cluster, and of those that
+// queryServers returns the addresses of those servers that answer as members of this cluster, and of those that
 // belong to another one with the same id.
-func (r *Recovery) askServers(ctx context.Context, network transport.Network, servers []replica.Server) (running, foreign []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (r *Recovery) queryServers(ctx context.Context, network transport.Network, servers []replica.Server) (running, foreign []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	answers, unanswered := make([]replica.ClusterInfo, len(servers)), make([]error, len(servers))
-	var wg sync.WaitGroup
-	for i, s := range servers {
-		wg.Go(func() {
-			info, err := replica.QueryClusterInfo(ctx, network, s.Addr)
-			switch {
-			case err == nil:
-				answers[i] = info
-			case transport.IsSettingsError(err):
-				unanswered[i] = err
-			} // else it is lost, which is why there is a recovery
-		})
+	infos, failures := make([]replica.ClusterInfo, len(servers)), make([]error, len(servers))
+	query := func(ctx context.Context, addr string) (replica.ClusterInfo, error) {
+		return replica.QueryClusterInfo(ctx, network, addr)
 	}
-	wg.Wait()
+	for reply := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
+		// After any other error the server counts as lost, which is the reason for a recovery.
+		if infos[reply.Index] = reply.Value; transport.IsSettingsError(reply.Err) {
+			failures[reply.Index] = reply.Err
+		}
+	}
 	for i, s := range servers {
-		switch a := answers[i]; {
+		switch a := infos[i]; {
 		case a.ClusterID != r.id.Cluster:
 		case a.Lineage == r.id.Lineage:
 			running = append(running, s.Addr)
@@ -226,7 +222,7 @@ func (r *Recovery) askServers(ctx context.Context, network transport.Network, se
 			foreign = append(foreign, s.Addr)
 		}
 	}
-	return running, foreign, errors.Join(unanswered...)
+	return running, foreign, errors.Join(failures...)
 }
 
 // Run makes the cluster of one. All entries of the log count as committed from then on. If Run is interrupted,

@@ -89,7 +89,7 @@ func TestRecovery(t *testing.T) {
 			requireKeys(t, first, keys...)
 			require.Equal(t, before.Member, first.ID())
 			require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
-			require.NotEqual(t, before.Lineage, first.identity.Lineage)
+			require.NotEqual(t, before.Lineage, first.identity.get().Lineage)
 			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e9)
 
 			empty := c.config(3)
@@ -237,7 +237,7 @@ func TestRecoveryRefused(t *testing.T) {
 
 	fresh := newTrio(t)
 	m := fresh.start(1)
-	eventually(t, "a log", func() bool { return m.identity.LogCreated })
+	eventually(t, "a log", func() bool { return m.identity.get().LogCreated })
 	m.end(t)
 	refused(fresh.data(1), ErrNoData, "recover a different member")
 

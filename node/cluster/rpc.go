@@ -1,64 +1,54 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
-	"holdfast/transport/fair"
+	"holdfast/transport/peer"
 )
 
-// Nodes confirm what gossip suggests over [transport.ProtoNode]: one JSON request and one JSON response per
-// connection. Dialing this protocol fails unless the other end has member credentials, so a response may be trusted.
+// callTimeout bounds one RPC, including a membership change.
+const callTimeout = 10 * time.Second
 
-const (
-	maxRequestBytes  = 8 << 10
-	maxResponseBytes = 1 << 20
-	// maxCalls limits concurrent requests. Beyond it, the peer with the most loses its oldest.
-	maxCalls = 256
-	// callTimeout bounds one request, including a membership change.
-	callTimeout = 10 * time.Second
+// Nodes confirm what gossip suggests with these RPCs. A call fails unless the other end has member credentials, so a
+// response can be trusted.
+var (
+	nodeService = peer.Service{Proto: transport.ProtoNode, MaxRequestBytes: 8 << 10, MaxResponseBytes: 1 << 20}
+	joinErrors  = map[string]error{"denied": ErrNoConsent, "not_ready": errNotReady}
+
+	statusMethod    = peer.Method[struct{}, status]{Service: nodeService, Name: "status", Access: peer.Nodes}
+	healthMethod    = peer.Method[struct{}, health.Report]{Service: nodeService, Name: "health", Access: peer.Nodes}
+	introduceMethod = peer.Method[introduction, struct{}]{Service: nodeService, Name: "introduce", Access: peer.Servers}
+	admitMethod     = peer.Method[joinRequest, uint64]{Service: nodeService, Name: "admit", Access: peer.Servers, Errors: joinErrors}
+	describeMethod  = peer.Method[joinRequest, json.RawMessage]{Service: nodeService, Name: "describe", Access: peer.Servers, Errors: joinErrors}
 )
 
-// The operations. Client agents may use only opStatus and opHealth.
-const (
-	opStatus   = "status"
-	opHealth   = "health"
-	opAdmit    = "admit"
-	opDescribe = "describe"
-	// opIntroduce tells an idle server that an operator has connected the caller with it: see contacts.
-	opIntroduce = "introduce"
-)
+// introduction tells an idle server that an operator has connected the caller with it: see contacts.
+type introduction struct {
+	PeerAddr string `json:"peer_addr"`
+	// Cluster and Lineage identify the cluster that the caller belongs to or has found.
+	Cluster uint64         `json:"cluster,omitempty"`
+	Lineage kernel.Lineage `json:"lineage,omitzero"`
+	// Direct is false if the caller only has the server in its join list.
+	Direct bool `json:"direct,omitempty"`
+}
 
-type request struct {
-	Op string `json:"op"`
+// joinRequest is the request of a joining server to a member.
+type joinRequest struct {
 	// Authorization is the join credential, in the form of the HTTP header.
 	Authorization string `json:"authorization,omitempty"`
 	// Member and PeerAddr identify the server to admit.
 	Member   uint64 `json:"member,omitempty"`
 	PeerAddr string `json:"peer_addr,omitempty"`
-	// An introduction has the caller's PeerAddr, and the cluster that it belongs to or has found. Direct is false if the
-	// caller only has the server in its join list.
-	Cluster uint64         `json:"cluster,omitempty"`
-	Lineage kernel.Lineage `json:"lineage,omitzero"`
-	Direct  bool           `json:"direct,omitempty"`
-}
-
-type response struct {
-	Error    string          `json:"error,omitempty"`
-	Denied   bool            `json:"denied,omitempty"`    // the request needs root's consent
-	NotReady bool            `json:"not_ready,omitempty"` // the cluster has no leader
-	Result   json.RawMessage `json:"result,omitempty"`
 }
 
 // status is a node's description of itself and its cluster.
@@ -113,173 +103,135 @@ func (a *Agent) HandleJoins(h JoinHandler) { a.joins.Store(&h) }
 
 // DescribeCluster returns the result of [JoinHandler.Describe] on the member at a peer address. The error wraps
 // ErrNoConsent if authentication is on and the credential is not root's.
-func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) (description json.RawMessage, err error) {
-	err = a.callAs(ctx, addr, request{Op: opDescribe}, c, &description)
-	return description, err
+func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
+	return callAs(ctx, describeMethod, a.cfg.anonymous(), addr, joinRequest{}, c)
 }
 
-// callAs sends a request, and repeats it with the credential only if the cluster requires one.
-func (a *Agent) callAs(ctx context.Context, addr string, q request, c Credential, result any) error {
-	err := a.call(ctx, addr, q, false, result)
-	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
-		return err
+// callAs sends the request of a joining server, and repeats it with the credential only if the cluster requires one.
+func callAs[R any](ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential) (R, error) {
+	call := func() (R, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		return m.Call(ctx, client, addr, q)
 	}
-	q.Authorization = c.Authorization
-	if err = a.call(ctx, addr, q, c.NeedsTLS, result); errors.Is(err, ErrNoConsent) {
-		return fmt.Errorf("%s rejected the credentials: %w", addr, err)
+	result, err := call()
+	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
+		return result, err
+	}
+	q.Authorization, client.RequireTLS = c.Authorization, c.NeedsTLS
+	switch result, err = call(); {
+	case errors.Is(err, peer.ErrNoTLS):
+		err = ErrClearText
+	case errors.Is(err, ErrNoConsent):
+		err = fmt.Errorf("%s rejected the credentials: %w", addr, err)
+	}
+	return result, err
+}
+
+var (
+	errNoCluster = errors.New("this node is not part of a cluster yet")
+	errStarting  = errors.New("this member is still starting; try again")
+)
+
+// newRPCServer returns the server for the requests of other nodes.
+func (a *Agent) newRPCServer() *peer.Server {
+	s := peer.NewServer(nodeService, a.mux, callTimeout)
+	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *a.status(), nil })
+	healthMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
+		if m := a.Member(); m != nil {
+			return m.replica.Health().Report(), nil
+		}
+		return health.Report{}, errNoCluster
+	})
+	introduceMethod.Handle(s, func(_ context.Context, _ peer.Caller, q introduction) (struct{}, error) {
+		return struct{}{}, a.acceptIntroduction(&q)
+	})
+	admitMethod.Handle(s, a.serveAdmit)
+	describeMethod.Handle(s, a.serveDescribe)
+	return s
+}
+
+func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
+	m, h := a.Member(), a.joins.Load()
+	switch {
+	case m == nil:
+		return 0, errNoCluster
+	case h == nil && q.Authorization != "":
+		return 0, errStarting
+	case m.expects(q.Member, q.PeerAddr): // needs no leader
+		return q.Member, nil
+	}
+	if ctx, err = h.authenticate(ctx, m, from, q.Authorization); err == nil {
+		id, err = m.admit(ctx, a.prober, q.PeerAddr, q.Member)
+	}
+	return id, joinError(err)
+}
+
+func (a *Agent) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
+	m, h := a.Member(), a.joins.Load()
+	switch {
+	case m == nil:
+		return nil, errNoCluster
+	case h == nil:
+		return nil, errStarting
+	}
+	ctx, err := h.authenticate(ctx, m, from, q.Authorization)
+	if err != nil {
+		return nil, joinError(err)
+	}
+	if !replica.Permitted(ctx, m.replica.Access()) {
+		return nil, ErrNoConsent
+	}
+	return h.Describe(m.replica)
+}
+
+// authenticate waits until m has the current permissions, and returns a context for the owner of a join credential. h may
+// be nil if there is no credential.
+func (h *JoinHandler) authenticate(ctx context.Context, m *Member, from peer.Caller, authorization string) (context.Context, error) {
+	if err := m.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	access := m.replica.Access()
+	if !access.Enabled || authorization == "" {
+		return ctx, nil
+	}
+	allowed, err := h.Authorize(access, []byte(authorization), from.Addr)
+	if err != nil {
+		host, _, _ := net.SplitHostPort(from.Addr.String())
+		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
+		return nil, err
+	}
+	return replica.WithPermission(ctx, allowed), nil
+}
+
+// joinError returns the error that a joining server receives.
+func joinError(err error) error {
+	switch {
+	case errors.Is(err, replica.ErrForbidden):
+		return ErrNoConsent
+	case errors.Is(err, errNotReady):
+		return errNotReady
 	}
 	return err
 }
 
-func (a *Agent) call(ctx context.Context, addr string, q request, needsTLS bool, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	self := transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}
-	if q.Op == opHealth { // members of other clusters reject the connection
-		self = a.FoundCluster()
+// acceptIntroduction records the caller as a contact of this idle server.
+func (a *Agent) acceptIntroduction(q *introduction) error {
+	if self := a.describe(); !self.idle() {
+		return nil
 	}
-	c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoNode, self)
-	if err != nil {
+	if err := (&Node{PeerAddr: q.PeerAddr}).Validate(); err != nil {
 		return err
 	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	if needsTLS && !transport.IsTLS(c) {
-		return ErrClearText
-	}
-	var r response
-	if err = json.NewEncoder(c).Encode(q); err == nil {
-		err = json.NewDecoder(io.LimitReader(c, maxResponseBytes)).Decode(&r)
-	}
 	switch {
-	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("no response from %s: %w", addr, ctx.Err())
-	case err != nil:
-		return fmt.Errorf("no valid response from %s: %w", addr, err)
-	case r.Denied:
-		return ErrNoConsent
-	case r.NotReady:
-		return errNotReady
-	case r.Error != "":
-		return errors.New(r.Error)
+	case !q.Direct && (a.JoinsAtStart() || a.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
+		return ErrNotJoined
+	case q.Cluster != 0 && !a.follows(q.Cluster, q.Lineage):
+		return fmt.Errorf("%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server", a.cfg.Name, q.PeerAddr)
 	}
-	return json.Unmarshal(r.Result, result)
-}
-
-// statusOf queries the node at a peer address.
-func (a *Agent) statusOf(ctx context.Context, addr string) (*status, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	s := &status{dialed: addr}
-	if err := a.call(ctx, addr, request{Op: opStatus}, false, s); err != nil {
-		return nil, err
-	}
-	if err := cmp.Or(s.Validate(), a.checkDatacenter(&s.Node)); err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// serveNodes serves the requests of other nodes until ctx ends.
-func (a *Agent) serveNodes(ctx context.Context, l net.Listener) {
-	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
-	var mu sync.Mutex
-	var calls fair.Shares[*call]
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		c, from := &call{Conn: conn}, fair.ClientAt(conn.RemoteAddr())
-		if transport.IsAgent(conn) { // all client agents together get the share of one server
-			from = fair.Client{Host: "agents", Origin: from.Host}
-		}
-		mu.Lock()
-		if calls.Total() >= maxCalls {
-			largest, _ := calls.Largest(from)
-			for oldest := range largest {
-				calls.Remove(oldest.share)
-				a.wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
-				break
-			}
-		}
-		c.share = calls.Add(from, c, 1)
-		mu.Unlock()
-		a.wg.Go(func() {
-			a.serveNode(ctx, conn)
-			mu.Lock()
-			defer mu.Unlock()
-			calls.Remove(c.share)
-		})
-	}
-}
-
-// call is the connection of a request that is being served.
-type call struct {
-	net.Conn
-	share *fair.Share[*call]
-}
-
-func (a *Agent) serveNode(ctx context.Context, c net.Conn) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	var q request
-	if json.NewDecoder(io.LimitReader(c, maxRequestBytes)).Decode(&q) != nil {
-		return
-	}
-	var r response
-	result, err := a.handle(ctx, c, &q)
-	if err == nil {
-		r.Result, err = json.Marshal(result)
-	}
-	if err != nil {
-		r.Error, r.Denied, r.NotReady = err.Error(), errors.Is(err, replica.ErrForbidden), errors.Is(err, errNotReady)
-	}
-	_ = json.NewEncoder(c).Encode(r) // the caller retries
-}
-
-func (a *Agent) handle(ctx context.Context, c net.Conn, q *request) (any, error) {
-	m, h := a.Member(), a.joins.Load()
-	switch {
-	case q.Op == opStatus:
-		return a.status(), nil
-	case q.Op != opHealth && transport.IsAgent(c):
-		return nil, transport.ErrAgentCertificate
-	case q.Op == opIntroduce:
-		return struct{}{}, a.acceptIntroduction(q)
-	case m == nil:
-		return nil, errors.New("this node is not part of a cluster yet")
-	case q.Op == opHealth:
-		return m.replica.Health().Report(), nil
-	case q.Op != opAdmit && q.Op != opDescribe:
-		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Op)
-	case h == nil && (q.Op == opDescribe || q.Authorization != ""):
-		return nil, errors.New("this member is still starting; try again")
-	case q.Op == opAdmit && m.expects(q.Member, q.PeerAddr): // needs no leader
-		return q.Member, nil
-	}
-	if err := m.catchUp(ctx); err != nil {
-		return nil, err
-	}
-	if access := m.replica.Access(); access.Enabled && q.Authorization != "" {
-		allowed, err := h.Authorize(access, []byte(q.Authorization), c.RemoteAddr())
-		if err != nil {
-			host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-			a.warnf("rejected the join credentials of the node at %s: %v", host, err)
-			return nil, err
-		}
-		ctx = replica.WithPermission(ctx, allowed)
-	}
-	if q.Op == opAdmit {
-		return a.admit(ctx, m, q.PeerAddr, q.Member)
-	}
-	if !replica.Permitted(ctx, m.replica.Access()) {
-		return nil, replica.ErrForbidden
-	}
-	description, err := h.Describe(m.replica)
-	return json.RawMessage(description), err
+	a.prober.contacts.add(q.PeerAddr, q.Cluster)
+	a.wake()
+	return nil
 }
 
 func (a *Agent) status() *status {
@@ -287,7 +239,7 @@ func (a *Agent) status() *status {
 	if s.Found, s.FoundLineage = s.Cluster, s.Lineage; s.Cluster == 0 {
 		v := a.view.Load()
 		s.HasData = a.hasData
-		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.ownAcceptor()
+		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.founder.ownAcceptor()
 	}
 	a.mu.Lock()
 	s.Replaces, s.Waits = a.entry.Replaces, a.entry.failed

@@ -9,7 +9,7 @@ var formation = []Mutant{
 		Fault: "servers with --bootstrap-expect create a cluster although addresses in their join list do not respond",
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
-			File: "node/cluster/expect.go",
+			File: "node/cluster/founder.go",
 			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case silent >= expect:",
 			New:  "	case silent < 0:",
 		}},

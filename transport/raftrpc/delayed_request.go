@@ -27,8 +27,8 @@ import (
 // the peer lacks. An InstallSnapshot is not sent at all: raft starts again with its newest snapshot.
 //
 // While a peer answers heartbeats nothing is delayed. A request that fails then fails for another
-// reason, and raft's back-off is right for it. raft's LeadershipTransfer, which Holdfast does not use,
-// would wait for a delayed request to its target.
+// reason, and raft's back-off is right for it. A leadership transfer to an unresponsive peer waits
+// for the delayed request, until raft gives up after an election timeout.
 type delayedRequest struct {
 	peer  raft.ServerID
 	retry chan struct{} // receives when the request may be sent, or may no longer be needed

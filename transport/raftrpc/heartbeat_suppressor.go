@@ -90,10 +90,10 @@ func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.
 // a request with a number above n. Call it when you need confirmations of leadership (see
 // [Transport.OnConfirmed]), before you make raft send heartbeats. n is at most
 // [Transport.LastRequestNumber].
-func (t *Transport) ForceHeartbeats(n uint64) {
+func (s *heartbeatSuppressor) ForceHeartbeats(n uint64) {
 	for {
-		old := t.suppressor.forcedAfter.Load()
-		if old >= n || t.suppressor.forcedAfter.CompareAndSwap(old, n) {
+		old := s.forcedAfter.Load()
+		if old >= n || s.forcedAfter.CompareAndSwap(old, n) {
 			return
 		}
 	}

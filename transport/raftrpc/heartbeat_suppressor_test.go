@@ -32,7 +32,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 			time.Sleep(window)
 		}, 4, false},
 		{"no heartbeat since a request failed", func(p *pair) {
-			p.caller.suppressor.forget("s2")
+			p.caller.heartbeatSuppressor.forget("s2")
 			p.mustAppend(entries(4, 3, "a"))
 		}, 4, false},
 		{"no heartbeat for so long that its connection would close", func(p *pair) {

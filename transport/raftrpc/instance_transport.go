@@ -105,7 +105,7 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 // unresponsive peer is delayed (see [delayedRequest]).
 func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
-		if it.ctx.Err() == nil && it.t.suppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
+		if it.ctx.Err() == nil && it.t.heartbeatSuppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
@@ -160,7 +160,7 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
 
 	if err := t.cfg.CheckAppend(); err != nil {
-		t.suppressor.forget(id)
+		t.heartbeatSuppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
 	took, err := it.call(req)
@@ -171,15 +171,15 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 		}
 	}
 	if err != nil {
-		t.suppressor.forget(id)
-		t.progress.fail(id)
+		t.heartbeatSuppressor.forget(id)
+		t.progressTable.fail(id)
 		return err
 	}
 	if !resp.Success || resp.Term > args.Term {
 		return nil
 	}
-	t.progress.record(id, target, args, began)
-	t.suppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
+	t.progressTable.record(id, target, args, began)
+	t.heartbeatSuppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
 	if f := t.onConfirmed.Load(); f != nil {
 		(*f)(id, args.Term, number)
 	}

@@ -24,11 +24,11 @@ type Progress struct {
 
 // Progress returns what a follower has acknowledged. It is zero if the follower has never accepted
 // this server as the leader.
-func (t *Transport) Progress(id raft.ServerID) Progress {
-	t.progress.mu.Lock()
-	defer t.progress.mu.Unlock()
-	if p := t.progress.peers[id]; p != nil {
-		return *p
+func (p *progressTable) Progress(id raft.ServerID) Progress {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := p.peers[id]; last != nil {
+		return *last
 	}
 	return Progress{}
 }

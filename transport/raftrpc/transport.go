@@ -14,6 +14,9 @@ import (
 // one after the other: [Transport.Raft] returns a new raft.Transport for each. Its methods may be
 // called from any goroutine.
 type Transport struct {
+	heartbeatSuppressor
+	progressTable
+
 	cfg    Config
 	ctx    context.Context // ends when the transport is closed
 	cancel context.CancelFunc
@@ -26,8 +29,6 @@ type Transport struct {
 
 	counters     counters
 	peerStats    peerTable
-	suppressor   heartbeatSuppressor
-	progress     progressTable
 	inboundBytes atomic.Int64                // request payloads in memory, of all inbound connections
 	installing   atomic.Int32                // snapshots that raft takes over
 	moving       atomic.Pointer[raft.Server] // see ChangingAddress

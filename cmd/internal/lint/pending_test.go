@@ -14,11 +14,8 @@ var pending = []string{
 	"jepsen.Operation:",
 	"jepsen.session:",
 	"kernel.State:",
-	"node/cluster.Agent:",
-	"node/cluster.Member:",
 	"sim.nemesis:",
 	"sim.world:",
-	"transport/raftrpc.Transport:",
 }
 
 func withoutPending(problems []string) []string {

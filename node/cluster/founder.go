@@ -11,8 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 )
 
@@ -81,56 +83,72 @@ func (p acceptor) cluster() uint64 {
 	return clusterID(ids)
 }
 
+// founder is an idle server's part in creating a cluster.
+type founder struct {
+	cfg    *Config
+	prober *prober
+	// found returns the ID of the cluster that the server has found, or 0.
+	found func() uint64
+	// claim reserves the right to send the server's identity to admitted. wake requests another step soon.
+	claim    func() bool
+	admitted chan<- memberIdentity
+	wake     func()
+
+	waitsFor string // the last logged reason not to create a cluster; steps never run concurrently
+	mu       sync.Mutex
+	acceptor acceptor // contains the server's member ID
+}
+
 // expectServers takes one step toward creating the cluster, unless a cluster may exist already.
-func (a *Agent) expectServers(r *round, gossiped []Node) {
-	if a.cfg.BootstrapExpect == 0 {
+func (f *founder) expectServers(r *round, gossiped []Node) {
+	if f.cfg.BootstrapExpect == 0 {
 		return
 	}
-	others, err := a.quorum(r, gossiped)
+	others, err := f.quorum(r, gossiped)
 	if err == nil {
-		own := a.ownAcceptor()
+		own := f.ownAcceptor()
 		next, chosen := own.step(others)
 		if next.Promised != own.Promised || next.Accepted != own.Accepted {
-			err = a.saveAcceptor(next)
+			err = f.saveAcceptor(next)
 		}
 		if err == nil && chosen {
-			a.startAsFounder()
+			f.startAsFounder()
 		}
-		a.wake() // poll again soon
+		f.wake() // poll again soon
 	}
 	if err != nil {
-		a.logWait(err)
+		f.logWait(err)
 	}
 }
 
 // mayBootstrap reports whether a new server with --bootstrap may create a cluster, which it may unless its join list leads to
 // one. It waits while that is unknown. The flag is easily left in place on a server that later loses its disk.
-func (a *Agent) mayBootstrap(ctx context.Context) (bool, error) {
-	for ; ctx.Err() == nil; pause(ctx, rejoinPause) {
-		r := a.query(ctx, a.joinList())
+func (f *founder) mayBootstrap(ctx context.Context) (bool, error) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, rejoinPause) {
+		r := f.prober.query(ctx, f.cfg.joinList())
 		if peer, err := r.namedCluster(); peer != nil || err != nil {
-			a.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
+			f.cfg.Log.Warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
 			return false, nil
 		}
 		err := cmp.Or(r.unknown, r.checkNoData())
 		if err == nil {
 			return true, nil
 		}
-		a.logWait(err)
+		f.logWait(err)
 	}
 	return false, ctx.Err()
 }
 
 // logWait logs why this server is not creating a cluster, if the reason has changed.
-func (a *Agent) logWait(reason error) {
+func (f *founder) logWait(reason error) {
 	switch text := reason.Error(); {
-	case text == a.waitsFor:
+	case text == f.waitsFor:
 	case errors.Is(reason, errTooFew):
-		a.logf("bootstrap: %s", text)
+		f.cfg.Log.Infof("bootstrap: %s", text)
 	default:
-		a.warnf("bootstrap: not creating a cluster: %s", text)
+		f.cfg.Log.Warnf("bootstrap: not creating a cluster: %s", text)
 	}
-	a.waitsFor = reason.Error()
+	f.waitsFor = reason.Error()
 }
 
 var errTooFew = errors.New("waiting for more servers")
@@ -138,15 +156,15 @@ var errTooFew = errors.New("waiting for more servers")
 // quorum returns the states of the other candidates, or the reason why they are not a quorum. Only their own responses count
 // toward it. Gossip can prevent a quorum, but cannot create one. None of the reasons times out, because that could create a
 // second cluster.
-func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
-	expect := a.cfg.BootstrapExpect
-	if id := cmp.Or(a.view.Load().cluster, a.contacts.anyCluster()); id != 0 {
+func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
+	expect := f.cfg.BootstrapExpect
+	if id := cmp.Or(f.found(), f.prober.contacts.anyCluster()); id != 0 {
 		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists", id)
 	}
 	if err := r.checkNoData(); err != nil {
 		return nil, err
 	}
-	candidates, names := map[uint64]acceptor{}, map[string]bool{a.cfg.Name: true}
+	candidates, names := map[uint64]acceptor{}, map[string]bool{f.cfg.Name: true}
 	for _, s := range r.found {
 		names[s.Name] = true
 		switch {
@@ -179,40 +197,40 @@ func (a *Agent) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 }
 
 // startAsFounder makes this server a member if it is in the accepted configuration, which must be chosen. It reports whether it is.
-func (a *Agent) startAsFounder() bool {
-	own := a.ownAcceptor()
+func (f *founder) startAsFounder() bool {
+	own := f.ownAcceptor()
 	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {
 		return false
 	}
-	if a.claim() {
-		a.logf("bootstrap: creating the cluster with %d servers", len(own.Voters))
-		a.admitted <- memberIdentity{Member: own.ID, Cluster: own.cluster(), Voters: own.Voters}
+	if f.claim() {
+		f.cfg.Log.Infof("bootstrap: creating the cluster with %d servers", len(own.Voters))
+		f.admitted <- memberIdentity{Member: own.ID, Cluster: own.cluster(), Voters: own.Voters}
 	}
 	return true
 }
 
-func (a *Agent) ownAcceptor() acceptor {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	own := a.acceptor
-	own.Addr = a.peerAddr()
+func (f *founder) ownAcceptor() acceptor {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	own := f.acceptor
+	own.Addr = f.cfg.peerAddr()
 	return own
 }
 
 func acceptorPath(dir string) string { return filepath.Join(dir, raftDir, acceptorFile) }
 
 // saveAcceptor makes a state durable, and only then visible to the other servers.
-func (a *Agent) saveAcceptor(p acceptor) error {
+func (f *founder) saveAcceptor(p acceptor) error {
 	b, err := json.Marshal(p)
 	if err == nil {
-		err = replaceFile(acceptorPath(a.cfg.DataDir), b)
+		err = replaceFile(acceptorPath(f.cfg.DataDir), b)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; check that the disk is writable and has free space", err)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.acceptor = p
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.acceptor = p
 	return nil
 }
 

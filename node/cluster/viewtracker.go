@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
+	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 )
 
 var errForeignServer = errors.New("it belongs to a different or recovered cluster; to use that cluster, restart this client agent")
@@ -25,13 +28,23 @@ type clusterView struct {
 	surveys    int
 }
 
+// viewTracker keeps the clusterView of a client agent or an idle server.
+type viewTracker struct {
+	cfg    *Config
+	prober *prober
+
+	view      atomic.Pointer[clusterView] // never nil
+	surveying chan struct{}               // a lock that serializes surveys
+	cached    health.Cache
+}
+
 // ClusterRequiresAuth reports whether authentication is on in the cluster that this client agent or idle server has
 // found, or might be. The result does not change while no member is reachable.
-func (a *Agent) ClusterRequiresAuth() bool { return a.view.Load().auth }
+func (t *viewTracker) ClusterRequiresAuth() bool { return t.view.Load().auth }
 
 // FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if there is none.
-func (a *Agent) FoundCluster() transport.ClusterIdentity {
-	v := a.view.Load()
+func (t *viewTracker) FoundCluster() transport.ClusterIdentity {
+	v := t.view.Load()
 	return transport.ClusterIdentity{Cluster: v.cluster, Lineage: v.lineage, FeatureLevel: kernel.BuildFeatureLevel}
 }
 
@@ -52,37 +65,11 @@ func (v clusterView) with(s *status) clusterView {
 	return v
 }
 
-// survey queries nodes concurrently, and returns the responses by address.
-func (a *Agent) survey(ctx context.Context, addrs []string) map[string]*status {
-	return a.query(ctx, nil, addrs...).found
-}
-
-// resolve returns all addresses behind a list of "host:port".
-func (a *Agent) resolve(ctx context.Context, entries ...string) (all []string) {
-	for _, entry := range entries {
-		addrs, _ := a.lookup(ctx, entry) // contact reports a name that does not resolve
-		all = append(all, addrs...)
-	}
-	return all
-}
-
-// suggested returns the addresses of the other running servers in a list. Gossip can invent any number of them, so a long
-// list is sampled.
-func (a *Agent) suggested(gossiped []Node) (addrs []string) {
-	for _, n := range gossiped {
-		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != a.peerAddr() {
-			addrs = append(addrs, n.PeerAddr)
-		}
-	}
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs[:min(len(addrs), kernel.MaxMembers)]
-}
-
 // exclusively runs f unless ctx ends first. It serializes the updates of the view.
-func (a *Agent) exclusively(ctx context.Context, f func() error) error {
+func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 	select {
-	case a.surveying <- struct{}{}:
-		defer func() { <-a.surveying }()
+	case t.surveying <- struct{}{}:
+		defer func() { <-t.surveying }()
 		return f()
 	case <-ctx.Done():
 		return ctx.Err()
@@ -92,42 +79,42 @@ func (a *Agent) exclusively(ctx context.Context, f func() error) error {
 // refreshServers updates a client agent's list of servers. The list and its client URLs come only from members of the
 // cluster that the agent found first, or of the cluster of joined, a node that an operator has just joined. It reports
 // whether a member responded.
-func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded bool) {
-	_ = a.exclusively(ctx, func() error {
-		v, gossiped := *a.view.Load(), a.gossip.Nodes()
+func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
+	_ = t.exclusively(ctx, func() error {
+		v, gossiped := *t.view.Load(), t.prober.gossip.Nodes()
 		switch {
 		case joined != nil && joined.Cluster != 0:
 			v = v.with(joined)
 		case joined != nil && v.cluster == 0: // it is not a member either
 			v.cluster, v.lineage, v.members, v.auth = joined.Found, joined.FoundLineage, joined.Members, true
-		case v.cluster == 0 && a.JoinsAtStart() && !a.contacts.hasAgent():
+		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.prober.contacts.hasAgent():
 			return nil // only the named nodes determine the cluster: see chooseCluster
 		}
 		running, leaderless := map[uint64]*status{}, map[uint64]bool{}
-		ask := func(addrs []string) {
-			for _, s := range a.survey(ctx, addrs) {
+		query := func(addrs []string) {
+			for _, s := range t.prober.survey(ctx, addrs) {
 				if !v.excludes(&s.Node) {
 					v, running[s.Member] = v.with(s), s
 					if delete(leaderless, s.Member); s.NoLeader {
 						leaderless[s.Member] = true
 					}
 				} else if s.Lineage != (kernel.Lineage{}) && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
-					a.cfg.Log.Fault("ignoring server "+s.label(), errForeignServer)
+					t.cfg.Log.Fault("ignoring server "+s.label(), errForeignServer)
 				}
 			}
 		}
 		ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
 		if len(v.leaderless) == 0 {
-			ask(membersToAsk(v.members, ours, v.surveys))
+			query(membersToQuery(v.members, ours, v.surveys))
 		}
 		if len(v.leaderless)+len(leaderless) > 0 {
-			ask(membersToAsk(v.members, nil, 0))
+			query(membersToQuery(v.members, nil, 0))
 		}
 		if len(running) == len(leaderless) { // a server that is cut off may not know the current members
-			ask(a.resolve(ctx, slices.Concat(a.cfg.Join, a.cfg.RetryJoin)...))
+			query(t.prober.resolve(ctx, t.cfg.joinList()...))
 		}
 		if len(running) == len(leaderless) {
-			ask(a.suggested(gossiped))
+			query(t.prober.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
 			return nil // the servers have not failed
@@ -143,16 +130,16 @@ func (a *Agent) refreshServers(ctx context.Context, joined *status) (responded b
 			}
 		}
 		slices.SortFunc(v.members, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
-		a.view.Store(&v)
+		t.view.Store(&v)
 		responded = len(running) > 0
 		return nil
 	})
 	return responded
 }
 
-// membersToAsk returns the addresses of all members that gossip does not report as alive, and of one that it does, in
+// membersToQuery returns the addresses of all members that gossip does not report as alive, and of one that it does, in
 // turn. So gossip saves requests, but cannot take a running server away from a client agent.
-func membersToAsk(members, gossiped []Node, turn int) (addrs []string) {
+func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	var alive []string
 	for _, n := range members {
 		if g := n.in(gossiped); g != nil && g.Status == Alive {
@@ -165,4 +152,77 @@ func membersToAsk(members, gossiped []Node, turn int) (addrs []string) {
 		addrs = append(addrs, alive[turn%len(alive)])
 	}
 	return addrs
+}
+
+// ServerURLs returns the client URLs of the servers to which a client agent forwards requests: those that have a leader, or
+// else all that run. It is empty on other nodes.
+func (t *viewTracker) ServerURLs() []string {
+	var all, withLeader []string
+	leaderless := t.view.Load().leaderless
+	for _, n := range t.servers() {
+		if all = append(all, n.ClientURLs...); !leaderless[n.Member] {
+			withLeader = append(withLeader, n.ClientURLs...)
+		}
+	}
+	if len(withLeader) == 0 {
+		return all
+	}
+	return withLeader
+}
+
+// ServerRuns reports whether a client URL belongs to a running server of this client agent, with or without a leader.
+func (t *viewTracker) ServerRuns(url string) bool {
+	return slices.ContainsFunc(t.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
+}
+
+// servers returns the running servers of a client agent, sorted by address.
+func (t *viewTracker) servers() []Node {
+	if t.cfg.Mode != Client {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(t.view.Load().members), func(n Node) bool { return n.Status != Alive })
+}
+
+const noServers = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
+
+// clientHealth returns the health of a client agent's cluster.
+func (t *viewTracker) clientHealth() health.Report {
+	return t.cached.Get(func() health.Report {
+		h := t.healthOfServers()
+		if warnings := t.cfg.Replica.Warnings; warnings != nil {
+			h.Warn("client agent "+t.cfg.Name, warnings()...)
+		}
+		return h
+	})
+}
+
+// healthOfServers queries all servers concurrently. The first report of a server that serves clients counts, because a
+// client agent can forward requests to any of them.
+func (t *viewTracker) healthOfServers() health.Report {
+	var addrs []string
+	for _, s := range t.servers() {
+		addrs = append(addrs, s.PeerAddr)
+	}
+	if len(addrs) == 0 {
+		return health.UnknownReport(noServers)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	defer cancel()
+	var last health.Report
+	var lastErr error
+	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()} // members of other clusters reject it
+	for reply := range healthMethod.CallAll(ctx, client, addrs, struct{}{}) {
+		switch {
+		case reply.Err != nil:
+			lastErr = reply.Err
+		case reply.Value.Serves():
+			return reply.Value
+		default:
+			last = reply.Value
+		}
+	}
+	if last.State == "" {
+		return health.UnknownReport(fmt.Sprintf("none of the %d known servers is reachable from client agent %s: %v", len(addrs), t.cfg.Name, lastErr))
+	}
+	return last
 }

@@ -1,0 +1,239 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/replica"
+)
+
+// identifier determines the IDs of a member before its replica starts. Discovery sets cfg.Initial.
+type identifier struct{ cfg *Config }
+
+// identify determines the identity of this member, unless it is found already, from its data
+// directory, its flags or its peers. restart says that it came from the directory.
+func (d identifier) identify(ctx context.Context, found *memberIdentity) (id memberIdentity, restart bool, err error) {
+	if found != nil && found.Member != 0 {
+		return *found, false, nil
+	}
+	// After a restart, the flags of the first start no longer matter; see compareFlags.
+	if id, restart, err = loadIdentity(d.cfg.DataDir); err != nil || restart {
+		if err == nil && id.Recovering {
+			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", d.cfg.DataDir, ErrRecovering, d.cfg.DataDir)
+		}
+		if found != nil { // it is the data of another server
+			id.Labels = found.Labels
+		}
+		return id, restart, err
+	}
+	if d.cfg.Existing {
+		id, err = d.identifyExisting(ctx)
+		return id, false, err
+	}
+	if d.cfg.Discovery != nil {
+		if err := d.discover(ctx, id.Member); err != nil {
+			return id, false, err
+		}
+	}
+	id, err = d.identifyInitial(ctx)
+	return id, false, err
+}
+
+// identifyInitial returns the identity and the initial configuration of a new member of a static
+// cluster. It fails if the peers know that the member is not new.
+func (d identifier) identifyInitial(ctx context.Context) (id memberIdentity, err error) {
+	id.Member = memberID(d.cfg.PeerURL, d.cfg.Token)
+	var ids []uint64
+	for _, i := range d.cfg.Initial {
+		addr, err := hostPort(i.PeerURL)
+		if err != nil {
+			return id, err
+		}
+		voter := memberID(i.PeerURL, d.cfg.Token)
+		ids = append(ids, voter)
+		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: addr})
+	}
+	if !slices.Contains(ids, id.Member) {
+		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member", d.cfg.PeerURL)
+	}
+	id.Cluster = clusterID(ids)
+	return id, d.checkNotBootstrapped(ctx, id.Member, id.Cluster, id.Voters)
+}
+
+// errOtherCluster is the error for a peer that belongs to another cluster.
+func (d identifier) errOtherCluster(addr string, theirs, ours uint64) error {
+	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but the ID derived from this list and --initial-cluster-token is %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
+		addr, ErrOtherCluster, theirs, ours)
+}
+
+// errBootstrapped is the error for a member without a log that the peer at addr knows. Under
+// its old id it could vote a second time in a term.
+func (d identifier) errBootstrapped(id uint64, addr string) error {
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
+		d.cfg.DataDir, id, addr, ErrBootstrapped, id)
+}
+
+// checkNotBootstrapped asks the peers whether this member has run before, and returns an error
+// if it has.
+//
+// The answer of a peer that is up to date decides. A peer that has a log but no leader does not know
+// which entries are committed. It is asked again, and if it still does not know after
+// BootstrapTimeout, the start fails. If no peer answers, the member is new. That is the usual case
+// at the first start of a cluster.
+//
+// The leader of a new cluster adds all initial members at once. If this one is still missing after
+// BootstrapTimeout, the cluster goes on without it. Together with others that were left behind it could
+// create a second, empty cluster with the same id.
+func (d identifier) checkNotBootstrapped(ctx context.Context, id, cluster uint64, peers []replica.Server) error {
+	deadline := time.Now().Add(d.cfg.BootstrapTimeout)
+	for {
+		uncertain := "" // address of a peer that does not know yet
+		without := ""   // address of a member of a cluster that does not have this one
+		for _, p := range peers {
+			if p.ID == id {
+				continue
+			}
+			queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+			t, err := replica.QueryClusterInfo(queryCtx, d.cfg.Network, p.Addr)
+			cancel()
+			if err != nil {
+				continue
+			}
+			if t.ClusterID != cluster {
+				return d.errOtherCluster(p.Addr, t.ClusterID, cluster)
+			}
+			i := slices.IndexFunc(t.Members, func(k kernel.Member) bool { return k.ID == id })
+			switch {
+			case i >= 0 && len(t.Members[i].ClientURLs) > 0:
+				return d.errBootstrapped(id, p.Addr)
+			case t.Freshness == replica.UpToDate && i >= 0:
+				return nil
+			case t.Freshness == replica.UpToDate:
+				queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+				removed, err := replica.QueryRemoval(queryCtx, d.cfg.anonymous(), p.Addr, id)
+				cancel()
+				if err == nil && removed != replica.NotRemoved {
+					return d.cfg.errRemoved(id)
+				}
+				without = p.Addr
+			case t.Freshness == replica.Behind:
+				uncertain = p.Addr
+			}
+		}
+		if uncertain == "" && without == "" {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			if without != "" {
+				return fmt.Errorf("start: %s: member %016x is %w at %s; add it to that cluster first, then start it with --initial-cluster-state existing",
+					d.cfg.DataDir, id, ErrNotMember, without)
+			}
+			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is a new member: %w; start the other members first",
+				d.cfg.DataDir, id, uncertain, ErrUnsure)
+		}
+		wait.Sleep(ctx, retryPause)
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("start: query peers: %w", err)
+		}
+	}
+}
+
+// identifyExisting returns the identity of a new member of an existing cluster. It waits up to
+// BootstrapTimeout while the cluster has no leader.
+func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error) {
+	deadline := time.Now().Add(d.cfg.BootstrapTimeout)
+	for {
+		id, err := d.queryExisting(ctx)
+		if !errors.Is(err, ErrUnsure) || time.Now().After(deadline) {
+			return id, err
+		}
+		wait.Sleep(ctx, retryPause)
+		if err := ctx.Err(); err != nil {
+			return id, fmt.Errorf("start: query peers: %w", err)
+		}
+	}
+}
+
+// queryExisting asks the members of an existing cluster for the id under which this member was added. A
+// peer must be up to date: another one may not have applied yet that this member ran before, and voted.
+func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err error) {
+	cause, advice := ErrNotMember, "start the other members first, or correct their peer URLs in --initial-cluster"
+	var failures []string
+	for _, i := range d.cfg.Initial {
+		addr, err := hostPort(i.PeerURL)
+		if err != nil {
+			return id, err
+		}
+		if i.PeerURL == d.cfg.PeerURL {
+			continue
+		}
+		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+		t, err := replica.QueryClusterInfo(queryCtx, d.cfg.Network, addr)
+		cancel()
+		if err != nil {
+			failures = append(failures, err.Error())
+			continue
+		}
+		own := slices.IndexFunc(t.Members, func(k kernel.Member) bool { return hasPeerURL(&k, d.cfg.PeerURL) })
+		switch {
+		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
+			return id, d.errBootstrapped(t.Members[own].ID, addr)
+		case t.Freshness != replica.UpToDate:
+			cause = ErrUnsure
+			failures = append(failures, addr+" has no leader")
+		case own >= 0:
+			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
+		default:
+			advice = "add this member first with 'holdfast member add', using its advertised peer URL"
+			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, d.cfg.PeerURL))
+		}
+	}
+	if len(failures) == 0 {
+		failures = []string{"--initial-cluster lists no other members"}
+	}
+	if errors.Is(cause, ErrUnsure) {
+		advice = "start a majority of the other members first"
+	}
+	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)
+}
+
+// discover lets the discovery service set the initial members.
+//
+// A member that has registered, and has no log, was interrupted while it waited for the others, or it
+// has lost its disk. To tell the two apart, raft/id is written before it registers. begun is the id in
+// that file, or 0.
+func (d identifier) discover(ctx context.Context, begun uint64) error {
+	id := memberID(d.cfg.PeerURL, d.cfg.Token)
+	if begun != id {
+		registered, err := d.cfg.Discovery.Registered(ctx, id)
+		if err != nil {
+			return err
+		}
+		if registered {
+			return fmt.Errorf("start: %s: member %016x is registered with the discovery service but has no log in this directory: %w; if its disk was lost, run 'holdfast member remove %016x', then add it again; if the cluster never formed, use a new discovery token",
+				d.cfg.DataDir, id, ErrBootstrapped, id)
+		}
+		// The cluster's id is not known before the others are.
+		if err := saveIdentity(d.cfg.DataDir, memberIdentity{Member: id, Cluster: clusterID([]uint64{id})}); err != nil {
+			return err
+		}
+	}
+	var err error
+	d.cfg.Initial, err = d.cfg.Discovery.Join(ctx, id)
+	return err
+}
+
+// errRemoved is the error for a member that was removed from its cluster.
+func (c *Config) errRemoved(id uint64) error {
+	if c.Mode == Server {
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'", c.DataDir, id, replica.ErrRemoved)
+	}
+	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
+		c.DataDir, id, replica.ErrRemoved)
+}

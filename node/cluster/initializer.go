@@ -1,0 +1,250 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/replica"
+)
+
+const (
+	// retryPause is the pause before a member tries again what did not succeed at once: to set up
+	// the cluster, or to get an result from its peers.
+	retryPause = 20 * time.Millisecond
+	// featureLevelPause is the pause before the leader asks again whether all members have been
+	// upgraded.
+	featureLevelPause = 2 * time.Second
+)
+
+// initializer publishes a member's attributes and, on the first leader, sets up the cluster.
+type initializer struct {
+	cfg      *Config
+	id       uint64
+	identity *identityFile
+	replica  *replica.Replica
+}
+
+// setUp runs in the background after the start of a member. It proposes the commands that the log
+// must contain before the cluster serves clients, in this order:
+//
+//  1. The leader raises the feature level to 1, which gives the cluster its lineage, and adds
+//     the members of the initial configuration.
+//  2. Every member publishes its own labels, name and client URLs.
+//  3. The leader sets the quota and the cluster version.
+//
+// In a new single-member cluster, three of these commands increment the store index, as in
+// etcd. So the first write of a client gets index 4.
+//
+// After an upgrade, setUp keeps running until the leader has raised the feature level to that of this build.
+func (in *initializer) setUp(ctx context.Context) {
+	for named := false; ctx.Err() == nil; {
+		next := in.nextCommand(ctx)
+		if _, publish := next.(*kernel.PublishMember); publish && !named {
+			named = true
+			in.logRename()
+		}
+		if next == nil {
+			switch {
+			case !in.isSetUp() || !in.forgetLabels():
+				wait.Sleep(ctx, retryPause)
+			case in.replica.FeatureLevel() < kernel.BuildFeatureLevel:
+				wait.Sleep(ctx, featureLevelPause)
+			default:
+				return
+			}
+			continue
+		}
+		if err := in.propose(ctx, next); err != nil && ctx.Err() == nil {
+			wait.Sleep(ctx, retryPause)
+		}
+	}
+}
+
+func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
+	result, err := in.replica.Propose(replica.Internal(ctx), c)
+	if err == nil && result.Err != nil && result.Err.Code != kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
+		return result.Err
+	}
+	return err
+}
+
+// nextCommand returns the next command that this member should propose, or nil if there is none
+// now.
+func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
+	level := in.replica.FeatureLevel() // read before the table, which then is as new as the level or newer
+	known, version, settings := in.replica.Cluster()
+	leads := in.replica.Status().LeaderID == in.id
+	if leads {
+		if c := in.membersCommand(ctx, level, known, version == ""); c != nil {
+			return c
+		}
+	}
+	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
+	if i < 0 || !in.finishJoin() {
+		return nil
+	}
+	if c := in.labelCommand(); c != nil { // before the client URLs, without which it does not vote
+		return c
+	}
+	if !in.attributesPublished(&known[i]) {
+		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
+	}
+	if leads && version == "" {
+		return in.versionCommand(settings)
+	}
+	return nil
+}
+
+// membersCommand returns the command with which the leader raises the feature level or adds a
+// member of the initial configuration. It returns nil if there is nothing to raise or add.
+func (in *initializer) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
+	if next := in.nextFeatureLevel(ctx, level); next > level {
+		return &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
+	}
+	if !creating {
+		return nil // from now on the configuration follows the table
+	}
+	for _, v := range in.replica.Servers() {
+		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
+			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.get().UID, PeerURLs: []string{in.peerURL(v)}}}
+		}
+	}
+	return nil
+}
+
+// versionCommand returns the command that completes a new cluster: it sets the cluster version.
+// The quota and the capacity of the event history are set before that.
+func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
+	if settings.QuotaBytes == 0 {
+		return &kernel.SetQuota{Bytes: cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), IfUnset: true}
+	}
+	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
+		return &kernel.SetHistoryEvents{Events: n}
+	}
+	return &kernel.SetClusterVersion{Version: apiVersion}
+}
+
+// attributesPublished reports whether the log has this member's current name and client URLs.
+func (in *initializer) attributesPublished(own *kernel.Member) bool {
+	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
+}
+
+// nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
+// gets its lineage without waiting for any member.
+func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
+	if level == 0 || level >= kernel.BuildFeatureLevel {
+		return max(level, 1)
+	}
+	return in.replica.SupportedFeatureLevel(ctx)
+}
+
+// newLineage returns a random lineage for a new cluster.
+func newLineage() (l kernel.Lineage) {
+	_, _ = rand.Read(l[:]) // never fails
+	return l
+}
+
+// isSetUp reports whether the cluster is set up and has this member's name and client URLs.
+func (in *initializer) isSetUp() bool {
+	known, version, settings := in.replica.Cluster()
+	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
+	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.labelCommand() != nil {
+		return false
+	}
+	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
+		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created", n, settings.HistoryEvents)
+	}
+	if n := in.cfg.QuotaBytes; n != 0 && settings.QuotaBytes != 0 && n != settings.QuotaBytes {
+		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to change it, run: holdfast quota set %d", n, settings.QuotaBytes, n)
+	}
+	return true
+}
+
+// peerURL returns the peer URL of a voter of the initial configuration.
+func (in *initializer) peerURL(p replica.Server) string {
+	for _, i := range in.cfg.Initial {
+		if memberID(i.PeerURL, in.cfg.Token) == p.ID {
+			return i.PeerURL
+		}
+	}
+	return "http://" + p.Addr
+}
+
+// labelCommand returns the command for the next label of this member that the log lacks, or nil.
+func (in *initializer) labelCommand() kernel.Command {
+	labels := in.identity.get().Labels
+	if len(labels) == 0 {
+		return nil
+	}
+	state := in.replica.Applied()
+	for _, l := range labels {
+		if l.Member != 0 {
+			l.Member = in.id
+		}
+		if state.Label(l.Member, l.Name) != l.Value {
+			return &kernel.SetLabel{Member: l.Member, Name: l.Name, Value: l.Value}
+		}
+	}
+	return nil
+}
+
+// forgetLabels removes what was to be published from raft/id, since the log has it. It returns false if that fails.
+func (in *initializer) forgetLabels() bool {
+	if id := in.identity.get(); len(id.Labels) == 0 && id.UID == 0 {
+		return true
+	}
+	if err := in.identity.update(func(id *memberIdentity) { id.Labels, id.UID = nil, 0 }); err != nil {
+		in.cfg.Log.Warnf("%v; retrying", err)
+		return false
+	}
+	return true
+}
+
+// finishJoin deletes the older copies of this cluster's data once this member has a new one. It reports whether that is done. The
+// caller has seen the member's own entry in the applied state.
+func (in *initializer) finishJoin() bool {
+	id := in.identity.get()
+	if id.JoinAddr == "" {
+		return true
+	}
+	if !slices.ContainsFunc(in.replica.Servers(), func(s replica.Server) bool { return s.ID == in.id }) {
+		return false // the copy cannot be recovered yet
+	}
+	kept, err := keptDirs(in.cfg.DataDir, keptName(id.Lineage))
+	for _, dir := range kept {
+		// The identity is unreadable after an interrupted deletion. It has another lineage after a recovery.
+		if old, _, unreadable := loadIdentity(dir); unreadable != nil || old.Member == 0 || old.Lineage == id.Lineage {
+			err = errors.Join(err, removeAll(linkTarget(filepath.Join(dir, raftDir))), removeAll(dir))
+		}
+	}
+	if err != nil {
+		in.cfg.Log.Warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
+	}
+	if err := in.identity.update(func(id *memberIdentity) { id.JoinAddr = "" }); err != nil {
+		in.cfg.Log.Warnf("%v; retrying", err)
+		return false
+	}
+	return true
+}
+
+// logRename logs that this member is about to change its name, and which other member has the
+// same name.
+func (in *initializer) logRename() {
+	known, _, _ := in.replica.Cluster()
+	for _, k := range known {
+		switch {
+		case k.ID == in.id && k.Name != "" && k.Name != in.cfg.Name:
+			in.cfg.Log.Infof("name: renaming this member from %q to %q, as set by --name", k.Name, in.cfg.Name)
+		case k.ID != in.id && k.Name == in.cfg.Name:
+			in.cfg.Log.Warnf("name: member %016x is also named %q; set a unique --name on each member", k.ID, k.Name)
+		}
+	}
+}

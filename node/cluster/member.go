@@ -1,0 +1,221 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"holdfast/kernel"
+	"holdfast/node/replica"
+	"holdfast/transport"
+	"holdfast/wal"
+)
+
+// Member is a running member. It has a replica, which runs raft.
+type Member struct {
+	cfg      Config
+	id       uint64
+	identity identityFile
+	replica  *replica.Replica
+	mux      *transport.Mux
+	lock     io.Closer
+	moved    bool // the cluster knows this member at another peer URL
+	leaving  atomic.Bool
+	// deadServerAfter is Config.DeadServerAfter, unless it was changed since the start.
+	deadServerAfter atomic.Int64
+	removed         chan struct{} // closed when a member that leaves is no longer in the cluster
+	removal         sync.Once
+	stop            context.CancelFunc
+	wg              sync.WaitGroup
+}
+
+// Start starts a new member, or restarts the one whose data directory this is. Errors wrap
+// those of this package and of package wal and say what to do.
+func Start(ctx context.Context, cfg Config) (*Member, error) {
+	locked, err := prepare(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return startMember(ctx, cfg, locked, nil, nil)
+}
+
+// prepare checks the configuration and the data directory, and locks the directory.
+func prepare(cfg Config) (locks, error) {
+	if err := checkLimits(cfg); err != nil {
+		return nil, err
+	}
+	if err := prepareDataDir(cfg.DataDir); err != nil {
+		return nil, err
+	}
+	return lockData(cfg.DataDir)
+}
+
+// startMember starts a member in a prepared directory. A server that was idle gives it its peer port
+// and its new identity. If it fails, it releases the lock.
+func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity) (*Member, error) {
+	if cfg.BootstrapTimeout <= 0 {
+		cfg.BootstrapTimeout = DefaultBootstrapTimeout
+	}
+	if len(cfg.Initial) == 0 {
+		cfg.Initial = []InitialMember{{cfg.Name, cfg.PeerURL}}
+	}
+	m := &Member{cfg: cfg, lock: locked, mux: mux, removed: make(chan struct{})}
+	m.SetDeadServerAfter(cfg.DeadServerAfter)
+	if err := m.open(ctx, id); err != nil {
+		return nil, errors.Join(err, locked.Close())
+	}
+	background, cancel := context.WithCancel(context.Background())
+	m.stop = cancel
+	m.wg.Go(func() { m.initializer().setUp(background) })
+	if m.moved {
+		m.wg.Go(func() { m.announceMove(background) })
+	}
+	return m, nil
+}
+
+func (m *Member) initializer() *initializer {
+	return &initializer{&m.cfg, m.id, &m.identity, m.replica}
+}
+
+// checkLimits returns an error if the name or URLs are too long to be published.
+func checkLimits(cfg Config) error {
+	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
+		ID: 1, Name: cfg.Name, PeerURLs: []string{cfg.PeerURL}, ClientURLs: cfg.ClientURLs,
+	}})
+	if err != nil {
+		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
+	}
+	return nil
+}
+
+// open starts the replica. If the start is interrupted, the next one writes the same files
+// again. found is the identity of a server that was idle.
+func (m *Member) open(ctx context.Context, found *memberIdentity) error {
+	rc := m.cfg.Replica
+	rc.Name, rc.Network, rc.Log = m.cfg.Name, m.cfg.Network, m.cfg.Log.Module("replica")
+	rc.Dir = filepath.Join(m.cfg.DataDir, raftDir)
+	var err error
+	if rc.Addr, err = hostPort(m.cfg.PeerURL); err != nil {
+		return err
+	}
+	id, restart, err := identifier{&m.cfg}.identify(ctx, found)
+	if err != nil {
+		return err
+	}
+	if id.Removed {
+		return m.cfg.errRemoved(id.Member)
+	}
+	m.id, m.identity.dir, m.identity.content = id.Member, m.cfg.DataDir, id
+	rc.Fatal = m.fatal
+	rc.ID, rc.ClusterID, rc.Voters = id.Member, id.Cluster, id.Voters
+	for _, i := range m.cfg.Initial {
+		if addr, err := hostPort(i.PeerURL); err == nil && addr != rc.Addr {
+			rc.Peers = append(rc.Peers, addr)
+		}
+	}
+	rc.SaveLineage = func(l kernel.Lineage) error { return m.identity.update(func(id *memberIdentity) { id.Lineage = l }) }
+	rc.HadLog = id.HadLog
+	rc.SaveHadLog = func(members []uint64) error {
+		return m.identity.update(func(id *memberIdentity) { id.HadLog = members })
+	}
+	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
+	if m.mux != nil {
+		m.mux.SetIdentity(self)
+	} else if m.mux, err = listenPeer(m.cfg, self); err != nil {
+		return err
+	}
+	if !restart || len(id.Labels) > 0 {
+		if err := saveIdentity(m.cfg.DataDir, id); err != nil {
+			return errors.Join(err, m.mux.Close())
+		}
+	}
+	rc.Mux = m.mux
+	if m.replica, err = replica.Open(rc); err != nil {
+		return errors.Join(adviseDisk(err), m.mux.Close())
+	}
+	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
+		if err := m.compareFlags(id); err != nil {
+			return errors.Join(err, m.replica.Close())
+		}
+	}
+	if !id.LogCreated {
+		if err := m.identity.update(func(id *memberIdentity) { id.LogCreated, id.Voters = true, nil }); err != nil {
+			return errors.Join(err, m.replica.Close())
+		}
+	}
+	// The ID in this file must not outlive the log: the member could vote twice in a term.
+	if err := removeAll(acceptorPath(m.cfg.DataDir)); err != nil {
+		return errors.Join(adviseDisk(err), m.replica.Close())
+	}
+	return nil
+}
+
+// listenPeer opens the peer ports.
+func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, error) {
+	var ports []net.Listener
+	for _, addr := range cfg.ListenPeer {
+		port, err := cfg.Network.Listen(addr)
+		if err != nil {
+			err = fmt.Errorf("peer port: %w; stop the process that is using the port, or choose another port with --listen-peer-urls", err)
+			for _, opened := range ports {
+				err = errors.Join(err, opened.Close())
+			}
+			return nil, err
+		}
+		ports = append(ports, port)
+	}
+	return transport.NewMux(ports[0], self, ports[1:]...), nil
+}
+
+// fatal reports that this member must stop. If it was removed, it remembers that for the next start.
+func (m *Member) fatal(err error) {
+	if errors.Is(err, replica.ErrRemoved) {
+		saveErr := m.identity.update(func(id *memberIdentity) { id.Removed = true })
+		if m.leaving.Load() && saveErr == nil {
+			m.removal.Do(func() { close(m.removed) })
+			return
+		}
+		err = errors.Join(m.cfg.errRemoved(m.id), saveErr)
+	}
+	m.cfg.Fatal(err)
+}
+
+// adviseDisk adds what to do to an error of a disk that fails, is full or hangs. Errors about
+// damaged files already say it.
+func adviseDisk(err error) error {
+	var path *fs.PathError
+	var link *os.LinkError
+	failed := errors.As(err, &path) || errors.As(err, &link) || errors.Is(err, wal.ErrHangs)
+	if !failed || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost) {
+		return err
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w; make sure that all files in --data-dir are owned by the user that runs holdfast", err)
+	}
+	return fmt.Errorf("%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md", err)
+}
+
+// ID returns the member's id.
+func (m *Member) ID() uint64 { return m.id }
+
+// Replica returns the member's replica.
+func (m *Member) Replica() *replica.Replica { return m.replica }
+
+// Close stops the member. It stays a member of the cluster.
+func (m *Member) Close() error {
+	m.stop()
+	err := m.replica.Close()
+	m.wg.Wait()
+	return errors.Join(err, m.lock.Close())
+}
+
+func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }
+
+func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
