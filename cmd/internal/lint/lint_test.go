@@ -73,7 +73,7 @@ type layer struct {
 	imports []string
 }
 
-// layers are those of docs/architecture.md, lowest first. Builds with the tag "faults" are not
+// layers are those of docs/internals/architecture.md, lowest first. Builds with the tag "faults" are not
 // checked: there wal and node/cluster import wal/problems.
 var layers = []layer{
 	{"kernel", []string{"kernel"}},
@@ -123,7 +123,7 @@ func listPackages(t *testing.T) []goPackage {
 func checkImports(p goPackage) (problems []string) {
 	from, ok := layerOf(p.ImportPath)
 	if !ok {
-		return []string{p.ImportPath + ": belongs to no layer; see docs/architecture.md"}
+		return []string{p.ImportPath + ": belongs to no layer; see docs/internals/architecture.md"}
 	}
 	for _, imported := range p.Imports {
 		to, ours := layerOf(imported)
