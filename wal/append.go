@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	tidwall "github.com/tidwall/wal"
+
+	"holdfast/wal/durable"
 )
 
 // StoreLog stores one entry; see StoreLogs.
@@ -131,7 +133,7 @@ func (l *Log) fillSegment(next uint64) error {
 	if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
-	if err := syncDir(l.dir); err != nil {
+	if err := durable.SyncDir(l.dir); err != nil {
 		return err
 	}
 	// tidwall/wal keeps the full segment in memory, but this package never reads from it.

@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	tidwall "github.com/tidwall/wal"
 	"pgregory.net/rapid"
+
+	"holdfast/wal/durable"
 )
 
 var errPowerCut = errors.New("power cut")
@@ -103,7 +105,7 @@ func content(f *os.File) []byte {
 	return b
 }
 
-// op replaces diskOp.
+// op replaces durable.Do.
 func (d *powerDisk) op(op, path string) error {
 	d.look(d.root)
 	if d.left--; d.left < 0 {
@@ -188,7 +190,7 @@ func (a *powerAppender) newest() string {
 
 func (a *powerAppender) WriteBatch(b *tidwall.Batch) error {
 	old := a.newest()
-	if err := diskOp("append", old, func() error { return a.appender.WriteBatch(b) }); err != nil {
+	if err := durable.Do("append", old, func() error { return a.appender.WriteBatch(b) }); err != nil {
 		return err
 	}
 	if a.newest() != old { // tidwall/wal has synced the full segment before it created the next one

@@ -4,19 +4,21 @@ import (
 	"testing"
 
 	tidwall "github.com/tidwall/wal"
+
+	"holdfast/wal/durable"
 )
 
 // SetDisk replaces the disk for the duration of a test. disk executes every operation of all logs
-// and stores that changes files: those of diskOp, and "append" for an append to the last segment of
+// and stores that changes files: those of durable.Do, and "append" for an append to the last segment of
 // a log. It may be called concurrently. Tests that run whole members on faulty disks use it.
 func SetDisk(t testing.TB, disk func(op, path string, do func() error) error) {
-	oldOp, oldOpen := diskOp, openAppender
-	diskOp = disk
+	oldOp, oldOpen := durable.Do, openAppender
+	durable.Do = disk
 	openAppender = func(dir string, o *tidwall.Options) (appender, error) {
 		a, err := oldOpen(dir, o)
 		return &diskAppender{appender: a, dir: dir, disk: disk}, err
 	}
-	t.Cleanup(func() { diskOp, openAppender = oldOp, oldOpen })
+	t.Cleanup(func() { durable.Do, openAppender = oldOp, oldOpen })
 }
 
 type diskAppender struct {

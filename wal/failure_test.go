@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	tidwall "github.com/tidwall/wal"
+
+	"holdfast/wal/durable"
 )
 
 // faultyAppender makes tidwall/wal's writes and the syncs of the last segment fail or hang when a
@@ -48,8 +50,8 @@ func openFaulty(t *testing.T, dir string, change ...func(*Options)) (*Log, *faul
 	l := open(t, dir, change...)
 	a := &faultyAppender{appender: l.appender}
 	l.appender = a
-	old := diskOp
-	diskOp = func(op, path string, do func() error) error {
+	old := durable.Do
+	durable.Do = func(op, path string, do func() error) error {
 		if op == "sync" && len(filepath.Base(path)) == segmentNameLen {
 			return a.sync(do)
 		}
@@ -58,7 +60,7 @@ func openFaulty(t *testing.T, dir string, change ...func(*Options)) (*Log, *faul
 		}
 		return old(op, path, do)
 	}
-	t.Cleanup(func() { diskOp = old })
+	t.Cleanup(func() { durable.Do = old })
 	return l, a
 }
 
@@ -175,8 +177,8 @@ func TestHangingWriteEndsTheLog(t *testing.T) {
 func TestHangIsAnError(t *testing.T) {
 	block, hanging := make(chan struct{}), new(atomic.Bool)
 	var running sync.WaitGroup
-	old := diskOp
-	diskOp = func(op, path string, do func() error) error {
+	old := durable.Do
+	durable.Do = func(op, path string, do func() error) error {
 		if op == "sync" && hanging.Load() {
 			defer running.Done()
 			<-block
@@ -184,7 +186,7 @@ func TestHangIsAnError(t *testing.T) {
 		}
 		return do()
 	}
-	t.Cleanup(func() { diskOp = old })
+	t.Cleanup(func() { durable.Do = old })
 	t.Cleanup(func() { close(block); running.Wait() })
 	dir := t.TempDir()
 	const deadline = time.Second // much longer than a working disk needs

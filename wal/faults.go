@@ -7,6 +7,7 @@ import (
 
 	tidwall "github.com/tidwall/wal"
 
+	"holdfast/wal/durable"
 	"holdfast/wal/faults"
 )
 
@@ -16,7 +17,7 @@ func init() {
 	if inject == nil {
 		return
 	}
-	diskOp = inject.Do
+	durable.Do = inject.Do
 	open := openAppender
 	openAppender = func(dir string, o *tidwall.Options) (appender, error) {
 		a, err := open(dir, o)

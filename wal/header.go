@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+
+	"holdfast/wal/durable"
 )
 
 // The header file contains the log's salt. During a reset it also contains the index to which the
@@ -75,7 +77,7 @@ func readLogHeader(dir string) (logHeader, error) {
 }
 
 func writeLogHeader(dir string, h logHeader) error {
-	if err := replaceFile(filepath.Join(dir, logHeaderFile), h.encode()); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(dir, logHeaderFile), h.encode()); err != nil {
 		return fmt.Errorf("write log header: %w", err)
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"holdfast/wal/durable"
 )
 
 func TestMain(m *testing.M) {
@@ -136,9 +138,9 @@ func copyDir(t testing.TB, from string) string {
 // setDiskOp sets a function that is called before each disk operation, for the duration of a test.
 // Such tests do not run in parallel.
 func setDiskOp(t testing.TB, f func(op, path string) error) {
-	old := diskOp
+	old := durable.Do
 	var mu sync.Mutex
-	diskOp = func(op, path string, do func() error) error {
+	durable.Do = func(op, path string, do func() error) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := f(op, path); err != nil {
@@ -146,7 +148,7 @@ func setDiskOp(t testing.TB, f func(op, path string) error) {
 		}
 		return do()
 	}
-	t.Cleanup(func() { diskOp = old })
+	t.Cleanup(func() { durable.Do = old })
 }
 
 // record records the disk operations of a test as "op name".

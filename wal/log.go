@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	tidwall "github.com/tidwall/wal"
+
+	"holdfast/wal/durable"
 )
 
 var (
@@ -131,7 +133,7 @@ func Open(dir string, o Options) (*Log, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	if err := mkdirDurable(dir); err != nil {
+	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch), worker: writeWorker{timeout: o.SyncDeadline}}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/wal/durable"
 )
 
 // Interrupted reports whether OpenStable has found a temporary file.
@@ -15,7 +17,7 @@ func TestInterruptedStableWrite(t *testing.T) {
 	s, err := OpenStable(dir)
 	require.NoError(t, err)
 	assert.False(t, s.Interrupted())
-	require.NoError(t, os.WriteFile(filepath.Join(dir, stableFile+tmpSuffix), []byte("HF"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, stableFile+durable.TempSuffix), []byte("HF"), 0o600))
 	s, err = OpenStable(dir)
 	require.NoError(t, err)
 	assert.True(t, s.Interrupted())

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"holdfast/wal/durable"
 )
 
 // logScan is the result of reading a log directory. Open repairs what it shows. Verify and Inspect
@@ -183,17 +185,17 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	}
 	if scan.fileSize > tail.size {
 		// Preallocated zeros as well: tidwall/wal would take them for empty records.
-		if err := truncate(f, tail.size); err != nil {
+		if err := durable.Truncate(f, tail.size); err != nil {
 			return fmt.Errorf("truncate log tail: %w", err)
 		}
 	}
 	if err := rewrite(f, scan.durable.offset, tail.size); err != nil {
 		return fmt.Errorf("repair log: %w", err)
 	}
-	if err := syncFile(f); err != nil {
+	if err := durable.Sync(f); err != nil {
 		return fmt.Errorf("repair log: %w", err)
 	}
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // rewrite overwrites a part of a file with the same bytes. After a failed sync the system may treat
@@ -208,7 +210,7 @@ func rewrite(f *os.File, from, to int64) error {
 		if n == 0 {
 			return io.ErrUnexpectedEOF
 		}
-		if err := writeAt(f, buf[:n], from); err != nil {
+		if err := durable.WriteAt(f, buf[:n], from); err != nil {
 			return err
 		}
 		from += int64(n)
@@ -219,14 +221,14 @@ func rewrite(f *os.File, from, to int64) error {
 // startSegment creates an empty segment file durably. The previous one must be durable already. If
 // an interrupted start has left such a file, it is used.
 func startSegment(dir string, first uint64) error {
-	f, err := create(segmentPath(dir, first), 0)
+	f, err := durable.Create(segmentPath(dir, first), 0)
 	if err != nil {
 		return fmt.Errorf("start segment: %w", err)
 	}
 	if err := f.Close(); err != nil {
 		return fmt.Errorf("start segment: %w", err)
 	}
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // finishReset executes the reset that is stored in the header. It removes all files, creates an
@@ -238,11 +240,11 @@ func finishReset(dir string, h logHeader) error {
 		return err
 	}
 	for i := len(firsts) - 1; i >= 0; i-- {
-		if err := remove(segmentPath(dir, firsts[i])); err != nil {
+		if err := durable.Remove(segmentPath(dir, firsts[i])); err != nil {
 			return fmt.Errorf("reset log: %w", err)
 		}
 	}
-	if err := remove(filepath.Join(dir, watermarkFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := durable.Remove(filepath.Join(dir, watermarkFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("reset log: %w", err)
 	}
 	if err := startSegment(dir, h.resetTo); err != nil {

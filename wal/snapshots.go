@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/wal/durable"
 )
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
@@ -38,7 +40,7 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	if keep < 1 {
 		return nil, fmt.Errorf("open snapshots: retain count is %d, must be at least 1", keep)
 	}
-	if err := mkdirDurable(dir); err != nil {
+	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	s := &Snapshots{dir: dir, keep: keep, logf: func(string, ...any) {}, reported: map[string]bool{}, metas: metaCache{of: map[snapID]cachedMeta{}}}
@@ -47,11 +49,11 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	for _, f := range files {
-		if name, isTmp := strings.CutSuffix(f.Name(), tmpSuffix); isTmp {
+		if name, isTmp := strings.CutSuffix(f.Name(), durable.TempSuffix); isTmp {
 			if _, ours := parseSnapID(name); !ours {
 				continue
 			}
-			if err := removeAll(filepath.Join(dir, f.Name())); err != nil {
+			if err := durable.RemoveAll(filepath.Join(dir, f.Name())); err != nil {
 				return nil, fmt.Errorf("open snapshots: remove temporary files: %w", err)
 			}
 		}
@@ -61,7 +63,7 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	}
 	// A process may have been killed after it renamed a snapshot and before it synced the
 	// directory. raft will rely on the snapshots in List, so they must be durable.
-	if err := syncDir(dir); err != nil {
+	if err := durable.SyncDir(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	return s, nil
@@ -231,10 +233,10 @@ func (s *Snapshots) setAside(id snapID) error {
 	defer s.mu.Unlock()
 	defer s.changes.Add(1)
 	path := filepath.Join(s.dir, id.String())
-	if err := rename(path, path+damagedSuffix); err != nil {
+	if err := durable.Rename(path, path+damagedSuffix); err != nil {
 		return fmt.Errorf("quarantine damaged snapshot: %w", err)
 	}
-	return syncDir(s.dir)
+	return durable.SyncDir(s.dir)
 }
 
 // removeOld removes all snapshots that are older than the intact ones to keep, damaged ones included.
@@ -270,14 +272,14 @@ func (s *Snapshots) removeOld() error {
 // remove renames a snapshot before it deletes the files, so that an interrupted removal does not
 // leave a damaged snapshot.
 func (s *Snapshots) remove(name string, id snapID) error {
-	tmp := filepath.Join(s.dir, id.String()+tmpSuffix)
-	if err := rename(filepath.Join(s.dir, name), tmp); err != nil {
+	tmp := filepath.Join(s.dir, id.String()+durable.TempSuffix)
+	if err := durable.Rename(filepath.Join(s.dir, name), tmp); err != nil {
 		return fmt.Errorf("remove old snapshot: %w", err)
 	}
-	if err := syncDir(s.dir); err != nil {
+	if err := durable.SyncDir(s.dir); err != nil {
 		return err
 	}
-	if err := removeAll(tmp); err != nil {
+	if err := durable.RemoveAll(tmp); err != nil {
 		return fmt.Errorf("remove old snapshot: %w", err)
 	}
 	return nil

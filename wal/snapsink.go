@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/wal/durable"
 )
 
 var _ raft.SnapshotSink = (*sink)(nil)
@@ -24,7 +26,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	s.counter++
 	id := snapID{term: term, index: index, counter: s.counter}
 	s.mu.Unlock()
-	k := &sink{store: s, tmp: filepath.Join(s.dir, id.String()+tmpSuffix), meta: snapMeta{SnapshotMeta: raft.SnapshotMeta{
+	k := &sink{store: s, tmp: filepath.Join(s.dir, id.String()+durable.TempSuffix), meta: snapMeta{SnapshotMeta: raft.SnapshotMeta{
 		Version:            version,
 		ID:                 id.String(),
 		Index:              index,
@@ -32,14 +34,14 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 		Configuration:      configuration.Clone(),
 		ConfigurationIndex: configurationIndex,
 	}}}
-	if err := mkdir(k.tmp); err != nil {
+	if err := durable.Mkdir(k.tmp); err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
-	f, err := create(filepath.Join(k.tmp, snapStateFile), os.O_EXCL)
+	f, err := durable.Create(filepath.Join(k.tmp, snapStateFile), os.O_EXCL)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), removeAll(k.tmp))
+		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
 	}
-	k.f, k.w = f, bufio.NewWriterSize(diskWriter{f}, 128<<10)
+	k.f, k.w = f, bufio.NewWriterSize(durable.Writer{f}, 128<<10)
 	return k, nil
 }
 
@@ -70,7 +72,7 @@ func (k *sink) Cancel() error {
 		return nil
 	}
 	k.done = true
-	if err := errors.Join(k.f.Close(), removeAll(k.tmp)); err != nil {
+	if err := errors.Join(k.f.Close(), durable.RemoveAll(k.tmp)); err != nil {
 		return fmt.Errorf("cancel snapshot: %w", err)
 	}
 	return nil
@@ -85,15 +87,15 @@ func (k *sink) Close() error {
 	}
 	k.done = true
 	if err := k.finish(); err != nil {
-		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), removeAll(k.tmp))
+		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), durable.RemoveAll(k.tmp))
 	}
 	k.store.mu.Lock()
 	defer k.store.mu.Unlock()
 	defer k.store.changes.Add(1) // also after an error: the snapshot may exist
-	if err := rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
-		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), removeAll(k.tmp))
+	if err := durable.Rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
+		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), durable.RemoveAll(k.tmp))
 	}
-	if err := syncDir(k.store.dir); err != nil {
+	if err := durable.SyncDir(k.store.dir); err != nil {
 		return fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err)
 	}
 	// The snapshot exists even if an old one could not be removed. The next Close tries that again.
@@ -106,7 +108,7 @@ func (k *sink) Close() error {
 func (k *sink) finish() error {
 	err := k.w.Flush()
 	if err == nil {
-		err = syncFile(k.f)
+		err = durable.Sync(k.f)
 	}
 	if cerr := k.f.Close(); err == nil {
 		err = cerr
@@ -118,8 +120,8 @@ func (k *sink) finish() error {
 	if err != nil {
 		return err
 	}
-	if err := writeSynced(filepath.Join(k.tmp, snapMetaFile), b); err != nil {
+	if err := durable.WriteFile(filepath.Join(k.tmp, snapMetaFile), b); err != nil {
 		return err
 	}
-	return syncDir(k.tmp)
+	return durable.SyncDir(k.tmp)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/wal/durable"
 )
 
 var _ raft.StableStore = (*Stable)(nil)
@@ -53,7 +55,7 @@ type Stable struct {
 func OpenStable(dir string) (*Stable, error) { return loadStable(dir, DefaultSyncDeadline) }
 
 func loadStable(dir string, deadline time.Duration) (*Stable, error) {
-	if err := mkdirDurable(dir); err != nil {
+	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open stable store: %w", err)
 	}
 	s := &Stable{path: filepath.Join(dir, stableFile), deadline: deadline}
@@ -158,7 +160,7 @@ func (s *Stable) put(values map[string][]byte) error {
 
 func (s *Stable) write(values map[string][]byte) error {
 	rec := stableRecord{number: s.number + 1, values: values}
-	if err := replaceFile(s.path, rec.encode()); err != nil {
+	if err := durable.ReplaceFile(s.path, rec.encode()); err != nil {
 		return fmt.Errorf("write stable record: %w", err)
 	}
 	s.number, s.values = rec.number, values

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"holdfast/wal/durable"
 )
 
 const (
@@ -52,7 +54,7 @@ func (r *tailFile) preallocate(size, limit int64) error {
 	end := min(limit, size+min(max(size, minPreallocatedBytes), maxPreallocatedBytes))
 	for at := size; at < end; {
 		n := min(end-at, int64(len(zeros)))
-		if err := writeAt(r.f, zeros[:n], at); err != nil {
+		if err := durable.WriteAt(r.f, zeros[:n], at); err != nil {
 			return fmt.Errorf("preallocate: %w", err)
 		}
 		at += n
@@ -64,7 +66,7 @@ func (r *tailFile) preallocate(size, limit int64) error {
 // sync makes the segment's records durable. It syncs the whole file, so it includes what
 // tidwall/wal has written through its own descriptor.
 func (r *tailFile) sync() error {
-	return diskOp("sync", r.f.Name(), func() error { return syncData(r.f) })
+	return durable.Do("sync", r.f.Name(), func() error { return syncData(r.f) })
 }
 
 // trim removes the preallocated space after the records, which end at size.
@@ -73,7 +75,7 @@ func (r *tailFile) trim(size int64) error {
 		return nil
 	}
 	r.end = size
-	return truncate(r.f, size)
+	return durable.Truncate(r.f, size)
 }
 
 // switchTo closes the file and opens the next segment.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"holdfast/wal/durable"
 )
 
 // DeleteRange deletes the entries from lo to hi. They must be a prefix or a suffix of the log, or
@@ -123,10 +125,10 @@ func (l *Log) dropPrefix(hi uint64) error {
 }
 
 func (l *Log) removeSegment(first uint64) error {
-	if err := remove(segmentPath(l.dir, first)); err != nil {
+	if err := durable.Remove(segmentPath(l.dir, first)); err != nil {
 		return fmt.Errorf("remove segment: %w", err)
 	}
-	return syncDir(l.dir)
+	return durable.SyncDir(l.dir)
 }
 
 // cutSuffix deletes the entries from index from on. After each of these steps the files are a valid
@@ -176,8 +178,8 @@ func truncateSynced(path string, size int64) error {
 	if err != nil {
 		return fmt.Errorf("truncate %s: %w", filepath.Base(path), err)
 	}
-	if err = truncate(f, size); err == nil {
-		err = syncFile(f)
+	if err = durable.Truncate(f, size); err == nil {
+		err = durable.Sync(f)
 	}
 	if cerr := f.Close(); err == nil {
 		err = cerr

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"holdfast/wal/durable"
 )
 
 // watermark is a position up to which the log was durable at some time. A sync had returned after
@@ -86,12 +88,12 @@ type watermarkFile struct {
 }
 
 func openWatermarkFile(dir string, k frameKey) (*watermarkFile, error) {
-	f, err := create(filepath.Join(dir, watermarkFileName), 0)
+	f, err := durable.Create(filepath.Join(dir, watermarkFileName), 0)
 	if err != nil {
 		return nil, fmt.Errorf("open hint: %w", err)
 	}
 	// A damaged file may be too long, which overwriting alone would not repair.
-	if err := truncate(f, watermarkFileBytes); err != nil {
+	if err := durable.Truncate(f, watermarkFileBytes); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("open hint: %w", err)
 	}
@@ -102,7 +104,7 @@ func openWatermarkFile(dir string, k frameKey) (*watermarkFile, error) {
 // log cannot be used, as after any failed write: a disk that cannot write these forty bytes will
 // probably fail at the next StoreLogs, too.
 func (h *watermarkFile) put(w watermark, storeCall uint64) error {
-	if err := writeAt(h.f, encodeWatermark(h.k, w, storeCall), 0); err != nil {
+	if err := durable.WriteAt(h.f, encodeWatermark(h.k, w, storeCall), 0); err != nil {
 		return fmt.Errorf("write hint: %w", err)
 	}
 	return nil
@@ -114,7 +116,7 @@ func (h *watermarkFile) close() error { return h.f.Close() }
 // are deleted at the end of the log. It replaces the file instead of overwriting it, because the
 // system may not have written earlier changes of the old file to disk yet.
 func moveWatermarkBack(dir string, k frameKey, w watermark, storeCall uint64) error {
-	if err := replaceFile(filepath.Join(dir, watermarkFileName), encodeWatermark(k, w, storeCall)); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(dir, watermarkFileName), encodeWatermark(k, w, storeCall)); err != nil {
 		return fmt.Errorf("rewind hint: %w", err)
 	}
 	return nil

@@ -17,12 +17,12 @@ var garbage = []string{
 	strings.Repeat("\x00", 1<<20),
 	strings.Repeat("\xff", 1<<20),
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-	"HFST\x09\x01\x00\x00",                              // an unknown protocol
-	"HFST\x01\x02\x00\x00",                              // another version
-	"HFST\x01\x01\x00\x00" + strings.Repeat("x", 1<<20), // raft's, then garbage
-	"HFST\x02\x01\x00\x00" + strings.Repeat("x", 1<<20), // that for forwarding, then garbage
-	"HFST\x02\x01\x00\x00" + strings.Repeat("\xff", 13),
-	"HFST\x03\x01\x00\x00" + strings.Repeat("x", 1<<20), // that for joining, then garbage
+	preamble("\x09"),                              // an unknown protocol
+	"HFST\x01\x02\x00\x00",                        // another version
+	preamble("\x01") + strings.Repeat("x", 1<<20), // raft's, then garbage
+	preamble("\x02") + strings.Repeat("x", 1<<20), // that for forwarding, then garbage
+	preamble("\x02") + strings.Repeat("\xff", 13),
+	preamble("\x03") + strings.Repeat("x", 1<<20), // that for joining, then garbage
 }
 
 func portCases() []Case {
@@ -99,7 +99,7 @@ func (s *stage) greet(proto, identity string) (*conn, string, error) {
 		return nil, "", err
 	}
 	reply := make([]byte, 6+identityBytes)
-	if _, err = io.WriteString(c, "HFST"+proto+"\x02"+identity); err == nil {
+	if _, err = io.WriteString(c, "HFST"+proto+"\x04"+identity); err == nil {
 		_, err = io.ReadFull(c, reply)
 	}
 	return c, string(reply[6:]), err
@@ -133,4 +133,9 @@ func claim(ctx context.Context, s *stage) error {
 		return err
 	}
 	return s.observe(ctx, readEnd)
+}
+
+// preamble returns the preamble of an unidentified peer for a protocol of the peer port.
+func preamble(proto string) string {
+	return "HFST" + proto + "\x04" + strings.Repeat("\x00", identityBytes)
 }

@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
+	"holdfast/wal/durable"
 )
 
 // With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree Paxos
@@ -223,7 +224,7 @@ func acceptorPath(dir string) string { return filepath.Join(dir, raftDir, accept
 func (f *founder) saveAcceptor(p acceptor) error {
 	b, err := json.Marshal(p)
 	if err == nil {
-		err = replaceFile(acceptorPath(f.cfg.DataDir), b)
+		err = durable.ReplaceFile(acceptorPath(f.cfg.DataDir), b)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; check that the disk is writable and has free space", err)

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/replica"
+	"holdfast/wal/durable"
 )
 
 // memberIdentity is the content of raft/id: the ids of this member and its cluster.
@@ -212,7 +213,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := replaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
 		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/wal/durable"
 )
 
 // A server that has left a cluster keeps its data. When it becomes a member again, that data moves to a subdirectory, which
@@ -42,24 +43,24 @@ func setAside(dir string) (kept string, err error) {
 		return "", err
 	}
 	if !hasLog {
-		entries, _ := os.ReadDir(current) // makeDir reports a problem
+		entries, _ := os.ReadDir(current) // durable.MkdirAll reports a problem
 		for _, e := range entries {
 			if e.Name() != acceptorFile {
 				err = errors.Join(err, removeAll(filepath.Join(current, e.Name())))
 			}
 		}
-		return "", errors.Join(err, makeDir(current))
+		return "", errors.Join(err, durable.MkdirAll(current))
 	}
 	first := filepath.Join(dir, keptName(old.Lineage))
 	kept = first
 	for i := 2; !isEmpty(filepath.Join(kept, raftDir)); i++ {
 		kept = fmt.Sprint(first, "-", i)
 	}
-	if err := makeDir(kept); err != nil {
+	if err := durable.MkdirAll(kept); err != nil {
 		return "", err
 	}
 	to := filepath.Join(kept, raftDir)
-	err = diskOp("rename", kept, func() error {
+	err = durable.Do("rename", kept, func() error {
 		if current == link {
 			return os.Rename(current, to)
 		}
@@ -69,7 +70,7 @@ func setAside(dir string) (kept string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return kept, errors.Join(syncDir(kept), makeDir(current))
+	return kept, errors.Join(durable.SyncDir(kept), durable.MkdirAll(current))
 }
 
 // completeCopy returns the data directory to recover: dir, or the data that was set aside there for a join that did not finish.
@@ -101,10 +102,10 @@ func moveBack(kept, dir string) error {
 		err = removeAll(current)
 	}
 	if err == nil {
-		err = diskOp("rename", current, func() error { return os.Rename(linkTarget(filepath.Join(kept, raftDir)), current) })
+		err = durable.Rename(linkTarget(filepath.Join(kept, raftDir)), current)
 	}
 	if err == nil {
-		err = errors.Join(syncDir(filepath.Dir(current)), removeAll(kept))
+		err = errors.Join(durable.SyncDir(filepath.Dir(current)), removeAll(kept))
 	}
 	if err != nil {
 		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s", kept, dir, err, kept)
@@ -117,8 +118,8 @@ func removeAll(path string) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := diskOp("remove", path, func() error { return os.RemoveAll(path) }); err != nil {
+	if err := durable.RemoveAll(path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return durable.SyncDir(filepath.Dir(path))
 }

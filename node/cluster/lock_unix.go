@@ -12,13 +12,15 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"holdfast/wal/durable"
 )
 
 // lock makes this process the only user of the data directory. The operating system releases
 // the lock when the process ends in any way. The pid in the file is only for operators.
 func lock(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, lockFile)
-	f, err := create(path, os.O_RDWR)
+	f, err := durable.Create(path, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("lock: %w; set --data-dir to a directory that is writable by this user", err)
 	}
@@ -31,7 +33,7 @@ func lock(dir string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock: %s: %w; set --data-dir to a directory on a local disk", path, err)
 	}
-	if err := errors.Join(f.Truncate(0), writeAt(f, fmt.Appendf(nil, "%d\n", os.Getpid()))); err != nil {
+	if err := errors.Join(f.Truncate(0), durable.WriteAt(f, fmt.Appendf(nil, "%d\n", os.Getpid()), 0)); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space", path, err), f.Close())
 	}
 	return f, nil

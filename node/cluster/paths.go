@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"holdfast/wal/durable"
 )
 
 // An idle server can be told to keep parts of its data directory elsewhere. These become symbolic links. So they
@@ -148,18 +150,18 @@ func (d *DataDir) link(name, target string) error {
 	if name == tmpDir {
 		remove = os.RemoveAll
 	}
-	err := makeDir(target)
+	err := durable.MkdirAll(target)
 	if err == nil {
-		err = diskOp("remove", link, func() error { return remove(link) })
+		err = durable.Do("remove", link, func() error { return remove(link) })
 	}
 	if errors.Is(err, fs.ErrNotExist) { // somebody has moved it away
 		err = nil
 	}
 	if err == nil {
-		err = diskOp("symlink", link, func() error { return os.Symlink(target, link) })
+		err = durable.Do("symlink", link, func() error { return os.Symlink(target, link) })
 	}
 	if err == nil {
-		err = syncDir(d.path)
+		err = durable.SyncDir(d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
@@ -198,7 +200,7 @@ func checkLinks(dir string) error {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
 	}
 	for _, path := range []string{to, linkTarget(filepath.Join(dir, tmpDir))} {
-		if err := makeDir(path); errors.Is(err, fs.ErrPermission) {
+		if err := durable.MkdirAll(path); errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)
 		} else if err != nil {
 			return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
@@ -303,10 +305,10 @@ func (d *DataDir) SetUnfinished(what string) error {
 			return nil
 		}
 	} else {
-		err = writeSynced(path, []byte(what))
+		err = durable.WriteFile(path, []byte(what))
 	}
 	if err == nil {
-		err = syncDir(d.path)
+		err = durable.SyncDir(d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)

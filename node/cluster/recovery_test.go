@@ -17,6 +17,7 @@ import (
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/wal"
+	"holdfast/wal/durable"
 )
 
 // recoverFrom makes a cluster of one from a directory.
@@ -146,12 +147,12 @@ func TestRestoreInterrupted(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, old.Close())
 	require.NoError(t, os.RemoveAll(c.data(1)))
-	do := diskOp
-	t.Cleanup(func() { diskOp = do })
+	do := durable.Do
+	t.Cleanup(func() { durable.Do = do })
 	injected := errors.New("the process exits here")
 	for step := 0; !HasMember(c.data(1)); step++ {
 		left := step
-		diskOp = func(op, path string, f func() error) error {
+		durable.Do = func(op, path string, f func() error) error {
 			if left--; left < 0 {
 				return injected
 			}
@@ -159,7 +160,7 @@ func TestRestoreInterrupted(t *testing.T) {
 		}
 		require.ErrorIs(t, Restore(c.data(1), old.member.State.Copy()), injected)
 	}
-	diskOp = do
+	durable.Do = do
 	for _, dir := range []string{c.data(1), c.data(3)} {
 		before := files(t, filepath.Join(dir, raftDir))
 		require.ErrorIs(t, Restore(dir, kernel.New()), ErrHasData)
@@ -178,8 +179,8 @@ func TestRecoveryInterrupted(t *testing.T) {
 	require.NoError(t, err)
 	saved := filepath.Join(c.dir, "saved")
 	require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(1))))
-	do := diskOp
-	t.Cleanup(func() { diskOp = do })
+	do := durable.Do
+	t.Cleanup(func() { durable.Do = do })
 	planted := errors.New("the process ends here")
 	repeated := 0
 	for step, done := 0, false; !done; step++ {
@@ -188,14 +189,14 @@ func TestRecoveryInterrupted(t *testing.T) {
 		r, err := OpenRecovery(context.Background(), c.data(1), c.memory.Host("shell"), io.Discard)
 		require.NoError(t, err)
 		left := step
-		diskOp = func(op, path string, f func() error) error {
+		durable.Do = func(op, path string, f func() error) error {
 			if left--; left < 0 {
 				return planted
 			}
 			return do(op, path, f)
 		}
 		err = r.Run()
-		diskOp = do
+		durable.Do = do
 		require.NoError(t, r.Close())
 		if done = err == nil; !done {
 			require.ErrorIs(t, err, planted)

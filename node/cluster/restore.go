@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/replica"
+	"holdfast/wal/durable"
 )
 
 // ErrHasData is returned by [Restore] for a data directory that a node has already used.
@@ -38,10 +39,10 @@ func Restore(dir string, state *kernel.State) (err error) {
 		err = os.Remove(target) // os.Rename does not replace an empty directory
 	}
 	if err == nil {
-		err = diskOp("rename", target, func() error { return os.Rename(filepath.Join(scratch, raftDir), target) })
+		err = durable.Rename(filepath.Join(scratch, raftDir), target)
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = durable.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again", dir, err)
@@ -51,7 +52,7 @@ func Restore(dir string, state *kernel.State) (err error) {
 
 // writeMember writes raft/ of the only member of a new cluster into dir.
 func writeMember(dir string, state *kernel.State) error {
-	if err := makeDir(filepath.Join(dir, raftDir)); err != nil {
+	if err := durable.MkdirAll(filepath.Join(dir, raftDir)); err != nil {
 		return err
 	}
 	stopped, err := replica.CreateStopped(filepath.Join(dir, raftDir), state)

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/node/archive/files"
+	"holdfast/wal/durable"
 )
 
 // A key file is text: a key in base64 on each line. The first one encrypts, and the others only decrypt. There is
@@ -70,12 +70,12 @@ func CheckKeyFile(path string) error {
 
 // write replaces a key file, or what it is a link to. After a crash the file is either the old or the new one.
 func (list keys) write(path string) error {
-	target, err := files.Target(path)
+	target, err := durable.ResolveLinks(path)
 	if err == nil {
 		err = list.replace(target)
 	}
 	switch {
-	case errors.Is(err, files.ErrMounted):
+	case errors.Is(err, durable.ErrMounted):
 		return fmt.Errorf("key file: %s: %w", path, err)
 	case err != nil:
 		return fmt.Errorf("key file: %w; make the directory writable by this user", err)
@@ -84,42 +84,14 @@ func (list keys) write(path string) error {
 }
 
 func (list keys) replace(path string) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
 	var text []byte
 	for _, k := range list {
 		text = append(base64.StdEncoding.AppendEncode(text, k.raw), '\n')
 	}
-	temporary := path + ".new"
-	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = files.Replace(temporary, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temporary))
-	}
-	err = syncDir(dir)
-	if parent := syncDir(filepath.Dir(dir)); !errors.Is(parent, fs.ErrPermission) { // else dir is not new
-		err = errors.Join(err, parent)
-	}
-	return err
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.ReplaceFile(path, text)
 }
 
 // find returns the key with this id.

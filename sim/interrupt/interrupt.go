@@ -22,7 +22,7 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the folders of the packages of a member that have locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/replica", "node/logs", "node/watch", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal",
+		"node/replica", "node/logs", "node/watch", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "transport/fair", "transport/peer", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/schedule",
 	}

@@ -9,17 +9,17 @@ var votes = []Mutant{
 		Known: "seaweedfs/raft#9, ClickHouse#111454",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
-			Old: `	if err := replaceFile(s.path, rec.encode()); err != nil {
+			Old: `	if err := durable.ReplaceFile(s.path, rec.encode()); err != nil {
 		return fmt.Errorf("write stable record: %w", err)
 	}
 `,
 			// The first records are synced. A member without any refuses to start, which would hide the fault.
-			New: `	err := writeSynced(s.path+tmpSuffix, rec.encode())
+			New: `	err := durable.WriteFile(s.path+durable.TempSuffix, rec.encode())
 	if err == nil {
-		err = rename(s.path+tmpSuffix, s.path)
+		err = durable.Rename(s.path+durable.TempSuffix, s.path)
 	}
 	if err == nil && rec.number <= 2 {
-		err = syncDir(filepath.Dir(s.path))
+		err = durable.SyncDir(filepath.Dir(s.path))
 	}
 	if err != nil {
 		return fmt.Errorf("write stable record: %w", err)

@@ -74,10 +74,10 @@ type layer struct {
 }
 
 // layers are those of docs/internals/architecture.md, lowest first. Builds with the tag "faults" are not
-// checked: there wal and node/cluster import wal/problems.
+// checked: there wal imports wal/faults.
 var layers = []layer{
 	{"kernel", []string{"kernel"}},
-	{"wal", nil},
+	{"wal", []string{"wal/durable"}},
 	{"wal/faults", nil},
 	{"transport", []string{"transport"}},
 	{"node", []string{"kernel", "wal", "transport", "node"}},

@@ -6,16 +6,15 @@ import (
 	"os"
 	"path/filepath"
 
-	"holdfast/node/archive/files"
+	"holdfast/wal/durable"
 )
 
 // atomicFile is a new file that replaces an existing one only when it is complete. Until then
 // it has a temporary name in the same directory. Only its owner may read it.
 type atomicFile struct {
 	*os.File
-	name      string
-	committed bool
-	broken    bool // a write has failed
+	name   string
+	broken bool // a write has failed
 }
 
 // createAtomicFile creates a file that is to be called name. If that is a link, the file is to be what it leads to.
@@ -23,7 +22,7 @@ func createAtomicFile(name string) (*atomicFile, error) {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
 	}
-	name, err := files.Target(name)
+	name, err := durable.ResolveLinks(name)
 	if err != nil {
 		return nil, plainPath(err)
 	}
@@ -43,30 +42,10 @@ func (f *atomicFile) Write(p []byte) (int, error) {
 
 func (f *atomicFile) failed() bool { return f.broken }
 
-// commit syncs the file, renames it to its final name and syncs the directory.
-func (f *atomicFile) commit() error {
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	if err := files.Replace(f.File.Name(), f.name); err != nil {
-		return err
-	}
-	f.committed = true
-	dir, err := os.Open(filepath.Dir(f.name))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func (f *atomicFile) commit() error { return durable.Commit(f.File, f.name) }
 
-// discard removes the file unless it was committed.
+// discard removes the temporary file. After a commit it has no effect.
 func (f *atomicFile) discard() {
-	if f.committed {
-		return
-	}
 	// A temporary file that cannot be removed is no failure of the command.
 	_ = f.Close()
 	_ = os.Remove(f.File.Name())

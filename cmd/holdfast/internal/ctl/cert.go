@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urfave/cli/v3"
+
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/node/archive/files"
 	"holdfast/transport/certs"
-
-	"github.com/urfave/cli/v3"
+	"holdfast/wal/durable"
 )
 
 // authorityName is the name of the files of the authority, without their ends.
@@ -107,7 +107,7 @@ func renewAction(_ context.Context, cmd *cli.Command) error {
 	}
 	cert, key := certificateFiles(cmd, args[0])
 	var until time.Time
-	target, err := files.Target(cert)
+	target, err := durable.ResolveLinks(cert)
 	if err == nil {
 		until, err = authority.Renew(filepath.Join(cmd.String("dir"), authorityName+".crl"), target, lifetime(cmd, args[0]))
 	}
@@ -168,9 +168,9 @@ func revokeAction(_ context.Context, cmd *cli.Command) error {
 	}
 	revoked, _ := certificateFiles(cmd, args[0])
 	list := filepath.Join(cmd.String("dir"), authorityName+".crl")
-	target, err := files.Target(list) // members may read it by its own name
+	target, err := durable.ResolveLinks(list) // members may read it by its own name
 	if err == nil {
-		revoked, err = files.Target(revoked) // as for a renewal
+		revoked, err = durable.ResolveLinks(revoked) // as for a renewal
 	}
 	if err == nil {
 		err = authority.Revoke(target, revoked)

@@ -1,0 +1,157 @@
+package durable
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// TempSuffix is appended to a path to name its incomplete replacement.
+const TempSuffix = ".tmp"
+
+// ErrMounted is returned by Commit and ReplaceFile if the target is a mount point, such as a file mounted into a container.
+var ErrMounted = errors.New("the file is a mount point and cannot be replaced; mount its parent directory instead")
+
+// Do runs one operation that changes or syncs path. op is its name, such as "write" or "rename". Only tests and builds with
+// fault injection replace Do, and only while no operation is running.
+var Do = func(op, path string, do func() error) error { return do() }
+
+// ReplaceFile atomically creates or replaces a file. After a power failure at any point, the file has either its old
+// contents or all of data, and path+TempSuffix may be left behind. After an error, it may have either.
+func ReplaceFile(path string, data []byte) error {
+	f, err := Create(path+TempSuffix, os.O_TRUNC)
+	if err != nil {
+		return err
+	}
+	if _, err = (Writer{f}).Write(data); err != nil {
+		err = errors.Join(err, f.Close())
+	} else {
+		err = Commit(f, path)
+	}
+	if err != nil {
+		_ = Remove(f.Name()) // best effort: it may already have been renamed
+	}
+	return err
+}
+
+// Commit syncs and closes the temporary file f, renames it to path, and syncs the directory. f must be in the same
+// directory as path. It is closed even if Commit fails.
+func Commit(f *os.File, path string) error {
+	if err := errors.Join(Sync(f), f.Close()); err != nil {
+		return err
+	}
+	if err := Rename(f.Name(), path); errors.Is(err, syscall.EBUSY) {
+		return ErrMounted
+	} else if err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// WriteFile creates or truncates a file, writes data and syncs it. It is not atomic, and does not sync the directory.
+func WriteFile(path string, data []byte) error {
+	f, err := Create(path, os.O_TRUNC)
+	if err != nil {
+		return err
+	}
+	if _, err = (Writer{f}).Write(data); err == nil {
+		err = Sync(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// MkdirAll creates a directory and its missing parents, and syncs the parent of each.
+//
+// It syncs the parent even if dir exists, because the process that created dir may have been killed before the sync.
+// That sync is skipped if the parent is not readable: another user must have created dir.
+func MkdirAll(dir string) error {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); err == nil {
+		if err := SyncDir(parent); !errors.Is(err, fs.ErrPermission) {
+			return err
+		}
+		return nil
+	}
+	if _, err := os.Stat(parent); parent != dir && errors.Is(err, fs.ErrNotExist) {
+		if err := MkdirAll(parent); err != nil {
+			return err
+		}
+	}
+	if err := Mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return SyncDir(parent)
+}
+
+// SyncDir makes the creations, removals and renames in a directory durable.
+func SyncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err == nil {
+		err = errors.Join(Do("syncdir", dir, d.Sync), d.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("sync directory: %w", err)
+	}
+	return nil
+}
+
+// Create opens a file with os.O_CREATE and flag. It is write-only unless flag includes os.O_RDWR.
+func Create(path string, flag int) (f *os.File, err error) {
+	if flag&os.O_RDWR == 0 {
+		flag |= os.O_WRONLY
+	}
+	err = Do("create", path, func() (err error) {
+		f, err = os.OpenFile(path, os.O_CREATE|flag, 0o600)
+		return err
+	})
+	return f, err
+}
+
+// Writer writes to a file at its current offset.
+type Writer struct{ File *os.File }
+
+// Write implements [io.Writer].
+func (w Writer) Write(b []byte) (n int, err error) {
+	err = Do("write", w.File.Name(), func() (err error) {
+		n, err = w.File.Write(b)
+		return err
+	})
+	return n, err
+}
+
+// WriteAt is [os.File.WriteAt].
+func WriteAt(f *os.File, b []byte, offset int64) error {
+	return Do("write", f.Name(), func() error {
+		_, err := f.WriteAt(b, offset)
+		return err
+	})
+}
+
+// Sync is [os.File.Sync].
+func Sync(f *os.File) error { return Do("sync", f.Name(), f.Sync) }
+
+// Truncate is [os.File.Truncate].
+func Truncate(f *os.File, size int64) error {
+	return Do("truncate", f.Name(), func() error { return f.Truncate(size) })
+}
+
+// Mkdir is [os.Mkdir].
+func Mkdir(path string) error {
+	return Do("mkdir", path, func() error { return os.Mkdir(path, 0o700) })
+}
+
+// Rename is [os.Rename].
+func Rename(from, to string) error {
+	return Do("rename", to, func() error { return os.Rename(from, to) })
+}
+
+// Remove is [os.Remove].
+func Remove(path string) error { return Do("remove", path, func() error { return os.Remove(path) }) }
+
+// RemoveAll is [os.RemoveAll].
+func RemoveAll(path string) error {
+	return Do("remove", path, func() error { return os.RemoveAll(path) })
+}

@@ -1,0 +1,36 @@
+package durable
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// maxLinks matches the limit of Linux.
+const maxLinks = 40
+
+// ResolveLinks is like [filepath.EvalSymlinks], but the final file need not exist. Use it before replacing a file that a
+// user has specified, so that the target of a symbolic link is replaced and not the link.
+func ResolveLinks(name string) (string, error) {
+	for range maxLinks {
+		target, err := filepath.EvalSymlinks(name)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return target, err
+		}
+		next, err := os.Readlink(name)
+		if err != nil {
+			return name, nil // no link, and no file yet
+		}
+		if !filepath.IsAbs(next) {
+			dir, err := filepath.EvalSymlinks(filepath.Dir(name))
+			if err != nil {
+				return "", err
+			}
+			next = filepath.Join(dir, next)
+		}
+		name = next
+	}
+	return "", syscall.ELOOP
+}
