@@ -7,43 +7,42 @@ import (
 	"strings"
 )
 
-// Names with a meaning of their own, as in etcd.
+// Reserved names, as in etcd.
 const (
-	// RootName is the name of the user that must exist while authentication is on, and of the role with all
-	// rights, which always exists and is not stored.
+	// RootName is the name of the user that must exist while authentication is on. It is also the name of the built-in
+	// role that has all permissions, which is not stored.
 	RootName = "root"
 	// GuestRole is the role of requests without credentials.
 	GuestRole = "guest"
 )
 
-// Access says who may do what: the users, the roles, the tokens, and whether authentication is on. Nothing in it is
-// ever modified. An OpAccess replaces it as a whole, because views share it.
+// Access holds the users, roles and tokens, and whether authentication is on. It is immutable, because views share it:
+// the With methods return modified copies, and [ReplaceAccess] installs one.
 type Access struct {
-	// Revision counts the changes.
+	// Revision is incremented by every change. It is 0 in a new cluster.
 	Revision uint64
-	// Enabled says that authentication is on. Otherwise everybody has all rights.
+	// Enabled turns authentication on. While it is off, every request is allowed.
 	Enabled bool
-	// WasEnabled says that authentication has been disabled since the user root was created. Enabling it again does not
-	// create a guest role.
+	// WasEnabled records that authentication has been disabled since the root user was created. Enabling it again then
+	// does not create a guest role.
 	WasEnabled bool
-	// Users and Roles are ordered by name, Tokens by id.
+	// Users and Roles are sorted by name, and Tokens by ID.
 	Users  []User
 	Roles  []Role
 	Tokens []Token
 }
 
-// User is somebody who may have rights.
+// User is an account that clients authenticate as.
 type User struct {
 	Name string
-	// Password is the hash of the user's password. The state machine does not know its form.
+	// Password is a password hash, opaque to the state machine.
 	Password string
-	// Roles are names as they are stored: see AllRoles. Roles that do not exist give no rights. Here and in a Role, nil
-	// stands for a list that was never set, as in etcd.
+	// Roles are the names of the granted roles; see [User.AllRoles]. Unknown roles grant nothing. As in etcd, a nil
+	// list (never set) is distinct from an empty one, here and in Role.
 	Roles []string
 }
 
-// AllRoles returns the names of the user's roles. As in etcd, the user root always has the role root, also if it is
-// not stored.
+// AllRoles returns the names of the user's roles. As in etcd, the root user always has the root role.
 func (u *User) AllRoles() []string {
 	if u.Name != RootName || slices.Contains(u.Roles, RootName) {
 		return u.Roles
@@ -51,63 +50,39 @@ func (u *User) AllRoles() []string {
 	return append(slices.Clone(u.Roles), RootName)
 }
 
-// Role is a set of rights on keys. Each right is a path, or the beginning of paths and a "*".
+// Role is a set of permissions on keys. Each permission is a path, or a path prefix followed by "*".
 type Role struct {
 	Name        string
 	Read, Write []string
 }
 
-// noAccess is that of a new cluster.
+// noAccess is the Access of a new cluster.
 var noAccess = new(Access)
 
-// Access returns who may do what. It is shared: do not modify it.
-func (s *State) Access() *Access { return s.access }
-
 // User returns the user with this name, or nil.
-func (a *Access) User(name string) *User {
-	if i, ok := slices.BinarySearchFunc(a.Users, name, compareUser); ok {
-		return &a.Users[i]
-	}
-	return nil
-}
+func (a *Access) User(name string) *User { return lookup(a.Users, name, compareUser) }
 
 // Role returns the role with this name, or nil. The role RootName is not stored.
-func (a *Access) Role(name string) *Role {
-	if i, ok := slices.BinarySearchFunc(a.Roles, name, compareRole); ok {
-		return &a.Roles[i]
-	}
-	return nil
-}
+func (a *Access) Role(name string) *Role { return lookup(a.Roles, name, compareRole) }
 
 func compareUser(u User, name string) int { return strings.Compare(u.Name, name) }
 func compareRole(r Role, name string) int { return strings.Compare(r.Name, name) }
 
-// WithUser returns a copy in which a user was added or replaced. Without the root role, the user's tokens are revoked.
+// WithUser returns a copy with u added or replaced. Unless u has the root role, the tokens that u created are revoked.
 func (a *Access) WithUser(u User) *Access {
 	next := *a
-	next.Users = replaced(a.Users, u, u.Name, compareUser)
+	next.Users = upsert(a.Users, u, u.Name, compareUser)
 	if !slices.Contains(u.AllRoles(), RootName) {
 		return next.withoutTokens(func(t Token) bool { return t.Creator == u.Name })
 	}
 	return &next
 }
 
-// WithRole returns a copy in which a role was added or replaced.
+// WithRole returns a copy with r added or replaced.
 func (a *Access) WithRole(r Role) *Access {
 	next := *a
-	next.Roles = replaced(a.Roles, r, r.Name, compareRole)
+	next.Roles = upsert(a.Roles, r, r.Name, compareRole)
 	return &next
-}
-
-// replaced returns a copy of an ordered list in which an element was added, or has replaced the one of its name.
-func replaced[T, K any](list []T, element T, name K, compare func(T, K) int) []T {
-	list = slices.Clone(list)
-	i, exists := slices.BinarySearchFunc(list, name, compare)
-	if exists {
-		list[i] = element
-		return list
-	}
-	return slices.Insert(list, i, element)
 }
 
 // WithoutUser returns a copy without a user and the tokens that the user created.
@@ -118,7 +93,8 @@ func (a *Access) WithoutUser(name string) *Access {
 	return next
 }
 
-// WithoutRole returns a copy without a role, its tokens and its grants, so that a later role of that name starts unused.
+// WithoutRole returns a copy without a role, its tokens and its grants, so that a later role of the same name inherits
+// none of them.
 func (a *Access) WithoutRole(name string) *Access {
 	next := a.withoutTokens(func(t Token) bool { return t.Role == name })
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
@@ -247,8 +223,7 @@ func (a *Access) scope(roles []string, path string, patterns func(*Role) []strin
 	return s
 }
 
-// check returns an error for what no cluster may have. Nobody could switch authentication off without the
-// user root.
+// check rejects authentication without a root user, because it could never be disabled again.
 func (a *Access) check() error {
 	if a.Enabled && a.User(RootName) == nil {
 		return fmt.Errorf("authentication without a user %s: %w", RootName, ErrMalformed)

@@ -11,15 +11,9 @@ const (
 	accessFlagsEnd
 )
 
-// append appends the encoding without the revision, as an OpAccess has it in its Value.
+// append appends the encoding of everything but the revision.
 func (a *Access) append(b []byte) []byte {
-	flags := byte(0)
-	if a.Enabled {
-		flags = accessEnabled
-	}
-	if a.WasEnabled {
-		flags |= accessWasEnabled
-	}
+	flags := flagIf(a.Enabled, accessEnabled) | flagIf(a.WasEnabled, accessWasEnabled)
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
 		u := &a.Users[i]
@@ -39,7 +33,7 @@ func (a *Access) append(b []byte) []byte {
 	return b
 }
 
-// appendOptional appends a list, or that there is none: in etcd's answers the two differ.
+// appendOptional preserves the difference between a nil and an empty list, which is visible in etcd's responses.
 func appendOptional(b []byte, list []string) []byte {
 	if list == nil {
 		return append(b, 0)
@@ -67,7 +61,7 @@ func decodeAccess(value string) (*Access, error) {
 	return a, nil
 }
 
-// access reads what append wrote. Its length is limited where it comes from.
+// access decodes the output of Access.append. The caller limits the input size.
 func (r *reader) access() *Access {
 	a := new(Access)
 	flags := r.byte()

@@ -9,8 +9,7 @@ import (
 type EntryResult struct {
 	// Results has one result per command, in their order.
 	Results []Result
-	// Events are the changes in the order of their store indices. They include internal events
-	// and refreshes.
+	// Events are in store index order. They include internal events and refreshes.
 	Events []*Event
 	// Swapped describes the CommitRestore that replaced nodes without events for them, or is nil.
 	Swapped *Swapped
@@ -18,16 +17,16 @@ type EntryResult struct {
 
 // Swapped describes a CommitRestore that was applied.
 type Swapped struct {
-	// Index is the store index of the swap, From that of the state that the nodes come from.
+	// Index is the store index of the commit, and From is the store index of the source.
 	Index, From StoreIndex
-	// Table is the table that was replaced, or "" for the whole store. Overwrite says that the table could exist.
+	// Table and Overwrite are as in [Swap].
 	Table     string
 	Overwrite bool
-	// FromTime is the cluster time of the state that the nodes come from.
+	// FromTime is the cluster time of the source.
 	FromTime Time
 }
 
-// Apply applies the entry at a log index. Indices must increase, but may have gaps: raft writes
+// Apply applies the entry at a log index. Indices must increase, but may have gaps: Raft writes
 // entries of its own, such as no-ops and configuration changes.
 //
 // On an error the state is unchanged, and the member must stop: it cannot continue without this
@@ -61,12 +60,12 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		out.Swapped = &done
 	}
 	s.appliedIndex = index
-	s.updateHistoryHash(index, entry, &out)
+	s.historyHash = new(historyHasher).next(s, entry, &out)
 	return out, nil
 }
 
-// Skip advances the applied index to that of an entry without commands: a configuration change
-// of raft. Otherwise a reader that waits for this index would wait forever.
+// Skip advances the applied index to that of an entry without commands: a Raft configuration
+// change. Otherwise a reader waiting for that index would block forever.
 func (s *State) Skip(index LogIndex) {
 	if index > s.appliedIndex {
 		s.appliedIndex = index
@@ -99,7 +98,6 @@ func (s *State) emitInternal() Result {
 	return s.emit(s.event(ActionInternal, s.nextIndex(), nil, nil))
 }
 
-// nextIndex increments the store index and returns it.
 func (s *State) nextIndex() StoreIndex {
 	s.index++
 	return s.index
@@ -111,5 +109,5 @@ func (s *State) newError(code Code, cause string) *Error {
 }
 
 func (s *State) event(a Action, index StoreIndex, node, prev *Node) *Event {
-	return &Event{Action: a, Index: index, Node: node, Prev: prev, Clock: s.clock.shown()}
+	return &Event{Action: a, Index: index, Node: node, Prev: prev, Clock: s.clock.export()}
 }

@@ -10,12 +10,12 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-const blockHeadBytes = 8 // length and checksum of a block
+const blockHeaderBytes = 8 // length and checksum of a block
 
-// blockWriter writes records in blocks with checksums. After the first error it writes nothing.
+// blockWriter groups records into checksummed blocks. After the first error it writes nothing.
 type blockWriter struct {
 	w   io.Writer
-	buf []byte // space for the head, then the records
+	buf []byte // space for the header, then the records
 	n   int64
 	err error
 }
@@ -30,18 +30,18 @@ func (bw *blockWriter) raw(b []byte) {
 
 // record appends a record. A record that is larger than a block gets its own block.
 func (bw *blockWriter) record(b []byte) {
-	if len(bw.buf) > blockHeadBytes && !fits(len(bw.buf)-blockHeadBytes, len(b)) {
+	if len(bw.buf) > blockHeaderBytes && !fits(len(bw.buf)-blockHeaderBytes, len(b)) {
 		bw.flush()
 	}
 	if len(bw.buf) == 0 {
-		bw.buf = append(bw.buf, make([]byte, blockHeadBytes)...)
+		bw.buf = append(bw.buf, make([]byte, blockHeaderBytes)...)
 	}
 	bw.buf = append(binary.AppendUvarint(bw.buf, uint64(len(b))), b...)
 }
 
-// flush writes the block with its head in one call.
+// flush writes the header and the records in a single call.
 func (bw *blockWriter) flush() {
-	body := bw.buf[blockHeadBytes:]
+	body := bw.buf[blockHeaderBytes:]
 	binary.BigEndian.PutUint32(bw.buf, uint32(len(body)))
 	binary.BigEndian.PutUint32(bw.buf[4:], crc32.Checksum(body, castagnoli))
 	bw.raw(bw.buf)
@@ -56,13 +56,12 @@ type blockSizer struct {
 
 func (bs *blockSizer) record(b []byte) { bs.add(len(b)) }
 
-// add counts a record of this size.
 func (bs *blockSizer) add(size int) {
 	if bs.body > 0 && !fits(bs.body, size) {
 		bs.body = 0
 	}
 	if bs.body == 0 {
-		bs.n += blockHeadBytes
+		bs.n += blockHeaderBytes
 	}
 	size += uvarintBytes(uint64(size))
 	bs.body += size
@@ -73,7 +72,7 @@ func (bs *blockSizer) add(size int) {
 // bytes.
 func fits(body, size int) bool { return body+size+binary.MaxVarintLen32 <= snapshotBlockBytes }
 
-// blockReader reads what a blockWriter wrote.
+// blockReader verifies blocks and returns their records.
 type blockReader struct {
 	r     io.Reader
 	start int64 // offset of the current block in the snapshot
@@ -127,7 +126,7 @@ func (br *blockReader) next() ([]byte, error) {
 }
 
 func (br *blockReader) block() error {
-	var head [blockHeadBytes]byte
+	var head [blockHeaderBytes]byte
 	br.start = br.end
 	if _, err := io.ReadFull(br.r, head[:]); err != nil {
 		return fmt.Errorf("block header: %w", orMalformed(err))

@@ -63,9 +63,7 @@ func (c *codec) flags(list ...*bool) {
 		return
 	}
 	for i, f := range list {
-		if *f {
-			bits |= 1 << i
-		}
+		bits |= flagIf(*f, 1<<i)
 	}
 	c.out = append(c.out, bits)
 }
@@ -121,4 +119,11 @@ func appendStrings(dst []byte, list []string) []byte {
 		dst = appendString(dst, s)
 	}
 	return dst
+}
+
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
 }

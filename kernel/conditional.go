@@ -1,11 +1,10 @@
 package kernel
 
-// DecodeConditional decodes an encoded create, compare-and-swap or compare-and-delete. For all
-// other commands it returns false. The strings of the result point into b.
+// DecodeConditional decodes a create, compare-and-swap or compare-and-delete command. It returns false for any other or
+// invalid command. The strings of the result point into b.
 //
-// Clients that compete for a key use these three commands, and most of them fail. Package replica
-// keeps the failures out of the log. Updates and deletes can fail too, if the key is missing, but
-// they always go through the log.
+// Clients that compete for a key use these three commands, and most attempts fail. Package replica uses
+// [State.ConditionError] to keep those failures out of the log.
 func DecodeConditional(b []byte) (*KeyCommand, bool) {
 	if !opcodeOf(b).keyOp().conditional() {
 		return nil, false
@@ -14,9 +13,8 @@ func DecodeConditional(b []byte) (*KeyCommand, bool) {
 	return &d.key, d.decode(b[0], b[1:]) == nil
 }
 
-// ConditionError returns the error that Apply would give for a command of DecodeConditional if it
-// were the next one. It returns nil if the command would succeed, and for all other commands. Only Apply
-// checks the quota of a compare-and-swap.
+// ConditionError returns the error that Apply would return if c, a result of DecodeConditional, were the next command.
+// It returns nil if c would succeed. It does not check the quota for a compare-and-swap; only Apply does.
 func (s *State) ConditionError(c *KeyCommand) *Error {
 	failure := s.access.checkRevision(c.AccessRevision)
 	if failure != nil {
@@ -34,8 +32,8 @@ func (s *State) ConditionError(c *KeyCommand) *Error {
 	return failure
 }
 
-// ConditionFails reports whether ConditionError returns an error. It does not build that error,
-// whose cause may contain two values.
+// ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
+// contain two large values.
 func (s *State) ConditionFails(c *KeyCommand) bool {
 	if s.access.checkRevision(c.AccessRevision) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
 		return s.ConditionError(c) != nil
@@ -44,7 +42,7 @@ func (s *State) ConditionFails(c *KeyCommand) bool {
 	return n == nil || n.Dir || !c.matches(n)
 }
 
-// CountFailed counts a command in Stats that failed with ConditionError and was not applied.
+// CountFailed adds a command that ConditionError rejected, and that was therefore never applied, to Stats.
 func (s *State) CountFailed(c *KeyCommand, failure *Error) {
 	if failure.Code != CodeAccessChanged {
 		s.stats.count(c, failure)

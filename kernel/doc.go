@@ -1,34 +1,27 @@
-// Package kernel is the replicated state machine of Holdfast, which
-// hashicorp/raft calls FSM. Other packages and the metrics call it the kernel.
-// Raft commits entries, and [State.Apply] applies them, one after another.
+// Package kernel is Holdfast's replicated state machine, the FSM in hashicorp/raft's terms. Raft commits entries, each a
+// batch of commands, and [State.Apply] applies them in order.
 //
-// The state has the keys and directories of etcd's v2 API with their times to
-// live, the history of recent events that watches replay, the members of the
-// cluster, and the replicated settings.
+// The state consists of the keys and directories of etcd's v2 API, the recent events that watches replay, the members and
+// their labels, users and roles, encrypted secrets, replicated settings, and any restore in progress.
 //
 // # Determinism
 //
-// Two states that apply the same entries at the same log indices give the same
-// results, the same events, the same [State.HistoryHash] and, byte for byte, the
-// same snapshot, on any machine. So this package reads no clock, no random
-// numbers and no environment. It starts no goroutines and takes no locks.
+// States that apply the same entries at the same log indices produce the same results, events, [State.HistoryHash] and
+// snapshot bytes, on any machine. The package therefore uses no clock, randomness, environment, goroutine or lock. Its
+// only notion of time is cluster time ([Time]), which the leader writes into the entries; see [ClockSession].
 //
-// The only clock is cluster time ([Time]). It advances by what the leader writes
-// into the entries; see [ClockSession].
+// # Concurrency
 //
-// # Use
+// Package node/replica owns the state and serializes access to it. Readers use [State.View], an immutable O(1) copy that
+// is safe to use while the state changes.
 //
-// Only [State.Apply] changes what clients can see. [State.Skip] only advances the
-// log index, and [State.CountFailed] only changes the statistics. Readers use
-// [State.View], an immutable copy that costs O(1). Other goroutines may read it
-// while the state changes.
+// # Adding an operation
 //
-// Package node/replica runs raft and owns the state: it elects leaders, keeps
-// the log on disk and serializes access.
+// Define a struct that implements [Command], give it an opcode in command.go, and increment [BuildFeatureLevel]. The
+// operations of a new API get a family of their own.
 //
 // # Encoding
 //
-// Commands, entries and snapshots have a version. Every format that was ever
-// released stays readable. A newer format than this build knows gives
-// [ErrNewerVersion].
+// Entries and snapshots are versioned; docs/formats.md describes them. Every released format remains readable. A format
+// newer than this build results in [ErrNewerVersion].
 package kernel

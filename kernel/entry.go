@@ -5,9 +5,8 @@ import (
 	"fmt"
 )
 
-// The encoding of commands, entries and members. An entry is what raft replicates; it contains a
-// batch of commands, or opens a clock session. Integers are unsigned varints unless a comment says
-// otherwise. Strings are a length and the bytes. docs/formats.md describes the format.
+// An entry is the unit that Raft replicates. It contains a batch of commands, or opens a clock session. docs/formats.md
+// describes the format.
 
 // entryVersion 1 was used by development builds only.
 const entryVersion = 2
@@ -18,10 +17,9 @@ const (
 )
 
 const (
-	// EntryOverheadBytes is the most that an entry adds to the encoded commands, beside
-	// CommandOverheadBytes for each of them.
+	// EntryOverheadBytes is the maximum size of an entry without its commands.
 	EntryOverheadBytes = 2 + 4*binary.MaxVarintLen64
-	// CommandOverheadBytes is the most that an entry adds to each encoded command.
+	// CommandOverheadBytes is the maximum that an entry adds to the size of each encoded command.
 	CommandOverheadBytes = 4
 )
 

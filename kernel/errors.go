@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -24,63 +25,46 @@ const (
 	CodeUnauthorized Code = 110
 	CodeInvalidField Code = 209
 	CodeEventCleared Code = 401
-	// CodeUnsafeChange is not one of etcd's. With it a leader refuses a change of members that could
-	// cost the cluster its quorum. The state machine never returns it.
+	// The remaining codes are specific to Holdfast.
+	//
+	// CodeUnsafeChange is returned by the leader, never by the state machine, for a membership change that could cost
+	// the cluster its quorum.
 	CodeUnsafeChange Code = 1001
-	// CodeRestoreRunning and CodeRestoreEnded are not of etcd either. Another restore is under way, or this
-	// one was given up.
+	// CodeRestoreRunning means that another restore is in progress, and CodeRestoreEnded that this one was aborted or
+	// superseded.
 	CodeRestoreRunning Code = 1002
 	CodeRestoreEnded   Code = 1003
-	// CodeAccessChanged says that users or roles have changed since the command was allowed, or since the
-	// Access that it replaces. Nothing was done.
+	// CodeAccessChanged means that users or roles changed after the command was authorized. The command had no effect.
 	CodeAccessChanged Code = 1004
-	// CodeQuotaExceeded says that the change would grow the store beyond its quota. Nothing was done.
+	// CodeQuotaExceeded means that the store would grow beyond its quota. The command had no effect.
 	CodeQuotaExceeded Code = 1005
 )
 
-// Message returns etcd's text for the code.
-func (c Code) Message() string {
-	switch c {
-	case CodeKeyNotFound:
-		return "Key not found"
-	case CodeTestFailed:
-		return "Compare failed"
-	case CodeNotFile:
-		return "Not a file"
-	case CodeTooMany:
-		return "Reached the max number of peers in the cluster"
-	case CodeNotDir:
-		return "Not a directory"
-	case CodeNodeExist:
-		return "Key already exists"
-	case CodeRootReadOnly:
-		return "Root is read only"
-	case CodeDirNotEmpty:
-		return "Directory not empty"
-	case CodeMemberExists:
-		return "Peer address has existed"
-	case CodeUnauthorized:
-		return "The request requires user authentication"
-	case CodeInvalidField:
-		return "Invalid field"
-	case CodeEventCleared:
-		return "The event in requested index is outdated and cleared"
-	case CodeUnsafeChange:
-		return "Unsafe membership change"
-	case CodeRestoreRunning:
-		return "Another restore is in progress"
-	case CodeRestoreEnded:
-		return "The restore is no longer running"
-	case CodeAccessChanged:
-		return "Users or roles were modified concurrently"
-	case CodeQuotaExceeded:
-		return "Storage quota exceeded"
-	}
-	return "Unknown error"
+var messages = map[Code]string{
+	CodeKeyNotFound:    "Key not found",
+	CodeTestFailed:     "Compare failed",
+	CodeNotFile:        "Not a file",
+	CodeTooMany:        "Reached the max number of peers in the cluster",
+	CodeNotDir:         "Not a directory",
+	CodeNodeExist:      "Key already exists",
+	CodeRootReadOnly:   "Root is read only",
+	CodeDirNotEmpty:    "Directory not empty",
+	CodeMemberExists:   "Peer address has existed",
+	CodeUnauthorized:   "The request requires user authentication",
+	CodeInvalidField:   "Invalid field",
+	CodeEventCleared:   "The event in requested index is outdated and cleared",
+	CodeUnsafeChange:   "Unsafe membership change",
+	CodeRestoreRunning: "Another restore is in progress",
+	CodeRestoreEnded:   "The restore is no longer running",
+	CodeAccessChanged:  "Users or roles were modified concurrently",
+	CodeQuotaExceeded:  "Storage quota exceeded",
 }
 
-// Error is the error that a client gets for its command or read. The error of a command is part of
-// the state machine's result, and so the same on every member.
+// Message returns the text of the code. For the codes of etcd it is the same as in etcd.
+func (c Code) Message() string { return cmp.Or(messages[c], "Unknown error") }
+
+// Error is the reason why a command or read was rejected. For a command it is part of the replicated result, and
+// therefore identical on every member.
 type Error struct {
 	Code  Code
 	Cause string
@@ -94,12 +78,11 @@ func (e *Error) Error() string {
 }
 
 var (
-	// ErrMalformed says that a command is invalid, or that bytes are not an encoded command,
-	// entry, event or snapshot.
+	// ErrMalformed indicates an invalid command, or bytes that are not a valid command, entry, event or snapshot.
 	ErrMalformed = errors.New("malformed")
-	// ErrNewerVersion says that the encoding is newer than this build.
+	// ErrNewerVersion indicates a format, operation or feature level that is newer than this build.
 	ErrNewerVersion = errors.New("written by a newer version of holdfast; upgrade this member")
-	// ErrLimit says that a field is larger than limits.go allows.
+	// ErrLimit indicates a field that exceeds one of the Max constants.
 	ErrLimit = errors.New("over the limit")
 )
 

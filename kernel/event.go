@@ -1,10 +1,12 @@
 package kernel
 
-// Action is what an event did to its node, as etcd names it.
+import "strings"
+
+// Action is the kind of change in an event.
 type Action uint8
 
-// ActionInternal stands for changes that clients cannot see (members, cluster version). Such an
-// event has a store index and a place in the history.
+// The actions of etcd's v2 API. ActionInternal is a change that is invisible to clients, such as adding a member; it
+// still occupies a store index and a slot in the history.
 const (
 	ActionInternal Action = iota
 	ActionSet
@@ -38,23 +40,20 @@ type Event struct {
 	Action Action
 	// Index is the store index of the change.
 	Index StoreIndex
-	// Node is the node after the change. Of a removed node it has only path, kind and indices.
-	// It is nil in an internal event.
+	// Node is the node after the change. For a removal, only Path, Dir and the indices are set. It is nil in an
+	// internal event.
 	Node *Node
 	// Prev is the node before the change, or nil if it did not exist.
 	Prev *Node
-	// Refresh marks an event that only renewed a time to live. It has a store index and a place
-	// in the history, but watchers do not get it.
+	// Refresh marks an event that only renewed a TTL. It is in the history, but is not delivered to watchers.
 	Refresh bool
-	// Clock is the cluster time of the change. Responses compute the remaining time to live
-	// from it.
+	// Clock is the cluster time of the change, from which responses compute the remaining TTL.
 	Clock Clock
 }
 
-// Matches reports whether a watcher of path gets the event. New events and events replayed from
-// the history use the same rule. A watcher gets the events of the path itself. A recursive
-// watcher also gets the events below it, unless a name below the watched path is hidden. When a
-// directory is removed, all watchers below it get the event.
+// Matches reports whether a watcher of path receives the event, live or replayed. A watcher receives the events of path
+// itself, and the removal of any of its ancestors. A recursive watcher also receives the events of descendants that are
+// not hidden; see [HiddenBelow].
 func (e *Event) Matches(path string, recursive bool) bool {
 	if e.Node == nil || e.Refresh {
 		return false
@@ -77,17 +76,8 @@ func Below(path, dir string) bool {
 	return len(path) > len(dir) && path[len(dir)] == '/' && path[:len(dir)] == dir
 }
 
-// HiddenBelow reports whether a name of path below dir begins with "_", which hides the path
-// from a listing or watch of dir. Path must be a descendant of dir.
+// HiddenBelow reports whether a component of path below dir starts with "_", which hides the path from a listing or watch
+// of dir. path must be a descendant of dir.
 func HiddenBelow(path, dir string) bool {
-	from := len(dir)
-	if dir == "/" {
-		from = 0
-	}
-	for i := from; i+1 < len(path); i++ {
-		if path[i] == '/' && path[i+1] == '_' {
-			return true
-		}
-	}
-	return false
+	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }

@@ -1,8 +1,8 @@
 package kernel
 
 import (
+	"fmt"
 	"slices"
-	"strconv"
 )
 
 // eventHistory stores the most recent events, which new watches and slow watches read. Every store
@@ -12,7 +12,7 @@ type eventHistory struct {
 	events   []*Event   // oldest first
 	size     int        // capacity
 	bytes    int64      // total size of the events
-	maxBytes int64      // limit of bytes; 0: none
+	maxBytes int64      // 0 means no limit
 	next     StoreIndex // index of the next event
 }
 
@@ -22,8 +22,6 @@ func newEventHistory(s Settings, next StoreIndex) *eventHistory {
 
 // first returns the index of the oldest event, or of the next one if the history is empty.
 func (h *eventHistory) first() StoreIndex { return h.next - StoreIndex(len(h.events)) }
-
-func (h *eventHistory) at(i int) *Event { return h.events[i] }
 
 func (h *eventHistory) add(e *Event) {
 	h.next = e.Index + 1
@@ -50,17 +48,13 @@ func (h *eventHistory) resize(s Settings) {
 	h.trim()
 }
 
-// Replay calls f for the events from index since on, oldest first, until f returns false. If
-// some of them have been dropped from the history, it returns an error with code 401. As in
-// etcd, its cause names the oldest available index and the requested one.
-func (s *State) Replay(since StoreIndex, f func(*Event) bool) *Error {
-	first := s.eventHistory.first()
+func (h *eventHistory) replay(since StoreIndex, f func(*Event) bool) *Error {
+	first := h.first()
 	if since < first {
-		return &Error{CodeEventCleared, "the requested history has been cleared [" +
-			strconv.FormatUint(uint64(first), 10) + "/" + strconv.FormatUint(uint64(since), 10) + "]", s.index}
+		return &Error{CodeEventCleared, fmt.Sprintf("the requested history has been cleared [%d/%d]", first, since), h.next - 1}
 	}
-	for i := int(min(since-first, StoreIndex(len(s.eventHistory.events)))); i < len(s.eventHistory.events); i++ {
-		if !f(s.eventHistory.at(i)) {
+	for _, e := range h.events[min(since-first, StoreIndex(len(h.events))):] {
+		if !f(e) {
 			break
 		}
 	}

@@ -14,11 +14,10 @@ import (
 // cluster's level when all members report a build that supports it.
 const BuildFeatureLevel = 1
 
-// Lineage is the UUID of a cluster: a random id that the cluster gets once and keeps forever.
+// Lineage is a random ID that a cluster receives when it is created. A disaster recovery starts a new lineage.
 //
-// The cluster id of etcd's API is computed from the flags. So two clusters that were created with
-// the same flags have the same cluster id, and only the lineage distinguishes them. The zero
-// Lineage means that the cluster has none yet.
+// The cluster ID of etcd's API is derived from the flags, so only the lineage distinguishes two clusters that were
+// created with the same flags. The zero Lineage means that none is committed yet.
 type Lineage [16]byte
 
 // String returns the lineage as 32 hexadecimal digits.
@@ -48,8 +47,7 @@ func (f *RaiseFeatureLevel) apply(s *State) Result {
 	return Result{}
 }
 
-// ParseLineage parses the result of String. For anything else, also for zeros, the error wraps
-// ErrMalformed.
+// ParseLineage parses the output of String. For any other text, including all zeros, the error wraps ErrMalformed.
 func ParseLineage(text string) (l Lineage, err error) {
 	if len(text) == hex.EncodedLen(len(l)) {
 		_, err = hex.Decode(l[:], []byte(text))

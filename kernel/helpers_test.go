@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// leader drives a state as a raft leader does: it numbers the entries and keeps the clock
+// leader drives a state as a Raft leader does: it numbers the entries and keeps the clock
 // session. It overwrites each entry after it was applied. So every test here fails if a state
 // keeps pointers into an entry.
 type leader struct {

@@ -1,69 +1,66 @@
 package kernel
 
-import "encoding/binary"
+import (
+	"encoding/binary"
 
-// updateHistoryHash adds an entry and its result to the history hash, which covers the whole log
-// and not only the event history. If a member's state differs, even in one byte of a value, its
-// hash differs from that entry on.
-func (s *State) updateHistoryHash(index LogIndex, entry []byte, out *EntryResult) {
-	d := &s.digest
-	d.Reset()
-	s.hashNumbers(s.historyHash, uint64(index), uint64(s.index), uint64(s.clock.now))
-	s.hashBytes(entry)
+	"github.com/cespare/xxhash/v2"
+)
+
+// historyHasher computes [State.HistoryHash]. The hash covers the whole log, not only the event history: if a member's
+// state diverges, even by one byte of a value, its hash differs from that entry on.
+type historyHasher struct{ digest xxhash.Digest }
+
+// next returns the hash of s, which has just applied entry and still has the previous hash.
+func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
+	h.digest.Reset()
+	h.numbers(s.historyHash, uint64(s.appliedIndex), uint64(s.index), uint64(s.clock.now))
+	h.bytes(entry)
 	for i := range out.Results {
 		switch r := &out.Results[i]; {
 		case r.Err != nil:
-			s.hashNumbers(uint64(i), uint64(r.Err.Code), uint64(r.Err.Index))
-			s.hashString(r.Err.Cause)
+			h.numbers(uint64(i), uint64(r.Err.Code), uint64(r.Err.Index))
+			h.string(r.Err.Cause)
 		case r.Event != nil:
-			s.hashNumbers(uint64(i), uint64(r.Event.Index))
+			h.numbers(uint64(i), uint64(r.Event.Index))
 		}
 	}
 	for _, e := range out.Events {
-		refresh := uint64(0)
-		if e.Refresh {
-			refresh = 1
-		}
-		s.hashNumbers(uint64(e.Action), uint64(e.Index), refresh, uint64(e.Clock.WallOffset))
-		s.hashNode(e.Node)
-		s.hashNode(e.Prev)
+		h.numbers(uint64(e.Action), uint64(e.Index), uint64(flagIf(e.Refresh, 1)), uint64(e.Clock.WallOffset))
+		h.node(e.Node)
+		h.node(e.Prev)
 	}
-	s.historyHash = d.Sum64()
+	return h.digest.Sum64()
 }
 
-func (s *State) hashNode(n *Node) {
+func (h *historyHasher) node(n *Node) {
 	if n == nil {
-		s.hashNumbers(0)
+		h.numbers(0)
 		return
 	}
-	kind := uint64(1)
-	if n.Dir {
-		kind = 2
-	}
-	s.hashNumbers(kind, uint64(n.Created), uint64(n.Modified), uint64(n.Deadline))
-	s.hashString(n.Path)
-	s.hashString(n.Value)
+	h.numbers(1+uint64(flagIf(n.Dir, 1)), uint64(n.Created), uint64(n.Modified), uint64(n.Deadline))
+	h.string(n.Path)
+	h.string(n.Value)
 }
 
-func (s *State) hashNumbers(list ...uint64) {
+func (h *historyHasher) numbers(list ...uint64) {
 	var b [64]byte
 	n := 0
 	for _, v := range list {
 		binary.BigEndian.PutUint64(b[n:], v)
 		if n += 8; n == len(b) {
-			_, _ = s.digest.Write(b[:]) // never fails
+			_, _ = h.digest.Write(b[:]) // never fails
 			n = 0
 		}
 	}
-	_, _ = s.digest.Write(b[:n])
+	_, _ = h.digest.Write(b[:n])
 }
 
-func (s *State) hashBytes(b []byte) {
-	s.hashNumbers(uint64(len(b)))
-	_, _ = s.digest.Write(b)
+func (h *historyHasher) bytes(b []byte) {
+	h.numbers(uint64(len(b)))
+	_, _ = h.digest.Write(b)
 }
 
-func (s *State) hashString(v string) {
-	s.hashNumbers(uint64(len(v)))
-	_, _ = s.digest.WriteString(v)
+func (h *historyHasher) string(v string) {
+	h.numbers(uint64(len(v)))
+	_, _ = h.digest.WriteString(v)
 }

@@ -79,7 +79,8 @@ func with(l *leader, path string, change func(*Node)) *Node {
 func TestHistoryHashCoversCauses(t *testing.T) {
 	hashWithCause := func(cause string) uint64 {
 		s := New()
-		s.updateHistoryHash(1, nil, &EntryResult{Results: []Result{{Err: &Error{Code: 100, Cause: cause}}}})
+		s.appliedIndex = 1
+		s.historyHash = new(historyHasher).next(s, nil, &EntryResult{Results: []Result{{Err: &Error{Code: 100, Cause: cause}}}})
 		return s.HistoryHash()
 	}
 	assert.Equal(t, hashWithCause("/a"), hashWithCause("/a"))

@@ -11,15 +11,14 @@ type SnapshotInfo struct {
 	// index.
 	AppliedIndex LogIndex
 	Index        StoreIndex
-	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind.
-	// WithTTL counts the directories and keys that have a time to live.
+	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the
+	// directories and keys that have a TTL.
 	Members, Removed, Secrets, Dirs, Keys, WithTTL, Events RecordCount
 	// Access counts users, roles and tokens, which are in one record.
 	Access RecordCount
 }
 
-// RecordCount is a number of records and their size, without the length that precedes each
-// record.
+// RecordCount is a number of records and their total size in bytes, excluding length prefixes.
 type RecordCount struct{ Count, Bytes uint64 }
 
 func (c *RecordCount) add(rec []byte) {
@@ -27,10 +26,8 @@ func (c *RecordCount) add(rec []byte) {
 	c.Bytes += uint64(len(rec))
 }
 
-// InspectSnapshot reads a whole snapshot, checks it and returns what it contains. Whatever the
-// size of the snapshot, it needs memory only for one block and the members. Its errors are
-// those of Restore. It finds all damage that Restore finds, except a node without its
-// directory.
+// InspectSnapshot verifies a snapshot and summarizes its contents. Its memory use does not depend on the number of
+// nodes. It returns the same errors as [Restore], but cannot detect a node whose parent directory is missing.
 func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	l := newLoader()
 	l.info = new(SnapshotInfo)
@@ -42,7 +39,7 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	return l.info, nil
 }
 
-// add counts a record that has been checked.
+// add counts a record that has been validated.
 func (i *SnapshotInfo) add(kind byte, rec []byte) {
 	switch kind {
 	case recordMember:

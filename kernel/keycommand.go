@@ -102,7 +102,7 @@ func checkPath(path string) error {
 	if len(path) > MaxPathBytes {
 		return fmt.Errorf("path of %d bytes is %w of %d", len(path), ErrLimit, MaxPathBytes)
 	}
-	depth, canonical := namesIn(path)
+	depth, canonical := countComponents(path)
 	if !canonical {
 		return fmt.Errorf("path %.100q: %w; use a path such as /a/b", path, ErrMalformed)
 	}
@@ -122,4 +122,12 @@ func (*Expire) fields(*codec)  {}
 func (*Expire) apply(s *State) Result {
 	s.expire()
 	return Result{}
+}
+
+// storedValue returns the value that a write stores. Only a set or a create can create a directory, which has no value.
+func (k *KeyCommand) storedValue() string {
+	if k.Dir && k.Op != OpUpdate && k.Op != OpCompareAndSwap {
+		return ""
+	}
+	return k.Value
 }

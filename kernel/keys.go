@@ -5,11 +5,10 @@ import (
 	"strings"
 )
 
-// The operations on keys behave like etcd's v2 store (server 3.4, etcdserver/api/v2store/store.go).
-// Tests against the real server check this.
+// The key operations behave like etcd's v2 store (server 3.4, etcdserver/api/v2store/store.go). The conformance tests
+// compare them with a real server.
 
-// deadline returns the deadline of the node that a command writes, or 0 if it has no time to
-// live.
+// deadline returns the deadline of the node that c writes, or 0 if c has no TTL.
 func (s *State) deadline(c *KeyCommand) Time {
 	if !c.HasTTL {
 		return 0
@@ -50,7 +49,7 @@ func (s *State) newNode(c *KeyCommand, path string, old *Node) *Node {
 	index := s.nextIndex()
 	n := &Node{Created: index, Modified: index, Deadline: s.deadline(c), Dir: c.Dir}
 	if old != nil {
-		// The tree has this string already: no copy is needed.
+		// Reuse the tree's string instead of copying the path.
 		n.Path = old.Path
 	} else {
 		n.Path = strings.Clone(path)
@@ -70,7 +69,6 @@ func (s *State) create(c *KeyCommand, path string) (*Event, *Error) {
 	return s.event(ActionCreate, n.Modified, n, nil), nil
 }
 
-// checkCreate returns the error that a create at path gives, or nil.
 func (s *State) checkCreate(c *KeyCommand, path string) *Error {
 	if path == "/" {
 		return s.newError(CodeRootReadOnly, "/")
@@ -115,7 +113,7 @@ func (s *State) update(c *KeyCommand) (*Event, *Error) {
 	if old.Dir && c.Value != "" {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
-	// Only here is it certain whether the path is a directory.
+	// The API cannot authorize this, because a key may become a directory before the command is applied.
 	if old.Dir && !c.Recursive && s.access.Enabled {
 		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
 	}
@@ -125,7 +123,7 @@ func (s *State) update(c *KeyCommand) (*Event, *Error) {
 	index := s.nextIndex()
 	n := *old
 	n.Deadline = s.deadline(c)
-	shown := &n
+	reported := &n
 	if old.Dir {
 		// As in etcd, the directory keeps its modifiedIndex, but the response shows the
 		// new index.
@@ -137,9 +135,9 @@ func (s *State) update(c *KeyCommand) (*Event, *Error) {
 		if !c.Refresh {
 			n.Value = strings.Clone(c.Value)
 		}
-		s.put(shown, old)
+		s.put(reported, old)
 	}
-	ev := s.event(ActionUpdate, index, shown, old)
+	ev := s.event(ActionUpdate, index, reported, old)
 	ev.Refresh = c.Refresh
 	return ev, nil
 }
@@ -164,7 +162,7 @@ func (s *State) compareAndSwap(c *KeyCommand) (*Event, *Error) {
 	return ev, nil
 }
 
-// compareForSwap is compare, except that for the root it returns the error of a compare-and-swap.
+// compareForSwap is like compare, but rejects the root with the code that etcd uses for a compare-and-swap.
 func (s *State) compareForSwap(c *KeyCommand) (*Node, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
@@ -197,7 +195,6 @@ func (s *State) compare(c *KeyCommand) (*Node, *Error) {
 	return nil, s.newError(CodeTestFailed, strings.Join(causes, " "))
 }
 
-// matches reports whether a key meets the command's conditions.
 func (c *KeyCommand) matches(n *Node) bool {
 	return (c.PrevValue == "" || c.PrevValue == n.Value) && (c.PrevIndex == 0 || c.PrevIndex == n.Modified)
 }
@@ -265,8 +262,7 @@ func (s *State) put(n, old *Node) {
 	}
 }
 
-// expire removes what is due, at most MaxExpirePerCommand nodes. An expired directory is
-// removed with its descendants, even if they have later deadlines.
+// expire implements [Expire].
 func (s *State) expire() {
 	for range MaxExpirePerCommand {
 		d, ok := s.deadlines.Min()
@@ -277,4 +273,30 @@ func (s *State) expire() {
 		s.stats.Expired++
 		s.emit(ev)
 	}
+}
+
+// checkGrowth is like Usage.Check, but sets the index of the error.
+func (s *State) checkGrowth(growth int64) *Error {
+	failure := s.Usage().Check(growth)
+	if failure != nil {
+		failure.Index = s.index
+	}
+	return failure
+}
+
+// checkOverwrite checks the quota for a command that replaces an existing node.
+func (s *State) checkOverwrite(c *KeyCommand, old *Node) *Error {
+	if c.Refresh {
+		return nil
+	}
+	return s.checkGrowth(int64(len(c.storedValue()) - len(old.Value)))
+}
+
+// checkNew checks the parents and the quota for a command that adds a node at path.
+func (s *State) checkNew(c *KeyCommand, path string) *Error {
+	parents, failure := s.checkParents(path)
+	if failure != nil {
+		return failure
+	}
+	return s.checkGrowth(parents + itemSize(path, c.storedValue()))
 }

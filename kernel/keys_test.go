@@ -312,6 +312,6 @@ func checkState(t require.TestingT, s *State) {
 	require.LessOrEqual(t, len(s.eventHistory.events), s.eventHistory.size)
 	require.Equal(t, s.index+1, s.eventHistory.next)
 	for i := range s.eventHistory.events {
-		require.Equal(t, s.eventHistory.first()+StoreIndex(i), s.eventHistory.at(i).Index)
+		require.Equal(t, s.eventHistory.first()+StoreIndex(i), s.eventHistory.events[i].Index)
 	}
 }

@@ -7,15 +7,15 @@ import (
 	"strconv"
 )
 
-// Label is a short text about a member or the cluster, such as the rack of a member. The state machine only
-// keeps it.
+// Label is a name and value attached to a member or to the cluster, such as a member's rack. It is opaque to the state
+// machine.
 type Label struct {
-	// Member is the id of the member, or 0 for the cluster.
+	// Member is the member ID, or 0 for the cluster.
 	Member      uint64
 	Name, Value string
 }
 
-// LabelRack is the name of the label with the rack of a member. Members of different racks vote first.
+// LabelRack is the label that holds a member's rack. Members in different racks are preferred as voters.
 const LabelRack = "rack"
 
 // SetLabel sets a label, or removes it if Value is empty. Name must not be empty; both are at most MaxNameBytes. The
@@ -44,7 +44,7 @@ func (t *memberTable) setLabel(l Label) *Error {
 	case !exists && len(t.labels) >= MaxLabels:
 		return &Error{Code: CodeInvalidField, Cause: "there are " + strconv.Itoa(MaxLabels) + " labels already"}
 	default:
-		t.labels = replaced(t.labels, l, l, compareLabels)
+		t.labels = upsert(t.labels, l, l, compareLabels)
 	}
 	return nil
 }
@@ -53,7 +53,8 @@ func compareLabels(a, b Label) int {
 	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Name, b.Name))
 }
 
-// Label returns the value of a label of a member, or with member 0 of the cluster. It is "" if there is none.
+// Label returns the value of a member's label, or of a cluster label if member is 0. It returns "" if the label is not
+// set.
 func (v *View) Label(member uint64, name string) string {
 	i, exists := slices.BinarySearchFunc(v.Labels, Label{Member: member, Name: name}, compareLabels)
 	if !exists {
@@ -66,7 +67,6 @@ func appendLabel(b []byte, l *Label) []byte {
 	return appendString(appendString(binary.BigEndian.AppendUint64(b, l.Member), l.Name), l.Value)
 }
 
-// label reads the record of a label.
 func (l *loader) label(r *reader) {
 	next, list := Label{r.uint64(), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true)}, l.s.cluster.labels
 	_, isMember := l.s.cluster.find(next.Member)

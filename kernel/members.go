@@ -185,8 +185,7 @@ func (r *RemoveMember) fields(c *codec) {
 	c.require(r.ID != 0, "member: id 0")
 }
 
-// AppendMember appends the encoding of a member. Commands, snapshots and the responses to
-// forwarded requests use it.
+// AppendMember appends the encoding of a member, as used in snapshots and peer responses.
 func AppendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
@@ -194,8 +193,7 @@ func AppendMember(dst []byte, m *Member) []byte {
 	return appendStrings(appendStrings(dst, m.PeerURLs), m.ClientURLs)
 }
 
-// DecodeMembers decodes members that AppendMember wrote one after another, at most MaxMembers.
-// For anything else the error wraps ErrMalformed.
+// DecodeMembers decodes a concatenation of AppendMember's output, at most MaxMembers. The error wraps ErrMalformed.
 func DecodeMembers(b []byte) ([]Member, error) {
 	r := reader{b: b}
 	var list []Member

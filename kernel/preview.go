@@ -1,17 +1,16 @@
 package kernel
 
-// LogPreview computes the members, the version, the users and the roles of the cluster from entries that are not
-// applied yet. A member that has just started has entries on disk, and does not know which of them
-// are committed until a leader tells it. Until then it uses a preview when it is asked for the
-// members.
+// LogPreview predicts the members, the cluster version, and the users and roles from entries that are not applied yet.
+// After a restart, a member cannot tell which of its entries are committed until it hears from a leader. Until then it
+// serves this information from a preview.
 type LogPreview struct {
 	s State
-	// restore is the id of the restore that is under way, and staged the users and roles that it is to put in place.
+	// restore is the ID of the restore in progress, and staged holds its users and roles.
 	restore string
 	staged  *Access
 }
 
-// LogPreview returns a preview that begins with those of s.
+// LogPreview returns a preview that starts from the current state.
 func (s *State) LogPreview() *LogPreview {
 	p := &LogPreview{s: State{cluster: s.cluster, version: s.version, access: s.access, eventHistory: newEventHistory(Settings{HistoryEvents: 1}, 1)}}
 	if s.staging != nil {
@@ -62,11 +61,11 @@ func (p *LogPreview) stage(c *StageChunk) {
 	}
 }
 
-// Members returns the members, ordered by id. The slice is shared: do not modify it.
+// Members returns the members, sorted by ID. The caller must not modify the slice.
 func (p *LogPreview) Members() []Member { return p.s.cluster.members }
 
-// ClusterVersion returns what the last SetClusterVersion set.
+// ClusterVersion is like [State.ClusterVersion].
 func (p *LogPreview) ClusterVersion() string { return p.s.version }
 
-// Access returns who may do what. It is shared: do not modify it.
+// Access returns the users and roles. The caller must not modify them.
 func (p *LogPreview) Access() *Access { return p.s.access }

@@ -22,11 +22,9 @@ const (
 	MinHistoryBytes = 8 << 20
 )
 
-// Usage is the size of the store and its quota, in bytes. Quota is 0 until the cluster has one.
+// Usage is the size of the store and its quota, in bytes. Quota is 0, meaning unlimited, until the cluster is
+// initialized.
 type Usage struct{ Size, Quota int64 }
-
-// Usage returns the size of the store and its quota in O(1).
-func (s *State) Usage() Usage { return Usage{s.tree.size + s.otherSize, s.settings.QuotaBytes} }
 
 // Check returns an error with CodeQuotaExceeded if growing by this many bytes would exceed the quota. A change that
 // does not grow the store is always allowed.
@@ -35,40 +33,6 @@ func (u Usage) Check(growth int64) *Error {
 		return nil
 	}
 	return &Error{Code: CodeQuotaExceeded, Cause: fmt.Sprintf("the store would grow to %d bytes, and its quota is %d bytes", u.Size+growth, u.Quota)}
-}
-
-// checkGrowth is Usage.Check at the current store index.
-func (s *State) checkGrowth(growth int64) *Error {
-	failure := s.Usage().Check(growth)
-	if failure != nil {
-		failure.Index = s.index
-	}
-	return failure
-}
-
-// checkOverwrite checks the quota for a command that replaces an existing node.
-func (s *State) checkOverwrite(c *KeyCommand, old *Node) *Error {
-	if c.Refresh {
-		return nil
-	}
-	return s.checkGrowth(int64(len(c.storedValue()) - len(old.Value)))
-}
-
-// checkNew checks the parents and the quota for a command that adds a node at path.
-func (s *State) checkNew(c *KeyCommand, path string) *Error {
-	parents, failure := s.checkParents(path)
-	if failure != nil {
-		return failure
-	}
-	return s.checkGrowth(parents + itemSize(path, c.storedValue()))
-}
-
-// storedValue returns the value that a write stores. Only a set or a create can make a directory.
-func (c *KeyCommand) storedValue() string {
-	if c.Dir && c.Op != OpUpdate && c.Op != OpCompareAndSwap {
-		return ""
-	}
-	return c.Value
 }
 
 func itemSize(name, value string) int64 { return int64(ItemOverheadBytes + len(name) + len(value)) }
@@ -103,7 +67,7 @@ func secretsSize(list []Secret) (size int64) {
 // Size returns how many bytes users, roles and tokens count against the quota. Passwords, the user root and the guest
 // role are free, so that a full cluster can still change a password, and enable or disable authentication.
 //
-// The proposer of an OpAccess checks the quota, not Apply: a LogPreview must predict the result without knowing the
+// The proposer of a ReplaceAccess checks the quota, not Apply: a LogPreview must predict the result without knowing the
 // nodes. MaxAccessBytes bounds the excess.
 func (a *Access) Size() (size int64) {
 	if a == nil {
@@ -132,6 +96,3 @@ func (a *Access) Size() (size int64) {
 	}
 	return size
 }
-
-// updateOtherSize must be called after secrets, users, roles or tokens have changed.
-func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }

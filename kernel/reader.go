@@ -49,7 +49,7 @@ func (r *reader) varint() int64 {
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// time reads a time or duration of at most limit.
+// time reads a cluster time or a duration of at most limit.
 func (r *reader) time(limit Time) Time {
 	v := r.uvarint()
 	if v > uint64(limit) {
@@ -96,14 +96,14 @@ func (r *reader) bytes(limit int) []byte {
 	return v
 }
 
-// string reads a string. If own is false, the result points into the input and must not outlive
+// string reads a string. If clone is false, the result points into the input and must not outlive
 // it.
-func (r *reader) string(limit int, own bool) string {
+func (r *reader) string(limit int, clone bool) string {
 	b := r.bytes(limit)
 	if len(b) == 0 {
 		return ""
 	}
-	if own {
+	if clone {
 		return string(b)
 	}
 	return unsafe.String(&b[0], len(b))

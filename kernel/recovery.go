@@ -22,8 +22,7 @@ func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 	return max(index+indexStep+StoreIndex(age), StoreIndex(now))
 }
 
-// Copy returns an independent copy of the state, without its counters. Like Snapshot it copies the
-// event history and shares the nodes until one side changes them.
+// Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
 func (s *State) Copy() *State {
 	c := *s
 	c.tree, c.deadlines = s.tree.copy(), s.deadlines.Copy()
@@ -40,11 +39,12 @@ func (s *State) Copy() *State {
 	return &c
 }
 
-// KeepOnlyMember makes the state that of a new cluster with one member, after the other members
-// were lost. If it is none, it is added. The cluster gets a new lineage, so that the old logs of the others
-// do not belong to it. Nodes stay. The store index continues at the SuccessorIndex for now, in Unix microseconds, and
-// the event history is cleared. self must not be a removed member. It must not be called while a log is being applied: it is
-// the start of a new one, after the entry at index.
+// KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all
+// members but self, adding self if necessary, and sets a new lineage so that the logs of the lost members are rejected.
+// Nodes are kept. The store index continues at the [SuccessorIndex] for now (Unix microseconds), and the event history
+// is cleared.
+//
+// self must not be a removed member. The result is the start of a new log, which continues after index.
 func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
 	for _, m := range s.cluster.members {
 		if m.ID != self.ID {

@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// Restore reads a snapshot into a new state. It returns the reader's own error, wrapped,
-// ErrNewerVersion for the format of a newer build, and ErrMalformed, with the offset, for
-// anything that is not a complete and intact snapshot. With an error there is no state.
+// Restore reads a snapshot into a new state. The error wraps the error of r, ErrNewerVersion, or ErrMalformed (with the
+// offset) if the snapshot is incomplete or corrupt.
 func Restore(r io.Reader) (*State, error) {
 	l := newLoader()
 	if err := l.read(r); err != nil {
@@ -20,18 +19,18 @@ func Restore(r io.Reader) (*State, error) {
 	return l.s, nil
 }
 
-// loader builds a state from the records, in the order in which they must come. It checks every
-// field, because the rest of the package relies on them.
+// loader builds a state from snapshot records. It validates their order and every field, because the rest of the
+// package relies on both.
 type loader struct {
-	s             *State
-	last          byte       // kind of the previous record
-	tree          nodeLoader // of the state's tree
-	nodes, events int
-	staged        uint64 // staged nodes that are still to come
-	hidden        uint64 // staged secrets, and the record of users and roles, that are still to come
+	s              *State
+	last           byte       // kind of the previous record
+	tree           nodeLoader // of the state's tree
+	nodes, events  int
+	pendingNodes   uint64 // staged nodes that are still expected
+	pendingRecords uint64 // staged secret and access records that are still expected
 	// info, if not nil, is filled instead of the tree and the event history.
 	info *SnapshotInfo
-	// visit, if not nil, gets the records of users and roles, of each secret and each node.
+	// visit, if not nil, is called with each access, secret and node record.
 	visit func(record []byte) error
 }
 
@@ -87,11 +86,11 @@ func (l *loader) load(rec []byte) error {
 		l.job(r)
 	case recordRestore:
 		l.restore(r)
-	case recordPending:
+	case recordStagedAccess:
 		l.stagedAccess(r)
-	case recordHidden:
+	case recordStagedSecret:
 		l.stagedSecret(r)
-	case recordStaged:
+	case recordStagedNode:
 		l.stagedNode(r)
 	case recordEnd:
 		l.end(r)
@@ -171,12 +170,12 @@ func (l *loader) node(r *reader) {
 	if l.info != nil {
 		add = l.tree.next
 	}
-	wrong := add(n)
-	if wrong == "" && n.Modified > l.s.index {
-		wrong = "indices of a node"
+	problem := add(n)
+	if problem == "" && n.Modified > l.s.index {
+		problem = "indices of a node"
 	}
-	if wrong != "" {
-		r.fail(wrong)
+	if problem != "" {
+		r.fail(problem)
 		return
 	}
 	l.nodes++
@@ -209,58 +208,7 @@ func (l *loader) end(r *reader) {
 	if s.eventHistory.next != s.index+1 {
 		r.fail("events missing")
 	}
-	if l.staged != 0 || l.hidden != 0 {
+	if l.pendingNodes != 0 || l.pendingRecords != 0 {
 		r.fail("staged nodes or secrets missing")
 	}
-}
-
-// node decodes a node of the tree or of an event.
-func (r *reader) node() *Node {
-	flags := r.byte()
-	if flags >= nodeFlagsEnd {
-		r.fail("flags of a node")
-	}
-	n := &Node{Dir: flags&nodeDir != 0, Path: r.string(MaxPathBytes, true), Value: r.string(MaxValueBytes, true)}
-	n.Created, n.Modified = StoreIndex(r.uvarint()), StoreIndex(r.uvarint())
-	if flags&nodeDeadline != 0 {
-		if n.Deadline = r.time(maxDeadline); n.Deadline == 0 {
-			r.fail("deadline of a node")
-		}
-	}
-	if n.Path == "/" || !ValidPath(n.Path) || n.Dir && n.Value != "" || n.Created == 0 || n.Modified == 0 {
-		r.fail("a node")
-	}
-	return n
-}
-
-func (r *reader) event() *Event {
-	e := &Event{Action: Action(r.byte())}
-	flags := r.byte()
-	if flags >= eventFlagsEnd || e.Action >= actionEnd {
-		r.fail("flags of an event")
-	}
-	e.Refresh = flags&eventRefresh != 0
-	e.Index = StoreIndex(r.uvarint())
-	e.Clock = Clock{Now: r.time(maxTime), WallOffset: r.varint()}
-	if flags&eventNode != 0 {
-		e.Node = r.node()
-	}
-	if flags&eventPrev != 0 {
-		e.Prev = r.node()
-	}
-	if e.Index == 0 || (e.Node == nil) != (e.Action == ActionInternal) || e.Node == nil && e.Prev != nil {
-		r.fail("an event")
-	}
-	return e
-}
-
-// DecodeEvent decodes what AppendEvent wrote. For anything else the error wraps ErrMalformed.
-// The event's strings are copies.
-func DecodeEvent(b []byte) (*Event, error) {
-	r := reader{b: b}
-	e := r.event()
-	if err := r.end(); err != nil {
-		return nil, fmt.Errorf("event: %w", err)
-	}
-	return e, nil
 }

@@ -5,50 +5,46 @@ import (
 	"strings"
 )
 
-// RestoreJob describes a restore of several tables, one after another. It is part of the state, so that
-// another member can carry the job on. The state machine knows who carries it out and whether it has ended.
-// It does not know the meaning of Text. A nil RestoreJob stands for none.
+// RestoreJob tracks the sequential restore of several tables. It is replicated, so that another member can resume it.
 type RestoreJob struct {
-	// ID is the id of the job. It is not that of the restores of its tables.
+	// ID identifies the job. Each of its tables has a restore ID of its own; see [RestoreJob.RestoreID].
 	ID string
-	// Revision counts the steps of all jobs, from 1 on. So the first step of a job cannot be repeated after another job.
+	// Revision counts the steps of all jobs, from 1, so that a retry of a job's first step cannot succeed after a later
+	// job.
 	Revision uint64
 	RestoreStep
 }
 
-// RestoreStep is a step of a job: its beginning, another member that carries it out, a table that is done, or
-// its end. Its Text is appended to that of the job.
+// RestoreStep is one update of a job: its start, a takeover by another member, a completed table, or its end.
 type RestoreStep struct {
-	// Member is the id of the member that carries the job out.
+	// Member is the ID of the member that runs the job.
 	Member uint64
-	// Anywhere says that any other member can carry it out, too.
+	// Anywhere allows any other member to take the job over.
 	Anywhere bool
 	Ended    bool
-	// AnyRevision applies the step even if the job has advanced since it was proposed, so that a cancellation
-	// cannot lose against a fast job. It is not stored in the job.
+	// AnyRevision applies the step even if the job has advanced since it was proposed, so that a cancellation cannot be
+	// starved by a fast job. It is not stored in the job.
 	AnyRevision bool
-	Text        string
+	// Text is appended to the text of the job, and is opaque to the state machine. It is at most 1 MiB per step and
+	// MaxRestoreJobBytes in total.
+	Text string
 }
 
-// Job returns the last restore of several tables, nil without one.
-func (s *State) Job() *RestoreJob { return s.job }
-
-// Running reports whether there is a job that has not ended.
+// Running reports whether the job is not nil and has not ended.
 func (j *RestoreJob) Running() bool { return j != nil && !j.Ended }
 
-// RestoreID returns the id for the restore of a table, which is named by its number in the job. That restore
-// has to be completed before the next step.
+// RestoreID returns the restore ID for the table with the given position in the job. It is valid until the next step.
 func (j *RestoreJob) RestoreID(table int) string {
 	return j.ID + "." + strconv.Itoa(table) + "." + strconv.FormatUint(j.Revision, 10)
 }
 
-// IsTable reports whether id is that of a restore of this table, at any revision of the job.
+// IsTable reports whether id is a RestoreID of this table, at any revision of the job.
 func (j *RestoreJob) IsTable(id string, table int) bool {
 	return strings.HasPrefix(id, j.ID+"."+strconv.Itoa(table)+".")
 }
 
-// allows reports whether a restore with this id may begin. While the job runs, only the member that carries
-// it out may restore anything. Afterwards it may not.
+// allows reports whether a restore with this ID may start. While the job runs, only the restores of its current
+// revision may. Otherwise, any restore may except the job's own.
 func (j *RestoreJob) allows(id string) bool {
 	own := j != nil && strings.HasPrefix(id, j.ID+".")
 	if j.Running() {

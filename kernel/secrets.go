@@ -10,11 +10,11 @@ import (
 type Secret struct {
 	// Name consists of letters, digits, ".", "_" and "-".
 	Name string
-	// Sealed is the encrypted value. The state machine does not know its form.
+	// Sealed is the ciphertext, opaque to the state machine.
 	Sealed string
 }
 
-// ValidSecretName reports whether a secret can have this name.
+// ValidSecretName reports whether name has 1 to MaxNameBytes of the characters that Secret.Name allows.
 func ValidSecretName(name string) bool {
 	return name != "" && len(name) <= MaxNameBytes && !strings.ContainsFunc(name, func(r rune) bool {
 		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
@@ -44,7 +44,7 @@ func (w *SetSecret) fields(c *codec) {
 }
 
 func (w *SetSecret) apply(s *State) Result {
-	next := replaced(s.secrets, Secret{w.Name, w.Sealed}, w.Name, compareSecret)
+	next := upsert(s.secrets, Secret{w.Name, w.Sealed}, w.Name, compareSecret)
 	if failure := s.Usage().Check(secretsSize(next) - secretsSize(s.secrets)); failure != nil {
 		return Result{Err: failure}
 	}
@@ -94,7 +94,7 @@ func appendSecret(b []byte, s *Secret) []byte {
 	return appendString(appendString(b, s.Name), s.Sealed)
 }
 
-// nextSecret reads a secret and appends it to a list. The order is that of the names.
+// nextSecret reads a secret and appends it to list, which must remain sorted by name.
 func (r *reader) nextSecret(list []Secret) []Secret {
 	s := Secret{r.string(MaxNameBytes, true), r.string(MaxSecretBytes, true)}
 	if !ValidSecretName(s.Name) || s.Sealed == "" || len(list) >= MaxSecrets {

@@ -5,9 +5,9 @@ import "fmt"
 // Settings are the replicated settings. A flag can set an initial value when the cluster is
 // created. After that, only the log changes them.
 type Settings struct {
-	// HistoryEvents is the capacity of the event history.
+	// HistoryEvents is the capacity of the event history, in events.
 	HistoryEvents int
-	// QuotaBytes limits the size of the store: see Usage. It is 0 until it is set.
+	// QuotaBytes limits Usage.Size. It is 0, meaning unlimited, until the cluster is initialized.
 	QuotaBytes int64
 }
 

@@ -1,21 +1,18 @@
 package kernel
 
-// Sizes are the sizes of a state's tables and their limits.
+// Sizes reports the size of each part of the state, for metrics.
 type Sizes struct {
-	// Nodes is the number of keys and directories, without the root. Deadlines is the number of
-	// those with a time to live.
+	// Nodes counts keys and directories, excluding the root. Deadlines counts the nodes that have a TTL.
 	Nodes, Deadlines int
-	// Index is the store index.
-	Index StoreIndex
+	Index            StoreIndex
 	// Events is the number of events in the history, EventsLimit its capacity.
 	Events, EventsLimit int
 	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
 	HistoryBytes, HistoryBytesLimit int64
-	// Usage is the size of the store and its quota.
-	Usage Usage
-	// Members is the number of members, at most MaxMembers.
+	Usage                           Usage
+	// Members is at most MaxMembers.
 	Members int
-	// Secrets is the number of secrets, at most MaxSecrets.
+	// Secrets is at most MaxSecrets.
 	Secrets int
 	// AccessBytes is the encoded length of users and roles, at most MaxAccessBytes.
 	AccessBytes int

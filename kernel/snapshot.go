@@ -18,8 +18,7 @@ const (
 	snapshotMagic      = "HOLDFAST"
 	snapshotVersion    = 2 // 1 was used by development builds only
 	snapshotBlockBytes = 64 << 10
-	// firstBlockBytes is the initial capacity of the block buffer. Many snapshots are not
-	// larger.
+	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
 	// maxRecordBytes is the longest record: an event with two nodes.
 	maxRecordBytes = 2*(MaxPathBytes+MaxValueBytes) + 512
@@ -27,20 +26,20 @@ const (
 )
 
 const (
-	recordState   = 'S'
-	recordMember  = 'M'
-	recordRemoved = 'R'
-	recordLabel   = 'L'
-	recordAccess  = 'A'
-	recordSecret  = 'K'
-	recordNode    = 'N'
-	recordEvent   = 'E'
-	recordJob     = 'J'
-	recordRestore = 'T'
-	recordHidden  = 'H'
-	recordPending = 'B'
-	recordStaged  = 'G'
-	recordEnd     = 'Z'
+	recordState        = 'S'
+	recordMember       = 'M'
+	recordRemoved      = 'R'
+	recordLabel        = 'L'
+	recordAccess       = 'A'
+	recordSecret       = 'K'
+	recordNode         = 'N'
+	recordEvent        = 'E'
+	recordJob          = 'J'
+	recordRestore      = 'T'
+	recordStagedSecret = 'H'
+	recordStagedAccess = 'B'
+	recordStagedNode   = 'G'
+	recordEnd          = 'Z'
 )
 
 // recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
@@ -51,41 +50,43 @@ const (
 
 // Snapshot is an immutable copy of a state that can be written while the state changes.
 type Snapshot struct {
-	tree         tree
-	events       []*Event
-	members      []Member
-	removed      []uint64
-	labels       []Label
-	secrets      []Secret
-	access       *Access
-	head         []byte   // the encoded state record
-	job          []byte   // the encoded record of the last job; empty without one
-	restore      []byte   // the encoded record of a restore; empty without one
-	staged       tree     // its nodes
-	hidden       []Secret // its secrets
-	pending      *Access  // its users and roles
+	tree    tree
+	events  []*Event
+	members []Member
+	removed []uint64
+	labels  []Label
+	secrets []Secret
+	access  *Access
+	head    []byte // the encoded state record
+	job     []byte // the encoded record of the last job; empty without one
+	restore []byte // the encoded record of a restore; empty without one
+
+	stagedNodes   tree
+	stagedSecrets []Secret
+	stagedAccess  *Access
+
 	appliedIndex LogIndex
 	index        StoreIndex
 	settings     Settings
 }
 
-// Snapshot returns a copy of the state. It copies the event history and shares the nodes with the
-// state until the state changes them. So its cost does not depend on the number of nodes.
+// Snapshot returns a copy of the state. Nodes are shared copy-on-write, so the cost depends only on the length of the
+// event history.
 func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
 		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
-		head: s.appendHead(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
-		job: s.job.appendJob(nil), restore: s.appendRestore(nil),
+		head: s.appendStateRecord(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
+		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging),
 	}
 	if s.staging != nil {
-		sn.staged, sn.hidden, sn.pending = s.staging.tree.copy(), s.staging.secrets, s.staging.access
+		sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = s.staging.tree.copy(), s.staging.secrets, s.staging.access
 	}
 	return sn
 }
 
-// WithoutRestore removes restores from the snapshot, for a copy that leaves the cluster.
+// WithoutRestore drops the restore job and any staged data, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
-	sn.job, sn.restore, sn.staged, sn.hidden, sn.pending = nil, nil, tree{}, nil, nil
+	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
@@ -94,17 +95,17 @@ func (sn *Snapshot) AppliedIndex() LogIndex { return sn.appliedIndex }
 // Index returns the store index of the snapshot.
 func (sn *Snapshot) Index() StoreIndex { return sn.index }
 
-// Access returns the users and roles in the snapshot. It is shared: do not modify it.
+// Access returns the users and roles in the snapshot. The caller must not modify them.
 func (sn *Snapshot) Access() *Access { return sn.access }
 
-// Contents counts what a restore of another snapshot would replace.
+// Contents counts the data in a snapshot, so that a user can see what a restore would overwrite.
 type Contents struct {
-	Nodes   uint64 // keys and directories, also hidden ones
+	Nodes   uint64 // keys and directories, including hidden ones
 	Secrets uint64
 	Access  uint64 // users, roles and tokens
 }
 
-// Contents returns what is in the snapshot.
+// Contents counts the snapshot's data in O(1).
 func (sn *Snapshot) Contents() Contents {
 	a := sn.access
 	return Contents{
@@ -113,7 +114,7 @@ func (sn *Snapshot) Contents() Contents {
 	}
 }
 
-func (s *State) appendHead(b []byte) []byte {
+func (s *State) appendStateRecord(b []byte) []byte {
 	b = append(b, recordState)
 	b = binary.AppendUvarint(b, uint64(s.appliedIndex))
 	b = binary.AppendUvarint(b, uint64(s.index))
@@ -129,15 +130,14 @@ func (s *State) appendHead(b []byte) []byte {
 	return appendString(append(b, s.lineage[:]...), s.version)
 }
 
-// WriteTo writes the snapshot to w. It needs memory for one block, whatever the size of the
-// state. The state may change meanwhile. It returns the number of bytes written and the first
-// error of w, wrapped.
+// WriteTo implements [io.WriterTo]. It buffers one block at a time, and is safe to call while the state changes. The
+// error wraps the first error of w.
 func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &blockWriter{w: w, buf: make([]byte, 0, firstBlockBytes)}
 	out.raw(append([]byte(snapshotMagic), snapshotVersion))
 	var b []byte
 	sn.records(out.record, func(n *Node) bool {
-		b = appendNode(append(b[:0], recordNode), n)
+		b = AppendNode(append(b[:0], recordNode), n)
 		out.record(b)
 		return out.err == nil
 	})
@@ -148,22 +148,21 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	return out.n, nil
 }
 
-// EncodedSize samples the first 256 nodes, and then one of 64.
+// EncodedSize samples the first 256 nodes, and then every 64th.
 const (
 	sampledFirst = 256
 	sampledEach  = 64
 )
 
-// EncodedSize returns the number of bytes that WriteTo writes. It takes a fraction of the time,
-// because it does not read the values. It calls sample with encoded nodes from all parts of the
-// tree. sample must not keep them.
+// EncodedSize returns the number of bytes that WriteTo would write. It is much faster, because it does not read the
+// values. It calls sample with encoded nodes from across the tree; sample must not retain them.
 func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 	out := &blockSizer{n: int64(len(snapshotMagic) + 1)}
 	nodes := 0
 	var b []byte
 	sn.records(out.record, func(n *Node) bool {
 		if nodes < sampledFirst || nodes%sampledEach == 0 {
-			b = appendNode(append(b[:0], recordNode), n)
+			b = AppendNode(append(b[:0], recordNode), n)
 			sample(b)
 		}
 		nodes++
@@ -173,7 +172,7 @@ func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 	return out.n
 }
 
-// nodeBytes returns the number of bytes that appendNode appends.
+// nodeBytes returns the number of bytes that AppendNode appends.
 func nodeBytes(n *Node) int {
 	size := 1 + uvarintBytes(uint64(len(n.Path))) + len(n.Path) + uvarintBytes(uint64(len(n.Value))) + len(n.Value) +
 		uvarintBytes(uint64(n.Created)) + uvarintBytes(uint64(n.Modified))
@@ -223,16 +222,16 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 			record(rec)
 		}
 	}
-	if sn.pending != nil {
-		record(appendAccess(nil, recordPending, sn.pending))
+	if sn.stagedAccess != nil {
+		record(appendAccess(nil, recordStagedAccess, sn.stagedAccess))
 	}
-	for i := range sn.hidden {
-		b = appendSecret(append(b[:0], recordHidden), &sn.hidden[i])
+	for i := range sn.stagedSecrets {
+		b = appendSecret(append(b[:0], recordStagedSecret), &sn.stagedSecrets[i])
 		record(b)
 	}
-	if sn.staged.nodes != nil {
-		sn.staged.nodes.Scan(func(_ string, n *Node) bool {
-			b = appendNode(append(b[:0], recordStaged), n)
+	if sn.stagedNodes.nodes != nil {
+		sn.stagedNodes.nodes.Scan(func(_ string, n *Node) bool {
+			b = AppendNode(append(b[:0], recordStagedNode), n)
 			record(b)
 			return true
 		})
@@ -249,15 +248,15 @@ func appendEnd(b []byte, members, removed, nodes, events, secrets, labels int, a
 	return binary.AppendUvarint(b, accessRevision)
 }
 
-// StateHash is a hash of what clients can see: the nodes, the settings, the secrets, users and roles. It does
-// not cover the log, the event history and the members. A cluster that was restored from another
-// one has the same hash.
+// StateHash returns a hexadecimal SHA-256 of the data that clients can see: the nodes, the event history capacity, the
+// secrets, and the users and roles. It excludes the log, the events and the members, so a cluster that was restored
+// from another one has the same hash.
 func (sn *Snapshot) StateHash() string {
 	h := sha256.New()
 	b := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
 	h.Write(b)
 	sn.tree.nodes.Scan(func(_ string, n *Node) bool {
-		b = appendNode(b[:0], n)
+		b = AppendNode(b[:0], n)
 		h.Write(b)
 		return true
 	})
@@ -269,62 +268,4 @@ func (sn *Snapshot) StateHash() string {
 		h.Write(sn.access.append([]byte{recordAccess}))
 	}
 	return hex.EncodeToString(h.Sum(nil))
-}
-
-const (
-	nodeDir = 1 << iota
-	nodeDeadline
-	nodeFlagsEnd
-)
-
-func appendNode(b []byte, n *Node) []byte {
-	flags := byte(0)
-	if n.Dir {
-		flags |= nodeDir
-	}
-	if n.Deadline != 0 {
-		flags |= nodeDeadline
-	}
-	b = append(b, flags)
-	b = appendString(b, n.Path)
-	b = appendString(b, n.Value)
-	b = binary.AppendUvarint(b, uint64(n.Created))
-	b = binary.AppendUvarint(b, uint64(n.Modified))
-	if n.Deadline != 0 {
-		b = binary.AppendUvarint(b, uint64(n.Deadline))
-	}
-	return b
-}
-
-const (
-	eventNode = 1 << iota
-	eventPrev
-	eventRefresh
-	eventFlagsEnd
-)
-
-// AppendEvent appends the encoding of an event. Snapshots and the responses to forwarded writes
-// use it.
-func AppendEvent(b []byte, e *Event) []byte {
-	flags := byte(0)
-	if e.Node != nil {
-		flags |= eventNode
-	}
-	if e.Prev != nil {
-		flags |= eventPrev
-	}
-	if e.Refresh {
-		flags |= eventRefresh
-	}
-	b = append(b, byte(e.Action), flags)
-	b = binary.AppendUvarint(b, uint64(e.Index))
-	b = binary.AppendUvarint(b, uint64(e.Clock.Now))
-	b = binary.AppendVarint(b, e.Clock.WallOffset)
-	if e.Node != nil {
-		b = appendNode(b, e.Node)
-	}
-	if e.Prev != nil {
-		b = appendNode(b, e.Prev)
-	}
-	return b
 }

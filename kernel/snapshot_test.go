@@ -198,15 +198,15 @@ func TestRestoreFindsMissingBlocks(t *testing.T) {
 		}
 	}
 	for _, b := range blocks {
-		require.LessOrEqual(t, len(b), snapshotBlockBytes+blockHeadBytes)
+		require.LessOrEqual(t, len(b), snapshotBlockBytes+blockHeaderBytes)
 	}
 }
 
 func splitBlocks(t require.TestingT, snapshot []byte) (head []byte, blocks [][]byte) {
 	head, rest := snapshot[:len(snapshotMagic)+1], snapshot[len(snapshotMagic)+1:]
 	for len(rest) > 0 {
-		require.Greater(t, len(rest), blockHeadBytes)
-		n := blockHeadBytes + int(binary.BigEndian.Uint32(rest))
+		require.Greater(t, len(rest), blockHeaderBytes)
+		n := blockHeaderBytes + int(binary.BigEndian.Uint32(rest))
 		blocks, rest = append(blocks, rest[:n]), rest[n:]
 	}
 	return head, blocks
@@ -228,14 +228,14 @@ func snapshotOf(records ...[]byte) []byte {
 // withChecksums corrects the checksum of each complete block of a snapshot.
 func withChecksums(snapshot []byte) []byte {
 	out := bytes.Clone(snapshot)
-	for at := len(snapshotMagic) + 1; at+blockHeadBytes < len(out); {
+	for at := len(snapshotMagic) + 1; at+blockHeaderBytes < len(out); {
 		n := int(binary.BigEndian.Uint32(out[at:]))
-		body := out[at+blockHeadBytes:]
+		body := out[at+blockHeaderBytes:]
 		if n > len(body) {
 			break
 		}
 		binary.BigEndian.PutUint32(out[at+4:], crc32.Checksum(body[:n], castagnoli))
-		at += blockHeadBytes + n
+		at += blockHeaderBytes + n
 	}
 	return out
 }
@@ -249,14 +249,14 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		if change != nil {
 			change(&c)
 		}
-		return c.appendHead(nil)
+		return c.appendStateRecord(nil)
 	}
 	state := stateOf(nil)
 	member := func(id, uid uint64) []byte {
 		return AppendMember([]byte{recordMember}, &Member{ID: id, UID: uid})
 	}
 	removed := func(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{recordRemoved}, id) }
-	node := func(n Node) []byte { return appendNode([]byte{recordNode}, &n) }
+	node := func(n Node) []byte { return AppendNode([]byte{recordNode}, &n) }
 	key := func(path string) []byte { return node(Node{Path: path, Created: 1, Modified: 1}) }
 	event := func(index StoreIndex) []byte {
 		return AppendEvent([]byte{recordEvent}, &Event{Action: ActionInternal, Index: index})

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// Stager makes the commands of a restore. It needs memory for one chunk.
+// Stager generates the commands of a restore, buffering one chunk at a time.
 type Stager struct {
 	id      string
 	propose func(Command) error
@@ -16,14 +16,14 @@ type Stager struct {
 	sum     [sha256.Size]byte
 }
 
-// NewStager returns a stager for a restore with a new id of at most MaxNameBytes. It calls propose for
-// each command, and returns its errors.
+// NewStager returns a Stager for the restore with the given ID, which must be unique and at most MaxNameBytes. Its
+// methods call propose for each command, and return its errors.
 func NewStager(id string, propose func(Command) error) *Stager {
 	return &Stager{id: id, propose: propose, chunk: make([]byte, 0, ChunkBytes)}
 }
 
-// Node stages a node. The order is that of the paths. The directory of each node must be staged, too.
-func (s *Stager) Node(n *Node) error { return s.add(appendNode([]byte{recordNode}, n)) }
+// Node stages a node. Nodes must be staged in path order, including their parent directories.
+func (s *Stager) Node(n *Node) error { return s.add(AppendNode([]byte{recordNode}, n)) }
 
 func (s *Stager) add(record []byte) error {
 	if len(s.chunk) > 0 && len(s.chunk)+len(record)+binary.MaxVarintLen32 > ChunkBytes {
@@ -43,8 +43,8 @@ func (s *Stager) flush() error {
 	return err
 }
 
-// Snapshot stages all nodes, secrets, users and roles of a snapshot. It returns the Swap that puts them in place of the whole
-// store. Its errors are those of InspectSnapshot and of propose.
+// Snapshot stages the nodes, secrets, users and roles of a snapshot, and returns the Swap that replaces the whole store
+// with them. It returns the errors of [InspectSnapshot] and of propose.
 func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	l := newLoader()
 	l.info, l.visit = new(SnapshotInfo), s.add
@@ -54,7 +54,7 @@ func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	return Swap{Index: l.s.index, Now: l.s.clock.now, Origin: l.s.lineage, SavedAt: l.s.clock.unixMicro(), HistoryEvents: l.s.settings.HistoryEvents}, nil
 }
 
-// Swap puts the staged nodes in place. Chunks and Sum of w are set here.
+// Swap flushes the last chunk and commits the restore. It sets w.Chunks and w.Sum.
 func (s *Stager) Swap(w Swap) error {
 	if len(s.chunk) > 0 || s.chunks == 0 {
 		if err := s.flush(); err != nil {

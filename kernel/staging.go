@@ -8,15 +8,14 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// A restore replaces the nodes of the whole store, or of one table, by others. OpStage commands bring
-// the new nodes, in chunks, into an area that clients cannot see. One OpSwap puts them in place, and
-// changes nothing before. So a restore that is broken off leaves the store as it was.
+// A restore replaces the whole store or one table. StageChunk commands load the new nodes into a staging area that is
+// invisible to clients, and one CommitRestore swaps them in. An interrupted restore therefore leaves the store
+// unchanged.
 //
-// Each command of a restore has the restore's id, and may be repeated when its outcome is unknown: a
-// chunk that was taken, and a swap that was made, are not applied again.
+// Both commands are idempotent, so they can be retried when their outcome is unknown.
 
-// MaxChunkBytes is the length of the longest Value of an OpStage: one node with the longest path and
-// the longest value. Chunks with several nodes are not longer than ChunkBytes.
+// ChunkBytes is the target size of a chunk. MaxChunkBytes is the limit, which leaves room for a single node with the
+// longest path and value.
 const (
 	MaxChunkBytes = MaxPathBytes + MaxValueBytes + 64
 	ChunkBytes    = 1 << 20
@@ -25,7 +24,7 @@ const (
 // staging contains the nodes, secrets, users and roles of a restore that has not been swapped in.
 type staging struct {
 	id     string
-	chunks uint64            // taken so far
+	chunks uint64            // number applied so far
 	sum    [sha256.Size]byte // over all chunks, see nextSum
 	// touched is the cluster time of the last chunk.
 	touched Time
@@ -41,7 +40,7 @@ type swapped struct {
 	Swapped // a snapshot has only its Index
 }
 
-// nextSum returns the checksum of a sequence of chunks to which one is added.
+// nextSum extends the running checksum of the chunks.
 func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(sum[:])
@@ -60,8 +59,8 @@ type nodeLoader struct {
 
 func newNodeLoader() nodeLoader { return nodeLoader{tree: newTree(), deadlines: newDeadlines()} }
 
-// next checks the next node without adding it. It returns what is wrong, or "".
-func (l *nodeLoader) next(n *Node) (wrong string) {
+// next validates the next node without adding it. It returns the problem, or "".
+func (l *nodeLoader) next(n *Node) (problem string) {
 	switch {
 	case n.Path <= l.path:
 		return "order of nodes"
@@ -73,10 +72,10 @@ func (l *nodeLoader) next(n *Node) (wrong string) {
 	return ""
 }
 
-// add adds the next node. It returns what is wrong with it, or "".
-func (l *nodeLoader) add(n *Node) (wrong string) {
-	if wrong := l.next(n); wrong != "" {
-		return wrong
+// add validates and adds the next node. It returns the problem, or "".
+func (l *nodeLoader) add(n *Node) (problem string) {
+	if problem := l.next(n); problem != "" {
+		return problem
 	}
 	// Parents sort before their children.
 	if parent := parentOf(n.Path); parent != "/" && parent != l.dir {
@@ -161,8 +160,8 @@ func (st *staging) load(chunk []byte) error {
 		case recordNode:
 			n := rec.node()
 			if rec.err == nil {
-				if wrong := st.add(n); wrong != "" {
-					rec.fail(wrong)
+				if problem := st.add(n); problem != "" {
+					rec.fail(problem)
 				}
 			}
 		default:
@@ -189,40 +188,23 @@ func (a *AbortRestore) apply(s *State) Result {
 	return Result{}
 }
 
-// Restoring describes a restore that has begun.
+// Restoring describes a restore in progress.
 type Restoring struct {
-	// ID is the restore's id, "" if there is none.
+	// ID is "" if no restore is in progress.
 	ID string
-	// Chunks and Nodes count what is staged.
+	// Chunks and Nodes count the staged data.
 	Chunks uint64
 	Nodes  int
 }
 
-// Restoring describes the restore that is under way.
-func (s *State) Restoring() Restoring {
-	if s.staging == nil {
-		return Restoring{}
-	}
-	return Restoring{s.staging.id, s.staging.chunks, s.staging.tree.nodes.Len()}
-}
-
-// StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.
-func (s *State) StagingIdle() Time {
-	if s.staging == nil {
-		return 0
-	}
-	return s.clock.now - s.staging.touched
-}
-
 // appendRestore appends the record of the staging area and of the last restore. A state without
 // either has none.
-func (s *State) appendRestore(b []byte) []byte {
-	if s.staging == nil && s.swapped.id == "" {
+func appendRestore(b []byte, last *swapped, st *staging) []byte {
+	if st == nil && last.id == "" {
 		return b
 	}
-	b = appendString(append(b, recordRestore), s.swapped.id)
-	b = binary.AppendUvarint(b, uint64(s.swapped.Index))
-	st := s.staging
+	b = appendString(append(b, recordRestore), last.id)
+	b = binary.AppendUvarint(b, uint64(last.Index))
 	if st == nil {
 		return appendString(b, "")
 	}
@@ -230,15 +212,15 @@ func (s *State) appendRestore(b []byte) []byte {
 	b = binary.AppendUvarint(b, st.chunks)
 	b = append(b, st.sum[:]...)
 	b = binary.AppendUvarint(b, uint64(st.touched))
-	hidden := uint64(len(st.secrets))
+	records := uint64(len(st.secrets))
 	if st.access != nil {
-		hidden++
+		records++
 	}
-	b = binary.AppendUvarint(b, hidden)
+	b = binary.AppendUvarint(b, records)
 	return binary.AppendUvarint(b, uint64(st.tree.nodes.Len()))
 }
 
-// restore reads the record that appendRestore wrote. The staged secrets and nodes follow it.
+// restore decodes the output of appendRestore. The staged data follows in separate records.
 func (l *loader) restore(r *reader) {
 	s := l.s
 	s.swapped = swapped{r.string(MaxNameBytes, true), Swapped{Index: StoreIndex(r.uvarint())}}
@@ -252,43 +234,43 @@ func (l *loader) restore(r *reader) {
 	s.staging = &staging{id: id, chunks: r.uvarint(), nodeLoader: newNodeLoader()}
 	r.read(s.staging.sum[:])
 	s.staging.touched = r.time(s.clock.now)
-	if l.hidden, l.staged = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
+	if l.pendingRecords, l.pendingNodes = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
 		r.fail("a restore without chunks")
 	}
 }
 
 func (l *loader) stagedAccess(r *reader) {
-	if l.hidden == 0 {
+	if l.pendingRecords == 0 {
 		r.fail("users and roles too many")
 		return
 	}
-	l.hidden--
+	l.pendingRecords--
 	l.s.staging.access = r.accessRecord()
 }
 
 func (l *loader) stagedSecret(r *reader) {
-	if l.hidden == 0 {
+	if l.pendingRecords == 0 {
 		r.fail("a staged secret too many")
 		return
 	}
-	l.hidden--
+	l.pendingRecords--
 	l.s.staging.secrets = r.nextSecret(l.s.staging.secrets)
 }
 
 func (l *loader) stagedNode(r *reader) {
 	n := r.node()
-	if r.err == nil && (l.s.staging == nil || l.staged == 0) {
+	if r.err == nil && (l.s.staging == nil || l.pendingNodes == 0) {
 		r.fail("a staged node too many")
 	}
 	if r.err != nil {
 		return
 	}
-	l.staged--
+	l.pendingNodes--
 	add := l.s.staging.add
 	if l.info != nil {
 		add = l.s.staging.next
 	}
-	if wrong := add(n); wrong != "" {
-		r.fail(wrong)
+	if problem := add(n); problem != "" {
+		r.fail(problem)
 	}
 }

@@ -95,10 +95,10 @@ func TestRestoreRefused(t *testing.T) {
 		{"a node without its directory", stage("r", 2, string(appendRecord(nil, Node{Path: "/b/c", Created: 1, Modified: 1}))), CodeInvalidField, "without its directory"},
 		{"no record", stage("r", 2, "\x01E"), CodeInvalidField, "record 'E'"},
 		{"bytes that mean nothing", stage("r", 2, "\xff\xff"), CodeInvalidField, "bad"},
-		{"a swap of other chunks", swap(Swap{Chunks: 1}), CodeInvalidField, "not those that were sent"},
-		{"a swap of fewer chunks", swap(Swap{Chunks: 2, Sum: sum}), CodeInvalidField, "not those that were sent"},
+		{"a swap of other chunks", swap(Swap{Chunks: 1}), CodeInvalidField, "do not match"},
+		{"a swap of fewer chunks", swap(Swap{Chunks: 2, Sum: sum}), CodeInvalidField, "do not match"},
 		{"a node newer than its store", swap(Swap{Chunks: 1, Sum: sum}), CodeInvalidField, "newer than the store"},
-		{"no table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}), CodeInvalidField, "name of a table"},
+		{"no table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}), CodeInvalidField, "invalid table name"},
 		{"nodes of another table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}), CodeNodeExist, "/a is not of table b"},
 		{"a negative time", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), CodeInvalidField, "cluster time"},
 		{"no history capacity", &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}}, CodeInvalidField, "capacity"},
@@ -164,5 +164,5 @@ func TestStagingIdle(t *testing.T) {
 }
 
 func appendRecord(b []byte, n Node) []byte {
-	return appendString(b, string(appendNode([]byte{recordNode}, &n)))
+	return appendString(b, string(AppendNode([]byte{recordNode}, &n)))
 }

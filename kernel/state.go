@@ -3,15 +3,14 @@ package kernel
 import (
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/tidwall/btree"
 )
 
-// State is the state machine. It is not safe for concurrent use: its owner applies entries one
-// after another and gives views to other goroutines.
+// State is the state machine. It is not safe for concurrent use: its owner applies entries sequentially, and passes
+// views to other goroutines.
 type State struct {
 	tree         tree
-	deadlines    *btree.BTreeG[deadline] // of all nodes with a time to live
+	deadlines    *btree.BTreeG[deadline] // of all nodes with a TTL
 	eventHistory *eventHistory
 	clock        clock
 
@@ -34,7 +33,6 @@ type State struct {
 	job     *RestoreJob // replaced as a whole, because views share it
 
 	stats  Stats
-	digest xxhash.Digest
 	events []*Event // of the entry that is being applied
 }
 
@@ -50,7 +48,7 @@ func New() *State {
 	}
 }
 
-// Index returns the store index: the number of changes so far.
+// Index returns the store index of the last change.
 func (s *State) Index() StoreIndex { return s.index }
 
 // AppliedIndex returns the log index of the last applied entry.
@@ -59,25 +57,23 @@ func (s *State) AppliedIndex() LogIndex { return s.appliedIndex }
 // ClockSession returns the current clock session, or the zero ClockSession before the first one.
 func (s *State) ClockSession() ClockSession { return s.clock.session }
 
-// Now returns the cluster time.
+// Now returns the cluster time as of the last entry.
 func (s *State) Now() Time { return s.clock.now }
 
-// HistoryHash is a running hash of all applied entries, their log indices and their results.
-// Members that applied the same log have the same hash at the same log index. Snapshots contain
-// it.
+// HistoryHash returns a running hash of all applied entries, their log indices and their results. Members that have
+// applied the same log have the same hash at the same log index. It survives snapshots.
 func (s *State) HistoryHash() uint64 { return s.historyHash }
 
 // Settings returns the replicated settings.
 func (s *State) Settings() Settings { return s.settings }
 
-// Members returns the members, ordered by id. The slice is shared: do not modify it.
+// Members returns the members, sorted by ID. The caller must not modify the slice.
 func (s *State) Members() []Member { return s.cluster.members }
 
-// ClusterVersion returns what the last SetClusterVersion set, or "".
+// ClusterVersion returns the etcd API version of the cluster, or "" until the cluster is initialized.
 func (s *State) ClusterVersion() string { return s.version }
 
-// NextDeadline returns the cluster time at which the next node expires. ok is false if no node
-// has a time to live.
+// NextDeadline returns the cluster time at which the next node expires, or false if no node has a TTL.
 func (s *State) NextDeadline() (Time, bool) {
 	d, ok := s.deadlines.Min()
 	return d.at, ok
@@ -99,7 +95,7 @@ func newDeadlines() *btree.BTreeG[deadline] {
 // MemberRemoved reports whether id is among the last MaxRemovedMembers removed members.
 func (s *State) MemberRemoved(id uint64) bool { return slices.Contains(s.cluster.removed, id) }
 
-// Member returns the member with this id.
+// Member returns the member with this ID, or false if there is none.
 func (s *State) Member(id uint64) (Member, bool) {
 	i, ok := s.cluster.find(id)
 	if !ok {
@@ -108,10 +104,47 @@ func (s *State) Member(id uint64) (Member, bool) {
 	return s.cluster.members[i], true
 }
 
-// ClusterFeatureLevel returns the feature level of the cluster, which all members can apply. It can
-// be lower than that of this build.
+// ClusterFeatureLevel returns the feature level that all members support, from 0 to [BuildFeatureLevel].
 func (s *State) ClusterFeatureLevel() int { return s.level }
 
 // Lineage returns the cluster's lineage. It is zero as long as the cluster's feature
 // level is 0.
 func (s *State) Lineage() Lineage { return s.lineage }
+
+// Access returns the users and roles. The caller must not modify them.
+func (s *State) Access() *Access { return s.access }
+
+// Job returns the latest table restore job, or nil. The caller must not modify it.
+func (s *State) Job() *RestoreJob { return s.job }
+
+// Stats returns this member's operation counters.
+func (s *State) Stats() Stats { return s.stats }
+
+// Usage returns the size of the store and its quota in O(1).
+func (s *State) Usage() Usage { return Usage{s.tree.size + s.otherSize, s.settings.QuotaBytes} }
+
+// updateOtherSize must be called after secrets, users, roles or tokens have changed.
+func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }
+
+// Restoring describes the restore in progress, or returns the zero value.
+func (s *State) Restoring() Restoring {
+	if s.staging == nil {
+		return Restoring{}
+	}
+	return Restoring{s.staging.id, s.staging.chunks, s.staging.tree.nodes.Len()}
+}
+
+// StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.
+func (s *State) StagingIdle() Time {
+	if s.staging == nil {
+		return 0
+	}
+	return s.clock.now - s.staging.touched
+}
+
+// Replay calls f for each event from index since on, oldest first, until f returns false. If the history no longer
+// reaches back to since, it returns CodeEventCleared. As in etcd, the cause is the oldest available index and the
+// requested one.
+func (s *State) Replay(since StoreIndex, f func(*Event) bool) *Error {
+	return s.eventHistory.replay(since, f)
+}

@@ -1,23 +1,19 @@
 package kernel
 
-// Stats counts the operations that this state has applied since it was created or restored. The
-// counters are not replicated. They start at zero with each start of a member, as in etcd.
+// Stats counts the operations that a state has applied since it was created or restored. The counters are not
+// replicated; as in etcd, they restart at zero with the member.
 //
-// They count what etcd 3.4 counts, as tests against the real server show. It counts some failed
-// operations as successes; see countedAsSuccess.
+// They match those of etcd 3.4, which counts some failed operations as successes; see countedAsSuccess.
 type Stats struct {
 	Sets, Creates, Updates, Deletes, Swaps, CompareDeletes Count
 	// Expired is the number of expired nodes.
 	Expired uint64
 }
 
-// Count counts one kind of operation.
+// Count holds the outcomes of one kind of operation.
 type Count struct{ Success, Fail uint64 }
 
-// Stats returns the counters.
-func (s *State) Stats() Stats { return s.stats }
-
-// count counts a command. failure is its error, or nil.
+// count records a command and its error, if any.
 func (st *Stats) count(c *KeyCommand, failure *Error) {
 	counts := [...]*Count{
 		OpSet: &st.Sets, OpCreate: &st.Creates, OpCreateInOrder: &st.Creates, OpUpdate: &st.Updates,

@@ -6,29 +6,29 @@ import (
 	"strings"
 )
 
-// RootTable is the table of the keys directly below the root. All other tables are the directories
-// there, under their names.
+// RootTable is the table that holds the keys directly under the root. Every other table is a top-level directory, and
+// has that directory's name.
 const RootTable = "_root"
 
-// RootDirTable is the table of the directory that has the name of RootTable.
+// RootDirTable is the table name of the directory /_root, which would otherwise collide with RootTable.
 const RootDirTable = RootTable + "/"
 
 // Swap specifies what a [CommitRestore] replaces.
 type Swap struct {
-	// Table is the table that is replaced, or "" for the whole store.
+	// Table is the table to replace, or "" for the whole store.
 	Table string
-	// Overwrite allows that the table exists. The whole store is always replaced.
+	// Overwrite allows replacing an existing table. It is ignored for the whole store.
 	Overwrite bool
-	// Index and Now are the store index and the cluster time of the state that the nodes come from.
+	// Index and Now are the store index and the cluster time of the source.
 	Index StoreIndex
 	Now   Time
-	// Origin is the lineage of that state, zero if it is unknown, and SavedAt its wall time in Unix microseconds. They are
-	// not encoded: the proposer derives MinIndex from them.
+	// Origin is the lineage of the source, or zero if unknown, and SavedAt is its wall time in Unix microseconds. They
+	// are not encoded: the proposer derives MinIndex from them.
 	Origin  Lineage
 	SavedAt int64
 	// MinIndex is a lower bound for the store index after the swap: see SuccessorIndex.
 	MinIndex StoreIndex
-	// HistoryEvents is the setting of that state. Only a swap of the whole store uses it.
+	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
 	HistoryEvents int
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
 	Chunks uint64
@@ -70,16 +70,15 @@ func (w *Swap) problem(st *staging) string {
 	case w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents):
 		return "event history capacity out of range"
 	case w.Table != "" && !validTable(w.Table):
-		return "the name of a table"
+		return "invalid table name"
 	case w.Chunks != st.chunks || w.Sum != st.sum:
-		return "the chunks are not those that were sent"
+		return "the staged chunks do not match their checksum"
 	case w.Table == "" && st.modified > w.Index:
 		return "a node is newer than the store"
 	}
 	return ""
 }
 
-// validTable reports whether a name can be that of a table.
 func validTable(name string) bool {
 	return name == RootDirTable || !strings.Contains(name, "/") && ValidPath("/"+name)
 }
@@ -126,10 +125,9 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	s.clock.restart(w.Now)
 }
 
-// replaceTable replaces a table. The times to live of its nodes go on as if no time had passed since the
-// backup.
+// replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
 func (st *staging) replaceTable(s *State, w *Swap) *Error {
-	old, wrong := s.tree.tableNodes(w.Table), ""
+	old, problem := s.tree.tableNodes(w.Table), ""
 	if len(old) > 0 && !w.Overwrite {
 		return s.newError(CodeNodeExist, w.Table)
 	}
@@ -140,14 +138,14 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	st.tree.nodes.Scan(func(path string, n *Node) bool {
 		switch {
 		case !inTable(n, w.Table):
-			wrong = path + " is not of table " + w.Table
+			problem = path + " is not of table " + w.Table
 		case s.tree.get(path) != nil && !replaced[path]:
-			wrong = path + " is of another table" // a key has the name of a directory, or the reverse
+			problem = path + " is of another table" // a key and a directory have the same name
 		}
-		return wrong == ""
+		return problem == ""
 	})
-	if wrong != "" {
-		return s.newError(CodeNodeExist, wrong)
+	if problem != "" {
+		return s.newError(CodeNodeExist, problem)
 	}
 	if failure := s.checkGrowth(st.tree.size - nodesSize(old)); failure != nil {
 		return failure
@@ -167,7 +165,6 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	return nil
 }
 
-// inTable reports whether a node belongs to a table.
 func inTable(n *Node, table string) bool {
 	if table == RootTable {
 		return !n.Dir && parentOf(n.Path) == "/"
@@ -176,7 +173,7 @@ func inTable(n *Node, table string) bool {
 	return Below(n.Path, dir) || n.Dir && n.Path == dir
 }
 
-// tableNodes returns the nodes of a table. There are none if it does not exist.
+// tableNodes returns the nodes of a table, or nil if it does not exist.
 func (t *tree) tableNodes(table string) (list []*Node) {
 	if table == RootTable {
 		v := View{tree: *t}

@@ -15,23 +15,21 @@ const (
 	maxDeadline      = maxTime + MaxTTLSeconds*Second
 )
 
-// ClockSession identifies the period in which one leader advances cluster time. It has nothing to do
-// with the sessions of clients. A leader opens its clock session with the first entry of its term.
-// Its later entries name the session and carry the time since it was opened.
+// ClockSession identifies the period during which one leader advances cluster time. It is unrelated to client sessions.
+// A leader opens its session with the first entry of its term, and each later entry carries the session and the time
+// elapsed since.
 //
-// Entries of any other session do not change cluster time. So the clock of a deposed leader
-// cannot change it.
+// Entries of any other session leave cluster time unchanged, so a deposed leader's clock has no effect.
 type ClockSession struct {
-	// Term is the raft term in which the session was opened, at least 1.
+	// Term is the Raft term in which the session was opened, at least 1.
 	Term uint64
-	// ArchiveRestores counts how often the whole store was restored from an archive. Each restore ends
-	// the session. Then the leader opens another one in the same term.
+	// ArchiveRestores counts the restores of the whole store. Each one ends the session, and the leader then opens a
+	// new one in the same term.
 	ArchiveRestores uint64
 }
 
-// Clock converts deadlines to what clients see.
+// Clock converts deadlines to the TTLs and expiration times that clients see.
 type Clock struct {
-	// Now is the cluster time.
 	Now Time
 	// WallOffset is added to cluster time to get Unix nanoseconds. It is the leader's wall clock
 	// at the beginning of the clock session minus cluster time at that moment. It is only for
@@ -61,10 +59,9 @@ type clock struct {
 	wall    int64 // the leader's wall clock when the session was opened, in Unix nanoseconds
 }
 
-// open begins a session. A leader may open the same session twice. The second opening changes
-// nothing: entries that carry the time since the first one may follow it, and with a later base
-// they would make cluster time run ahead. For the same reason, a session that was named before a
-// restore is not opened after it.
+// open starts a session. Opening the same session again is a no-op: later entries measure their time from the first
+// opening, so a new base would make cluster time run ahead. For the same reason, a session from before a restore cannot
+// be opened after it.
 func (c *clock) open(s ClockSession, wallUnixNano int64) {
 	if s == c.session || s.ArchiveRestores < c.session.ArchiveRestores {
 		return
@@ -89,9 +86,8 @@ func (c *clock) advance(s ClockSession, elapsed Time) {
 }
 
 // unixMicro returns the leader's wall clock at the current cluster time, in Unix microseconds.
-func (c *clock) unixMicro() int64 { return c.shown().UnixNano(c.now) / 1000 }
+func (c *clock) unixMicro() int64 { return c.export().UnixNano(c.now) / 1000 }
 
-// shown returns the Clock for clients.
-func (c *clock) shown() Clock {
+func (c *clock) export() Clock {
 	return Clock{Now: c.now, WallOffset: c.wall - int64(c.base)}
 }

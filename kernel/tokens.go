@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// Token has the rights of one role.
+// Token is a bearer credential that grants the permissions of one role.
 type Token struct {
 	ID string
-	// Hash is that of the token's secret. The state machine does not know its form.
+	// Hash is the hash of the token's secret, opaque to the state machine.
 	Hash string
 	Role string
-	// Expires is a Unix time in seconds, 0 for never. It is compared with wall clocks, and not by the state machine.
+	// Expires is in Unix seconds, or 0 for never. The state machine does not enforce it; each member compares it with
+	// its wall clock.
 	Expires uint64
 	// Creator is the user who must keep the root role for the token to stay valid, or "" for none.
 	Creator string
@@ -19,19 +20,13 @@ type Token struct {
 
 func compareToken(t Token, id string) int { return strings.Compare(t.ID, id) }
 
-// Token returns the token with this id, or nil.
-func (a *Access) Token(id string) *Token {
-	if i, ok := slices.BinarySearchFunc(a.Tokens, id, compareToken); ok {
-		return &a.Tokens[i]
-	}
-	return nil
-}
+// Token returns the token with this ID, or nil.
+func (a *Access) Token(id string) *Token { return lookup(a.Tokens, id, compareToken) }
 
-// WithToken returns a copy in which a token was added. Those that have expired before now are removed.
+// WithToken returns a copy with t added or replaced, and without the tokens that have expired at now (Unix seconds).
 func (a *Access) WithToken(t Token, now uint64) *Access {
-	next := a.withoutTokens(func(old Token) bool { return old.ID == t.ID || old.Expires != 0 && old.Expires <= now })
-	i, _ := slices.BinarySearchFunc(next.Tokens, t.ID, compareToken)
-	next.Tokens = slices.Insert(next.Tokens, i, t)
+	next := a.withoutTokens(func(old Token) bool { return old.Expires != 0 && old.Expires <= now })
+	next.Tokens = upsert(next.Tokens, t, t.ID, compareToken)
 	return next
 }
 
@@ -46,7 +41,7 @@ func (a *Access) withoutTokens(revoke func(Token) bool) *Access {
 	return &next
 }
 
-// NextExpiry returns when the next token expires after now. 0 stands for never.
+// NextExpiry returns the earliest expiration after now, both in Unix seconds, or 0 if there is none.
 func (a *Access) NextExpiry(now uint64) (at uint64) {
 	for i := range a.Tokens {
 		if e := a.Tokens[i].Expires; e > now && (at == 0 || e < at) {

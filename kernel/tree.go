@@ -29,7 +29,6 @@ func (t tree) get(path string) *Node {
 	return n
 }
 
-// hasChildren reports whether the directory at path has any children.
 func (t tree) hasChildren(path string) bool {
 	found := false
 	t.ascendBelow(path, func(*Node) bool { found = true; return false })
@@ -48,8 +47,8 @@ func (t tree) ascendBelow(path string, f func(*Node) bool) {
 	})
 }
 
-// resolve finds the node at path. If there is none, the error names what a walk from the root
-// would meet first: the first missing name, or a key where a directory is needed.
+// resolve returns the node at path. If there is none, the error reports the first obstacle on a walk from the root: a
+// missing component, or a key in place of a directory.
 func (t tree) resolve(path string, index StoreIndex) (*Node, *Error) {
 	if n := t.get(path); n != nil {
 		return n, nil

@@ -5,35 +5,35 @@ import (
 	"strings"
 )
 
-// View is an immutable copy of a state. Any number of goroutines may read it.
+// View is an immutable copy of a state, safe for concurrent use. Its slices and pointers are shared, and must not be
+// modified.
 type View struct {
 	tree tree
-	// Index, AppliedIndex and ClockSession are those of the state when the view was made.
+	// Index, AppliedIndex and ClockSession are as of the time of the view.
 	Index        StoreIndex
 	AppliedIndex LogIndex
 	ClockSession ClockSession
 	// Clock converts deadlines for clients.
 	Clock Clock
-	// Members are ordered by id. The slice is shared: do not modify it.
+	// Members is sorted by ID.
 	Members []Member
 	// ClusterVersion is the API version that all members support.
 	ClusterVersion string
-	// FeatureLevel and Lineage are those of the cluster: see State.ClusterFeatureLevel and State.Lineage.
+	// FeatureLevel and Lineage are the results of [State.ClusterFeatureLevel] and [State.Lineage].
 	FeatureLevel int
 	Lineage      Lineage
-	// Restoring describes a restore that is under way, Restored is the id of the last one that was completed.
+	// Restoring describes the restore in progress, and Restored is the ID of the last completed one.
 	Restoring Restoring
 	Restored  string
-	// Job is the last restore of several tables, nil without one.
+	// Job is the latest table restore job, or nil.
 	Job *RestoreJob
-	// Secrets are ordered by name. The slice is shared: do not modify it.
+	// Secrets is sorted by name.
 	Secrets []Secret
-	// Access says who may do what. It is shared: do not modify it.
+	// Access is never nil.
 	Access *Access
-	// Labels are ordered by member and name. The slice is shared: do not modify it.
+	// Labels is sorted by member and name.
 	Labels []Label
-	// Usage is the size of the store and its quota.
-	Usage Usage
+	Usage  Usage
 
 	removed []uint64
 }
@@ -43,15 +43,14 @@ type View struct {
 func (s *State) View() *View {
 	return &View{
 		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
-		Clock: s.clock.shown(), Members: s.cluster.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
+		Clock: s.clock.export(), Members: s.cluster.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
 		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.cluster.removed, Secrets: s.secrets, Access: s.access, Labels: s.cluster.labels,
 		Usage: s.Usage(),
 	}
 }
 
-// Get returns the node at a canonical path. The root is a directory without indices. The error
-// has code 100 or 104 and names the first missing name, or the key that is in the place of a
-// directory.
+// Get returns the node at a canonical path. The root is a directory without indices. The error is CodeKeyNotFound with
+// the first missing path, or CodeNotDir with the key that is in place of a directory.
 func (v *View) Get(path string) (*Node, *Error) {
 	if path == "/" {
 		return &Node{Path: "/", Dir: true}, nil
@@ -65,7 +64,7 @@ func (v *View) MemberRemoved(id uint64) bool { return slices.Contains(v.removed,
 // Len returns the number of nodes, without the root.
 func (v *View) Len() int { return v.tree.nodes.Len() }
 
-// Keys returns the number of keys. It visits all nodes.
+// Keys returns the number of keys, excluding directories. It takes O(n).
 func (v *View) Keys() (n int) {
 	v.tree.nodes.Scan(func(_ string, node *Node) bool {
 		if !node.Dir {
@@ -101,3 +100,6 @@ func (v *View) Children(dir string, f func(*Node) bool) {
 		ok = it.Next()
 	}
 }
+
+// Descendants calls f for each node below the directory dir, in path order, until f returns false.
+func (v *View) Descendants(dir string, f func(*Node) bool) { v.tree.ascendBelow(dir, f) }

@@ -13,14 +13,12 @@ import (
 // StoreLog stores one entry; see StoreLogs.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends entries and returns when they are durable. That takes one fsync. The entries
-// must continue the log without a gap (else ErrGap). If the log is empty they may also begin at a
-// later index than expected, because raft does not tell an empty log when it installs a snapshot.
-// The log keeps the entries' Data and Extensions for readers, so they must not be changed
-// afterwards.
+// StoreLogs appends entries and returns once they are durable. The entries must be contiguous with the log, or the
+// error is ErrGap. An empty log also accepts a later first index, because Raft does not notify it when it installs a
+// snapshot. The log retains each entry's Data and Extensions, so the caller must not modify them.
 //
-// After ErrGap and ErrTooLarge nothing was written. After any other error it is unknown whether the
-// entries are durable, and the log cannot be used any more.
+// After ErrGap or ErrTooLarge, nothing was written. After any other error, the entries may or may not be durable, and
+// the log is unusable.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return l.check()
@@ -74,13 +72,12 @@ func (l *Log) store(entries []*raft.Log) error {
 	return nil
 }
 
-// append writes and syncs entries. They begin at byte size of the segment whose first entry is
-// first. It returns the positions of the entries, as one segment value for each segment file.
+// append writes and syncs entries, starting at offset size of the segment whose first index is first. It returns their
+// positions, one segment value per file.
 //
-// tidwall/wal starts a new segment after the record that brings the current one to SegmentBytes.
-// append ends its tidwall batch at that record. So tidwall/wal syncs the full segment and creates
-// only one new file at a time, and the directory is synced before the next. That is why Open can
-// treat any damage before the last file as damage to synced data.
+// tidwall/wal starts a new segment after the record that reaches SegmentBytes, and append ends its batch at that
+// record. Thus each full segment and the directory are synced before the next file is written, which lets Open treat
+// any invalid record before the last file as corruption.
 func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, error) {
 	l.storeCall++
 	part := segment{first: first}
@@ -144,7 +141,7 @@ func (l *Log) fillSegment(next uint64) error {
 	return l.tailFile.switchTo(l.dir, next)
 }
 
-// publish makes entries visible to readers. They are durable now.
+// publish makes durable entries visible to readers.
 func (l *Log) publish(entries []*raft.Log, written []segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,9 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cache keeps decoded entries in memory, limited by their size on disk. It evicts the entry that
-// was added first. That suits the readers: followers that keep up read the end of the log, and a
-// follower that lags behind reads each entry once.
+// cache holds decoded entries, bounded by their size on disk. Eviction is FIFO, which suits the readers: up-to-date
+// followers read the end of the log, and a lagging follower reads each entry once.
 type cache struct {
 	mu      sync.Mutex
 	max     int
@@ -60,8 +59,8 @@ func (c *cache) clear() {
 	c.order, c.head, c.bytes = nil, 0, 0
 }
 
-// normalized returns an entry exactly as it would be read from disk, so that the cache makes no
-// difference: a UTC time without monotonic clock reading, and nil in place of an empty slice.
+// normalized returns an entry exactly as it would be read from disk, so that the cache is transparent: a UTC time
+// without a monotonic reading, and nil instead of empty slices.
 func normalized(e *raft.Log) raft.Log {
 	n := *e
 	n.AppendedAt = time.Unix(e.AppendedAt.Unix(), int64(e.AppendedAt.Nanosecond())).UTC()

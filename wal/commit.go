@@ -13,9 +13,8 @@ func (l *Log) StageCommitIndex(index uint64) error {
 	}
 }
 
-// GetCommitIndex returns the highest index that is known to be committed, but at most the index of
-// the last entry, and 0 if none is known. After a restart this is the index that was staged before
-// the last StoreLogs. More entries may be committed, but never fewer.
+// GetCommitIndex returns a lower bound for the commit index, at most the last index, or 0 if none is known. After a
+// restart, it is the index that was staged before the last StoreLogs call.
 func (l *Log) GetCommitIndex() (uint64, error) {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -24,9 +23,8 @@ func (l *Log) GetCommitIndex() (uint64, error) {
 	return min(l.commit.Load(), last), nil
 }
 
-// commitLag returns what the record of an entry stores about the commit index: the entry's index
-// minus the commit index, plus one. So 1 means that the entry itself was committed. 0 means that
-// nothing is known: there was no commit index, or it was too far behind.
+// commitLag encodes the commit index relative to an entry's index, as the difference plus one. 1 means that the entry
+// itself was committed. 0 means unknown: there was no commit index, or the difference overflows.
 func commitLag(index, commit uint64) uint32 {
 	n := index - min(index, commit) + 1
 	if commit == 0 || n > math.MaxUint32 {

@@ -21,15 +21,15 @@ import (
 	"holdfast/wal/durable"
 )
 
-var errPowerCut = errors.New("power cut")
+var errPowerCut = errors.New("power failure")
 
-// powerDisk watches a directory tree and records what would survive a power cut: the content of
+// powerDisk watches a directory tree and records what would survive a power failure: the content of
 // each file and the entries of each directory at the last sync. crash builds a tree that a power
 // cut could leave. Of everything that was not synced any part may survive: single entries of a
 // directory, a file's new length, single new sectors.
 type powerDisk struct {
 	root     string
-	left     int // number of operations until the power cut
+	left     int // number of operations until the power failure
 	off      bool
 	files    map[uint64]*os.File // by inode, every file and directory so far; kept open, so that no inode is reused
 	contents map[uint64][]byte   // content when last synced
@@ -128,7 +128,7 @@ func (d *powerDisk) synced(path string) {
 	d.contents[ino] = content(d.files[ino])
 }
 
-// crash builds a tree that a power cut could leave now, and returns its root.
+// crash builds a tree that a power failure could leave now, and returns its root.
 func (d *powerDisk) crash(t *rapid.T, to string) {
 	d.look(d.root)
 	d.build(t, d.look(d.root), d.root, to)
@@ -157,7 +157,7 @@ func (d *powerDisk) build(t *rapid.T, ino uint64, path, to string) {
 	}
 }
 
-// partlySynced returns the content of a file after a power cut, in which any part of what was not synced
+// partlySynced returns the content of a file after a power failure, in which any part of what was not synced
 // has survived.
 func (d *powerDisk) partlySynced(t *rapid.T, ino uint64) []byte {
 	old, now := d.contents[ino], content(d.files[ino])
@@ -214,8 +214,8 @@ func usePowerDisk(t testing.TB) *(*powerDisk) {
 // outcome says what the log may contain after an operation was interrupted.
 type outcome func(first, next uint64) bool
 
-// The log survives power cuts at every step of every operation, also while it starts after another
-// power cut. It then opens, contains every acknowledged entry, and no entry that was never stored.
+// The log survives power failures at every step of every operation, also while it starts after another
+// power failure. It then opens, contains every acknowledged entry, and no entry that was never stored.
 func TestPowerCuts(t *testing.T) {
 	disk := usePowerDisk(t)
 	base := fastDir(t)
@@ -268,7 +268,7 @@ func (m *crashModel) run(dir string) {
 	m.inflight = nil
 }
 
-// open opens the log after a power cut and checks it.
+// open opens the log after a power failure and checks it.
 func (m *crashModel) open(dir string) bool {
 	l, err := Open(dir, Options{SegmentBytes: rapid.SampledFrom([]int{1, 300, 1000, 4000}).Draw(m.t, "segment")})
 	if errors.Is(err, errPowerCut) {

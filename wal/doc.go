@@ -1,41 +1,34 @@
-// Package wal stores on disk what hashicorp/raft needs: the log ([Log], a raft.LogStore), the term and
-// the vote ([Stable], a raft.StableStore) and the snapshots ([Snapshots], a raft.SnapshotStore).
+// Package wal is the disk storage for hashicorp/raft: the log ([Log], a raft.LogStore), the term and vote ([Stable], a
+// raft.StableStore) and the snapshots ([Snapshots], a raft.SnapshotStore).
 //
-// # What it guarantees
+// # Guarantees
 //
-//   - After StoreLogs, Set or a sink's Close have returned nil, their data survives a power cut. A call
-//     of StoreLogs costs one sync, and two more when it fills a segment.
-//   - An interrupted write never prevents a member from starting. Damage to data that was synced always
-//     does, and the error names file and offset. There is one exception: if the watermark file is lost as
-//     well, damage to the entries of the last StoreLogs call looks like an interrupted write, and they are
-//     cut off. The same is true if the newest segment file is missing together with the watermark file.
-//   - Opening damaged files causes no panic, and needs no more memory than a segment. Every length that
-//     is read from disk is checked against limits.go.
-//   - After a write that fails or hangs, the log cannot be used: the outcome of the write is unknown, and
-//     all later calls fail.
-//   - If log, vote and snapshots contradict each other, [Reconcile] repairs that or returns an error
-//     before raft starts.
+//   - Once StoreLogs, Set or a sink's Close returns nil, the data survives a power failure. StoreLogs costs one sync, plus
+//     two when it fills a segment.
+//   - A torn write never prevents a member from starting. Corruption of synced data always does, and the error reports
+//     the file and offset. There is one exception: if the watermark file is also lost, corruption of the last batch or
+//     the loss of the newest segment looks like a torn write, and those entries are discarded.
+//   - Opening corrupt files never panics, and uses at most one segment of memory. Every length that is read from disk is
+//     checked against limits.go.
+//   - After a write fails or times out, its outcome is unknown, and all later calls fail.
+//   - If the log and the snapshots are inconsistent, [Reconcile] repairs them or returns an error before Raft starts.
 //
-// # How it works
+// # Design
 //
-// tidwall/wal appends the records to segment files, which are named after their first index. This package
-// adds what that library lacks:
+// tidwall/wal appends records to segment files, which are named after their first index. This package adds:
 //
-//   - a frame within each record, with checksums that depend on the log and on the position in the file
-//     (frame.go)
+//   - a frame inside each record, with checksums that depend on the log and the file position (frame.go)
 //   - verification and repair before the files are opened (scan.go, repair.go)
-//   - truncation (truncate.go)
-//   - reading concurrently with writes (read.go)
-//   - syncing of directories (files.go)
+//   - crash-safe truncation (truncate.go)
+//   - reads that run concurrently with writes (read.go)
+//   - directory syncs (package durable)
 //
-// # Limits of this package
+// # Limitations
 //
-// It does not know what a command means. It does not lock its directory; the daemon does. It is not a
-// log for general use: the entries are raft's, their indices have no gaps, and only one process may open
-// the directory. Only [Inspect] and [Verify] may be used while another process has it open.
+// This is not a general-purpose log: entries are Raft's, and their indices must be contiguous. Only one process may open
+// a directory, and the caller is responsible for locking it. [Inspect] and [Verify] are safe to use on a running member.
 //
 // # Compatibility
 //
-// Every file begins with a magic number and a version. Later versions of this package can read the files
-// of earlier ones, or return an error that says so.
+// Every file format has a magic number that includes its version. docs/formats.md describes them.
 package wal

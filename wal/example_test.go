@@ -38,7 +38,7 @@ func Example() {
 		panic(err)
 	}
 
-	// From here on raft uses the stores like this:
+	// From here on Raft uses the stores like this:
 	log.OnSync(func(last uint64) { fmt.Println("durable up to entry", last) })
 	if err := stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		panic(err)

@@ -198,13 +198,13 @@ func TestHangIsAnError(t *testing.T) {
 	running.Add(3) // the number of calls that will hang
 	hanging.Store(true)
 	_, err = tryOpen(t, filepath.Join(dir, "log"), short)
-	require.ErrorIs(t, err, ErrHangs)
-	require.ErrorIs(t, s.SetUint64(curTerm, 4), ErrHangs)
+	require.ErrorIs(t, err, ErrWriteTimeout)
+	require.ErrorIs(t, s.SetUint64(curTerm, 4), ErrWriteTimeout)
 	require.ErrorIs(t, s.SetUint64(curTerm, 5), ErrFailed)
 	_, err = s.GetUint64(curTerm)
 	require.ErrorIs(t, err, ErrFailed)
 	_, err = loadStable(filepath.Join(dir, "stable"), deadline)
-	require.ErrorIs(t, err, ErrHangs)
+	require.ErrorIs(t, err, ErrWriteTimeout)
 }
 
 // StoreLogs needs one sync for any number of entries, and calls OnSync after it.

@@ -9,18 +9,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The words for the parts of a log:
+// Terminology:
 //
-//   - An entry is raft's: a raft.Log.
+//   - An entry is a raft.Log.
 //   - A frame is an encoded entry: a frame header, then the entry's Data, then its Extensions.
 //   - A record is what tidwall/wal writes: the length of a frame (uvarint), then the frame.
 //   - A segment is a file of records.
 //
-// docs/formats.md describes each byte.
+// docs/formats.md describes the layout.
 const (
 	frameMagic       = "HFR\x01" // the last byte is the version
 	frameHeaderBytes = 88
-	// maxFrameBytes is the largest frame, maxPrefixBytes the longest length before it.
+	// maxFrameBytes bounds a frame, and maxPrefixBytes its length prefix.
 	maxFrameBytes  = frameHeaderBytes + MaxEntryDataBytes
 	maxPrefixBytes = 4
 )
@@ -30,9 +30,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // saltBytes is the length of the random salt that each log has.
 const saltBytes = 16
 
-// frameKey is the initial value of all checksums of one log: the checksum of its random salt. So
-// neither a value stored by a client, nor a record of another log, nor an old disk block can be
-// taken for a record of this log.
+// frameKey seeds all checksums of one log. It is derived from the log's random salt, so that a client's value, a record
+// of another log or a stale disk block cannot be mistaken for a record of this log.
 type frameKey uint32
 
 func newFrameKey(salt [saltBytes]byte) frameKey {
@@ -44,9 +43,8 @@ func (k frameKey) bodySum(data, ext []byte) uint32 {
 	return crc32.Update(crc32.Update(uint32(k), castagnoli, data), castagnoli, ext)
 }
 
-// headerSum returns the checksum of a frame's header without the four bytes of the checksum itself.
-// The header contains the checksum of the body. The position is included, so the same bytes are not
-// valid anywhere else in the log.
+// headerSum returns the checksum of a frame header, excluding the checksum field itself. It covers the body checksum
+// and the frame's position, so the same bytes are invalid anywhere else in the log.
 func (k frameKey) headerSum(hdr []byte, segment uint64, pos int64) uint32 {
 	var place [16]byte
 	binary.LittleEndian.PutUint64(place[:], segment)
@@ -56,7 +54,6 @@ func (k frameKey) headerSum(hdr []byte, segment uint64, pos int64) uint32 {
 	return crc32.Update(sum, castagnoli, hdr[8:frameHeaderBytes])
 }
 
-// header is a decoded frame header.
 type frameHeader struct {
 	index, term uint64
 	storeCall   uint64 // number of the StoreLogs call that wrote it
@@ -109,9 +106,8 @@ func appendFrame(dst []byte, k frameKey, segment uint64, pos int64, e *raft.Log,
 	return append(dst, e.Extensions...)
 }
 
-// decodeFrameHeader checks and decodes the header of a frame at byte pos of a segment. A valid header
-// was written by this log, at this position. The returned cause says what is wrong, and is empty if
-// nothing is.
+// decodeFrameHeader verifies and decodes the header of a frame at offset pos of a segment. A valid header proves that
+// this log wrote it at this position. The returned cause is empty unless the header is invalid.
 func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHeader, string) {
 	if len(b) < frameHeaderBytes {
 		return frameHeader{}, "record header is truncated"
@@ -151,7 +147,7 @@ func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHe
 	return h, ""
 }
 
-// decodeFrame checks a whole frame, which must contain the entry index.
+// decodeFrame verifies a complete frame, which must hold the entry with the given index.
 func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint64) (frameHeader, string) {
 	h, cause := decodeFrameHeader(frame, k, segment, pos)
 	switch {
@@ -167,9 +163,8 @@ func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint
 	return h, ""
 }
 
-// decodePrefix decodes the length before a frame. It also returns the width of that length. It
-// accepts only the shortest encoding, and only lengths that a frame can have: tidwall/wal would
-// take a zero byte for an empty record.
+// decodePrefix decodes a frame's length prefix, and also returns the width of the prefix. It accepts only the shortest
+// encoding of a plausible length, because tidwall/wal would read a zero byte as an empty record.
 func decodePrefix(b []byte) (frameLen, width int, cause string) {
 	n, w := binary.Uvarint(b[:min(len(b), maxPrefixBytes+1)])
 	switch {
@@ -185,7 +180,7 @@ func decodePrefix(b []byte) (frameLen, width int, cause string) {
 	return int(n), w, ""
 }
 
-// prefixLen returns the width of the length before a frame of n bytes.
+// prefixLen returns the width of the length prefix for a frame of n bytes.
 func prefixLen(n int) int {
 	w := 1
 	for ; n >= 0x80; n >>= 7 {

@@ -23,8 +23,8 @@ const (
 // logHeader is the content of the header file.
 type logHeader struct {
 	salt [saltBytes]byte
-	// resetTo is set while a reset is in progress, and 0 otherwise. If it is set, the log is empty
-	// and starts at this index, whatever segment files exist. A new log is created by a reset to 1.
+	// resetTo is nonzero while a reset is in progress. The log is then empty and starts at this index, regardless of
+	// which segment files exist. A new log is created by a reset to 1.
 	resetTo uint64
 }
 
@@ -71,7 +71,7 @@ func readLogHeader(dir string) (logHeader, error) {
 	}
 	h, cause := decodeLogHeader(b)
 	if cause != "" {
-		return h, &Fault{File: path, Cause: cause}
+		return h, &CorruptionError{File: path, Cause: cause}
 	}
 	return h, nil
 }

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// When raft stops, it forgets the futures of entries that are committed and not yet
+		// When Raft stops, it forgets the futures of entries that are committed and not yet
 		// applied, and what waits for them never ends.
 		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// fasthttp's clock for the Date header never stops.
@@ -165,7 +165,7 @@ func record(t testing.TB) *[]string {
 func requireFault(t testing.TB, err error, file string, offset int64) {
 	t.Helper()
 	require.ErrorIs(t, err, ErrCorrupt)
-	var f *Fault
+	var f *CorruptionError
 	require.ErrorAs(t, err, &f)
 	require.Equal(t, filepath.Base(file), filepath.Base(f.File), "%v", err)
 	require.Equal(t, offset, f.Offset, "%v", err)

@@ -13,22 +13,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Report contains what Verify found.
+// Report is the result of [Verify].
 type Report struct {
 	FirstIndex       uint64 // oldest entry of the log, 0 if it is empty
 	LastIndex        uint64 // newest entry of the log, 0 if it is empty
 	Segments         int    // number of segment files
-	Bytes            int64  // size of all entries in them
-	InterruptedWrite string // what is wrong with an interrupted write at the end, which the next start cuts off; or empty
-	Reset            uint64 // first index of the log after the next start has finished a reset; or 0
+	Bytes            int64  // total size of the records
+	InterruptedWrite string // describes a torn write that the next start will truncate, if any
+	Reset            uint64 // first index after the next start completes a pending reset, or 0
 	Term             uint64 // CurrentTerm of the stable store
 	Snapshots        []string
 	Notes            []string // what the next start would repair
 }
 
-// Verify reads all files under dir, which is a data directory or its raft directory. It returns the
-// first damage as a *Fault with file and offset. It changes nothing. While a member is running,
-// Verify may report an entry that is just being written as an interrupted write.
+// Verify reads all files under dir, which is a data directory or its raft subdirectory, without modifying them. It
+// returns the first corruption as a *CorruptionError. On a running member, it may report a write in progress as
+// interrupted.
 func Verify(dir string) (Report, error) {
 	root, err := raftDir(dir)
 	if err != nil {
@@ -55,7 +55,7 @@ func verify(root string) (r Report, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil // the first start was interrupted
 		if r.LastIndex > 0 {
-			err = &Fault{File: path, Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex)}
+			err = &CorruptionError{File: path, Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex)}
 		}
 	}
 	if err != nil {
@@ -101,8 +101,8 @@ func (r *Report) addLog(scan *logScan) {
 	r.InterruptedWrite, r.Reset = scan.tailCause, scan.header.resetTo
 }
 
-// Inspect describes all files under dir, which is a data directory or its raft directory: what each
-// contains, and what is wrong with it. It changes nothing. It returns the first error or damage.
+// Inspect prints the contents and problems of each file under dir, which is a data directory or its raft subdirectory,
+// without modifying them. It returns the first error or corruption.
 func Inspect(w io.Writer, dir string) error {
 	root, err := raftDir(dir)
 	if err != nil {

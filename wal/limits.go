@@ -4,14 +4,13 @@ import "time"
 
 // Limits of this package. Each is checked before data is written, and again when it is read.
 const (
-	// MaxEntryDataBytes is the largest size of an entry's Data and Extensions together.
+	// MaxEntryDataBytes limits the combined size of an entry's Data and Extensions.
 	MaxEntryDataBytes = 16 << 20
 	// DefaultSegmentBytes is the default of Options.SegmentBytes, the size at which a segment is
 	// full. The entry that fills a segment may exceed it. The last segment is also kept in memory
 	// (see tidwallLog).
 	DefaultSegmentBytes = 4 << 20
-	// MaxSegmentBytes is the largest value of Options.SegmentBytes. Offsets within a segment are
-	// stored in 32 bits.
+	// MaxSegmentBytes limits Options.SegmentBytes, because offsets within a segment are 32 bits.
 	MaxSegmentBytes = 1 << 30
 	// DefaultCacheBytes is the default of Options.CacheBytes.
 	DefaultCacheBytes = 16 << 20
@@ -19,17 +18,15 @@ const (
 	DefaultSyncDeadline = 10 * time.Second
 
 	// MaxStableKeys, MaxStableKeyBytes and MaxStableValueBytes are the limits of the stable store.
-	// raft uses three keys.
+	// Raft uses three keys.
 	MaxStableKeys       = 64
 	MaxStableKeyBytes   = 256
 	MaxStableValueBytes = 64 << 10
 
-	// MaxSnapshotMetaBytes is the largest description of a snapshot. Its size depends only on the
-	// number of members.
+	// MaxSnapshotMetaBytes limits a snapshot's metadata, whose size depends only on the number of members.
 	MaxSnapshotMetaBytes = 1 << 20
 
-	// readAheadBytes is the smallest amount that is read from a segment at once, unless the segment
-	// ends before. A follower that lags behind reads one entry after the other.
+	// readAheadBytes is the minimum size of a read from a segment. Lagging followers read sequentially.
 	readAheadBytes = 64 << 10
 	// maxReservedBytes is the largest buffer that is allocated in advance for the last segment. If
 	// the segment is larger, the buffer grows.

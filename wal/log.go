@@ -23,27 +23,24 @@ var (
 	_ raft.CommitTrackingLogStore = (*Log)(nil)
 )
 
-// Options configures a Log. All fields have defaults, but production needs Fatal.
+// Options configures a Log. Every field is optional, but production code should set Fatal.
 type Options struct {
 	// SegmentBytes is the size at which a segment file is full: 1 to MaxSegmentBytes, or 0 for
 	// DefaultSegmentBytes. It may be different at the next Open.
 	SegmentBytes int
-	// SyncDeadline is how long a write, a sync or a truncation may take before it counts as failed;
-	// 0 means DefaultSyncDeadline. Under wasip1 it has no effect, because a call that hangs stops
-	// the whole program.
+	// SyncDeadline is the timeout of a write, sync or truncation; 0 means DefaultSyncDeadline. It has no effect under
+	// wasip1, where a blocked system call blocks the whole program.
 	SyncDeadline time.Duration
-	// Fatal is called once, with the error of the first write that fails or hangs, before that call
-	// returns. It should end the process: a hanging write may still complete, and a member without
-	// a usable log would continue to answer heartbeats. The log is locked meanwhile, so Fatal must
-	// not close it. If Fatal is nil, all later calls return the error.
+	// Fatal is called once, before the first write that fails or times out returns. It should exit the process: a hung
+	// write may still complete, and a member without a usable log would keep responding to heartbeats. It is called
+	// with the log locked, so it must not close the log. If Fatal is nil, all later calls return the error.
 	Fatal func(error)
-	// CacheBytes is the largest size of decoded entries in memory; 0 means DefaultCacheBytes.
+	// CacheBytes limits the cache of decoded entries; 0 means DefaultCacheBytes.
 	CacheBytes int
-	// ObserveSync is called with the duration of each sync of the last segment. It is called on the
-	// goroutine that writes, so it must return at once. If a write fills a segment, the duration
-	// includes the creation of the next one. It may be nil. See also [Log.OnSync].
+	// ObserveSync, if not nil, is called with the duration of each segment sync, including the creation of the next
+	// segment if the write filled one. It runs on the write path and must not block. See also [Log.OnSync].
 	ObserveSync func(took time.Duration)
-	// Logf logs repairs and what Reconcile does. It may be nil.
+	// Logf, if not nil, logs repairs and the actions of Reconcile.
 	Logf func(format string, args ...any)
 }
 
@@ -67,8 +64,8 @@ func (o *Options) setDefaults() error {
 	return nil
 }
 
-// appender contains the methods of tidwall/wal that are used. Its functions to read (a data race)
-// and to truncate (not crash-safe) are not used.
+// appender is the subset of tidwall/wal that this package uses. Its reads have a data race, and its truncations are not
+// crash-safe.
 type appender interface {
 	LastIndex() (uint64, error)
 	WriteBatch(*tidwall.Batch) error
@@ -79,30 +76,26 @@ type appender interface {
 // openAppender opens tidwall/wal. Tests replace it to make writes fail or hang.
 var openAppender = openTidwallLog
 
-// Log is a raft.LogStore on disk. Its methods may be called concurrently. Reads do not wait for the
-// sync of a write.
+// Log is a raft.LogStore on disk. It is safe for concurrent use, and reads never wait for a sync.
 //
-// After a write that fails or takes too long, all later calls return ErrFailed, because the
-// outcome of the write is unknown.
+// After a write fails or times out, its outcome is unknown, and all later calls return ErrFailed.
 type Log struct {
-	dir  string
-	opts Options
-	key  frameKey
-	hdr  logHeader
-	// hadWatermark is the result of HadWatermark.
+	dir          string
+	opts         Options
+	key          frameKey
+	hdr          logHeader
 	hadWatermark bool
 
-	// There are three locks, which are always taken in this order. truncateMu is held while segment
-	// files are removed. writeMu is held while entries are appended or deleted at the end. mu is
-	// held to read or change what is in memory, but never during a write or a sync.
+	// Lock order: truncateMu, writeMu, mu. truncateMu is held while segment files are removed, and writeMu while
+	// entries are appended or deleted at the end. mu guards the in-memory index, and is never held during a write or
+	// sync.
 	truncateMu sync.Mutex
 	writeMu    sync.Mutex
 	mu         sync.RWMutex
 
-	// Guarded by writeMu. The goroutine that has locked writeMu lets another goroutine do the write
-	// and waits for it (see writeOrFail and worker). During the write only that other goroutine uses
-	// these fields, apart from worker. If the write hangs, failure is set before writeMu is unlocked,
-	// so nobody uses the fields again.
+	// Guarded by writeMu. Its holder delegates each write to another goroutine (see writeOrFail and worker), which has
+	// exclusive use of these fields, except worker, until it is done. If the write times out, failure is set before
+	// writeMu is released, so the fields are never used again.
 	appender      appender
 	tailFile      *tailFile
 	watermarkFile *watermarkFile
@@ -126,9 +119,8 @@ type Log struct {
 	closed   atomic.Bool
 }
 
-// Open opens the log in dir. If there is none it creates the directory and an empty log. It reads
-// and verifies all segments. The remains of an interrupted write are cut off. Damage to data that
-// was synced is an error, a *Fault (ErrCorrupt).
+// Open opens the log in dir, creating both if necessary. It verifies every segment and truncates a torn write. If
+// synced data is damaged, the error is a *CorruptionError.
 func Open(dir string, o Options) (*Log, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
@@ -169,8 +161,8 @@ func (l *Log) load() (*logScan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Reading the log may take any time. The writes that follow are small. If the disk hangs, the
-	// member must report an error instead of waiting for ever.
+	// Reading the log has no timeout, because it depends on the size. The writes that follow are small, so a hung disk
+	// is reported instead of blocking the start forever.
 	if scan.header.resetTo != 0 {
 		if err := runWithTimeout(l.opts.SyncDeadline, func() error { return finishReset(l.dir, scan.header) }); err != nil {
 			return nil, fmt.Errorf("finish reset: %w", err)
@@ -191,7 +183,7 @@ func (l *Log) ensureHeader() error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := missingHeaderFault(l.dir); err != nil {
+	if err := checkMissingHeader(l.dir); err != nil {
 		return err
 	}
 	h, err := newLogHeader()
@@ -201,24 +193,22 @@ func (l *Log) ensureHeader() error {
 	return writeLogHeader(l.dir, h)
 }
 
-// missingHeaderFault is called for a directory without a header. It returns a *Fault if there are
-// other files of a log.
-func missingHeaderFault(dir string) error {
+// checkMissingHeader returns a *CorruptionError if a directory without a header contains other log files.
+func checkMissingHeader(dir string) error {
 	firsts, err := listSegments(dir)
 	if err != nil {
 		return err
 	}
 	_, err = os.Stat(filepath.Join(dir, watermarkFileName))
 	if len(firsts) > 0 || err == nil {
-		return &Fault{File: filepath.Join(dir, logHeaderFile), Cause: "the file is missing, but other log files exist"}
+		return &CorruptionError{File: filepath.Join(dir, logHeaderFile), Cause: "the file is missing, but other log files exist"}
 	}
 	return nil
 }
 
-// openFiles opens tidwall/wal, the tail file and the watermark file. They must have been repaired. If
-// the last segment is full already, openFiles starts a new one. That happens after an interrupted
-// start, or if SegmentBytes was larger before. tidwall/wal would start a new segment at the first
-// write, and append would then expect the records in the wrong file.
+// openFiles opens tidwall/wal, the tail file and the watermark file, which must already be repaired. The last segment
+// can be full after an interrupted start, or if SegmentBytes was reduced. openFiles then starts a new one; otherwise
+// tidwall/wal would do so at the first write, and append would record positions in the wrong file.
 func (l *Log) openFiles() error {
 	tail := l.segs[len(l.segs)-1]
 	if tail.size >= int64(l.opts.SegmentBytes) {
@@ -264,7 +254,7 @@ func (l *Log) closeFiles() error {
 	return errors.Join(l.appender.Close(), l.tailFile.close(), l.watermarkFile.close())
 }
 
-// Close closes the files. It does not wait for a write that hangs.
+// Close closes the files. It does not wait for a hung write.
 func (l *Log) Close() error {
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
@@ -291,12 +281,11 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// OnSync sets a function that is called by StoreLogs after each sync, with the index of the last
-// stored entry. Call OnSync before other methods.
+// OnSync registers a function that StoreLogs calls after each sync, with the index of the last stored entry. It must be
+// called before any other method.
 func (l *Log) OnSync(f func(lastIndex uint64)) { l.onSync = f }
 
-// IsMonotonic tells raft that the log has no gaps. raft then empties the log when it installs a
-// snapshot.
+// IsMonotonic implements raft.MonotonicLogStore. It makes Raft clear the log when it installs a snapshot.
 func (l *Log) IsMonotonic() bool { return true }
 
 // check returns an error if a write has failed or the log is closed.
@@ -310,15 +299,14 @@ func (l *Log) check() error {
 	return nil
 }
 
-// writeOrFail runs a write operation, and waits for at most SyncDeadline. If it fails or hangs, the
-// log cannot be used any more.
+// writeOrFail runs a write operation with a timeout of SyncDeadline. A failure or timeout makes the log unusable.
 func (l *Log) writeOrFail(what string, op func() error) error {
 	return l.failOnError(what, runWithTimeout(l.opts.SyncDeadline, op))
 }
 
 // failOnError makes all later calls fail if err, the result of a write operation, is not nil.
 func (l *Log) failOnError(what string, err error) error {
-	if errors.Is(err, ErrHangs) {
+	if errors.Is(err, ErrWriteTimeout) {
 		l.hung.Store(true)
 	}
 	if err != nil {

@@ -73,7 +73,7 @@ func TestStartsAtAnyIndex(t *testing.T) {
 	}
 }
 
-// The first entry of an empty log may have a later index than expected, because raft does not tell
+// The first entry of an empty log may have a later index than expected, because Raft does not tell
 // an empty log when it installs a snapshot. It must not have an earlier one.
 func TestEmptyLogMayBeginLater(t *testing.T) {
 	dir := t.TempDir()
@@ -129,7 +129,7 @@ func TestLargestEntry(t *testing.T) {
 func TestDeleteRangeRefusesTheMiddle(t *testing.T) {
 	l := open(t, t.TempDir())
 	store(t, l, entries(1, 30, 1)...)
-	require.ErrorIs(t, l.DeleteRange(10, 20), ErrMiddle)
+	require.ErrorIs(t, l.DeleteRange(10, 20), ErrInvalidRange)
 	requireContains(t, l, 1, 30, 1)
 }
 

@@ -60,7 +60,7 @@ func (m *machine) start() error {
 			SnapshotCheck: 100 * time.Millisecond, TrailingBytes: 4 << 10, SegmentBytes: 16 << 10,
 			Observer: historyObserver{m.w, m.name, m.life},
 		},
-		// In production Fatal ends the process. In this test at least raft's main goroutine must
+		// In production Fatal ends the process. In this test at least Raft's main goroutine must
 		// end, because it is the only one that appends to the log. It panics when its log fails.
 		Fatal: func(err error) {
 			if !errors.Is(err, errDisk) {
@@ -202,7 +202,7 @@ var errDisk = errors.New("the disk is broken")
 func newDisk() *disk { return &disk{synced: map[string]int64{}} }
 
 // do executes an operation. Records are only appended, so the synced length of a segment says what
-// a power cut leaves. Concurrent changes of older segments and of other files are treated as if
+// a power failure leaves. Concurrent changes of older segments and of other files are treated as if
 // they had happened before the cut.
 func (d *disk) do(op, path string, do func() error) error {
 	segment := strings.Trim(filepath.Base(path), "0123456789") == ""

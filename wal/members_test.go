@@ -85,7 +85,7 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 	assert.Empty(t, w.wrong)
 }
 
-// If disks report syncs that they have not done, a power cut of all members loses acknowledged
+// If disks report syncs that they have not done, a power failure of all members loses acknowledged
 // writes. The checkers find that.
 func TestMembersOnLyingDisksAreFound(t *testing.T) {
 	w := newWorld(t, *seed)
@@ -286,7 +286,7 @@ func (w *world) failSync(i int) {
 	w.kill(i)
 }
 
-// kill stops members like a power cut, and starts them again. A part of what was not synced may be
+// kill stops members like a power failure, and starts them again. A part of what was not synced may be
 // lost.
 func (w *world) kill(which ...int) {
 	off := w.now()

@@ -45,8 +45,7 @@ func (l *Log) LastIndex() (uint64, error) {
 	return next - 1, nil
 }
 
-// diskRange is the position of an entry's record on disk. It is valid until the next truncation:
-// while truncations equals that of the log.
+// diskRange is the position of an entry's record on disk. It is valid as long as truncations equals Log.truncations.
 type diskRange struct {
 	truncations uint64
 	segment     uint64
@@ -84,9 +83,8 @@ func (s *segment) rangeOf(i int, truncations uint64) diskRange {
 	return diskRange{truncations: truncations, segment: s.first, off: int64(s.offs[i]), end: s.end(i), size: s.size}
 }
 
-// GetLog reads an entry into out. It returns raft.ErrLogNotFound if there is no such entry. It may
-// be called concurrently with writes and truncations. Other readers share the entry's slices, so
-// they must not be changed.
+// GetLog reads an entry into out, or returns raft.ErrLogNotFound. It is safe to call during writes and truncations. The
+// entry's slices are shared, and must not be modified.
 func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	for {
 		if err := l.check(); err != nil {
@@ -101,9 +99,8 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 			return nil
 		}
 		entries, err := readEntries(l.dir, l.key, index, p)
-		// If the log was truncated during the read, what was read must not be cached, and an error
-		// may come from the truncation. So after an error the loop tries again, at most once per
-		// truncation.
+		// A concurrent truncation can invalidate the data or cause the error. In that case nothing is cached, and the
+		// read is retried, at most once per truncation.
 		unchanged := l.cacheEntries(entries, p.truncations)
 		if err == nil {
 			*out = entries[0]
@@ -129,8 +126,8 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	return true
 }
 
-// readEntries reads an entry, and the entries after it that are read from disk together with it. It
-// holds no lock and opens the file each time. That cost is shared by all these entries.
+// readEntries reads an entry and reads ahead. It holds no lock, and opens the file on each call; the read-ahead
+// amortizes that cost.
 func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log, error) {
 	f, err := os.Open(segmentPath(dir, p.segment))
 	if err != nil {
@@ -140,7 +137,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 	buf := make([]byte, min(max(p.end-p.off, readAheadBytes), p.size-p.off))
 	if _, err := f.ReadAt(buf, p.off); err != nil {
 		if err == io.EOF {
-			err = &Fault{File: f.Name(), Offset: p.off, Cause: "the file was truncated"}
+			err = &CorruptionError{File: f.Name(), Offset: p.off, Cause: "the file was truncated"}
 		}
 		return nil, err
 	}
@@ -156,10 +153,10 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 			h, cause = decodeFrame(buf[width:width+n], k, p.segment, off+int64(width), index)
 		}
 		if cause != "" && len(entries) == 0 {
-			return nil, &Fault{File: f.Name(), Offset: off, Cause: cause}
+			return nil, &CorruptionError{File: f.Name(), Offset: off, Cause: cause}
 		}
 		if cause != "" {
-			break // incomplete at the end of buf; or damaged, which its own reader will find
+			break // cut off by the end of buf, or corrupt; a read of that entry will report it
 		}
 		entries = append(entries, h.entry(buf[width:width+n]))
 		buf, off, index = buf[width+n:], off+int64(width+n), index+1
@@ -167,7 +164,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 	return entries, nil
 }
 
-// BytesSince returns the size on disk of the entries after index.
+// BytesSince returns the size in bytes, on disk, of the entries after index.
 func (l *Log) BytesSince(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -185,10 +182,9 @@ func (l *Log) BytesSince(index uint64) uint64 {
 	return uint64(sum)
 }
 
-// OldestWithin returns the lowest index such that the entries from there to the end take at most
-// maxBytes on disk. It returns LastIndex + 1 if the last entry alone is larger, and 0 if the log is
-// empty. With TrailingLogs = LastIndex + 1 - OldestWithin raft keeps entries by size instead of
-// number.
+// OldestWithin returns the lowest index from which the rest of the log occupies at most maxBytes on disk. It returns
+// LastIndex + 1 if the last entry alone is larger, and 0 if the log is empty. Setting Raft's TrailingLogs to LastIndex
+// + 1 - OldestWithin retains entries by size instead of by count.
 func (l *Log) OldestWithin(maxBytes uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

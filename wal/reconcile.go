@@ -8,19 +8,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reconcile makes log and snapshots agree. Call it each time before raft.NewRaft, also when a raft
-// instance is replaced within a process. It reads the newest snapshot completely.
+// Reconcile makes the log consistent with the snapshots. Call it before every raft.NewRaft, including when a Raft instance
+// is replaced within a process. It reads the newest snapshot in full.
 //
-// A power cut may happen after a snapshot is durable and before the log was changed accordingly, or
-// the other way round. raft notices a contradiction too late or never. These are the cases:
+// A power failure can occur between persisting a snapshot and updating the log, and Raft detects the inconsistency too
+// late or not at all. There are three cases:
 //
-//   - The newest intact snapshot ends after the log, or the log has another term at the snapshot's
-//     last index. Then the log contains nothing that is still needed, and would reject the next
-//     entries. It is reset to begin after the snapshot.
-//   - There is a gap between the newest intact snapshot and the log, or a newer snapshot is damaged
-//     and its entries are not in the log. Then entries and votes that other members rely on are
-//     lost. Reconcile returns ErrEntriesLost, and the member must not start.
-//   - A newer snapshot is damaged, but all its entries are in the log. The snapshot is set aside.
+//   - The newest intact snapshot is ahead of the log, or their terms conflict. The log is obsolete and would reject the
+//     next entries, so it is reset to start after the snapshot.
+//   - There is a gap between that snapshot and the log, or a newer snapshot is corrupt and the log does not cover it.
+//     Entries that other members rely on are lost: Reconcile returns ErrEntriesLost, and the member must not start.
+//   - A newer snapshot is corrupt, but the log covers it. The snapshot is renamed with the suffix ".damaged".
 func Reconcile(l *Log, s *Snapshots) error {
 	p, err := planReconcile(s.dir, l)
 	if err != nil {
@@ -28,7 +26,7 @@ func Reconcile(l *Log, s *Snapshots) error {
 	}
 	for _, d := range p.damaged {
 		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", d.id, d.fault)
-		if err := s.setAside(d.id); err != nil {
+		if err := s.quarantine(d.id); err != nil {
 			return fmt.Errorf("reconcile log and snapshots: %w", err)
 		}
 	}
@@ -42,13 +40,13 @@ func Reconcile(l *Log, s *Snapshots) error {
 	return nil
 }
 
-// logReader contains the methods of a log that planReconcile needs.
+// logReader is the part of a log that planReconcile needs.
 type logReader interface {
 	bounds() (first, next uint64)
 	GetLog(index uint64, out *raft.Log) error
 }
 
-// reconcileSteps says what Reconcile has to do.
+// reconcileSteps is the result of planReconcile.
 type reconcileSteps struct {
 	base    *foundSnapshot  // newest intact snapshot, or nil
 	damaged []foundSnapshot // newer than base; their entries are in the log
@@ -138,11 +136,10 @@ func sameTerm(l logReader, id snapID) (bool, error) {
 	return err == nil && e.Term == id.term, err
 }
 
-// entriesLost returns the error ErrEntriesLost with an explanation.
 func (p *reconcileSteps) entriesLost(why string) error {
 	var b strings.Builder
 	for _, d := range p.damaged {
 		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.fault)
 	}
-	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s", ErrEntriesLost, why, faultRemedy, b.String())
+	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s", ErrEntriesLost, why, corruptionRemedy, b.String())
 }

@@ -11,8 +11,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// logScan is the result of reading a log directory. Open repairs what it shows. Verify and Inspect
-// only report it.
+// logScan is the result of reading a log directory. Open repairs the problems in it; Verify and Inspect only report
+// them.
 type logScan struct {
 	header logHeader
 	key    frameKey
@@ -27,8 +27,8 @@ type logScan struct {
 	commit uint64
 	// durable is the latest watermark, from the watermark file or a record.
 	durable watermark
-	// tailCause says what is wrong with the bytes after the last valid record. It is empty if there
-	// are none, or only zeros. fileSize is the length of the last segment file.
+	// tailCause describes the invalid bytes after the last valid record. It is empty if there are none, or only zeros.
+	// fileSize is the length of the last segment file.
 	tailCause string
 	fileSize  int64
 	// zeroBytes is the number of zeros after the last record. They were preallocated, or are left
@@ -36,12 +36,12 @@ type logScan struct {
 	zeroBytes int64
 }
 
-// scanLog reads and verifies a whole log. If data that was synced is damaged it returns a *Fault,
-// together with what it had read before. An interrupted last write is no error.
+// scanLog reads and verifies a log. If synced data is damaged, it returns a *CorruptionError along with the results so
+// far. A torn final write is not an error.
 func scanLog(dir string) (*logScan, error) {
 	h, err := readLogHeader(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		if fault := missingHeaderFault(dir); fault != nil {
+		if fault := checkMissingHeader(dir); fault != nil {
 			err = fault
 		}
 	}
@@ -53,7 +53,7 @@ func scanLog(dir string) (*logScan, error) {
 		return scan, err
 	}
 	if h.resetTo != 0 {
-		// During a reset no other file counts.
+		// During a reset, all other files are obsolete.
 		scan.watermark, scan.watermarkCause = watermark{}, "a reset is in progress"
 		scan.segs = []*segment{{first: h.resetTo}}
 		return scan, nil
@@ -63,7 +63,7 @@ func scanLog(dir string) (*logScan, error) {
 		return scan, err
 	}
 	if len(firsts) == 0 {
-		return scan, &Fault{File: dir, Cause: "the log has a header but no segment files"}
+		return scan, &CorruptionError{File: dir, Cause: "the log has a header but no segment files"}
 	}
 	for i, first := range firsts {
 		if err := scan.addSegment(dir, first, i == len(firsts)-1); err != nil {
@@ -75,13 +75,12 @@ func scanLog(dir string) (*logScan, error) {
 
 // addSegment reads and verifies the next segment file.
 //
-// A new segment file is created only after the previous one has been synced, and the directory is
-// synced before another one follows. So anything wrong before the last file is damage to synced
-// data, and so is a gap between two files.
+// A segment is created only after the previous one and the directory have been synced. Any invalid record before the
+// last file is therefore corruption, and so is a gap between two files.
 func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() != first {
 		prev := scan.segs[n-1]
-		return &Fault{File: segmentPath(dir, prev.first), Offset: prev.size,
+		return &CorruptionError{File: segmentPath(dir, prev.first), Offset: prev.size,
 			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d", prev.next()-1, segmentName(first), first)}
 	}
 	s, err := scanSegment(dir, scan.key, first)
@@ -90,7 +89,7 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	}
 	path := segmentPath(dir, first)
 	if s.stopCause != "" && !last {
-		return &Fault{File: path, Offset: s.size, Cause: s.stopCause + " in a non-final segment"}
+		return &CorruptionError{File: path, Offset: s.size, Cause: s.stopCause + " in a non-final segment"}
 	}
 	if last {
 		if err := s.checkTail(dir, scan.key); err != nil {
@@ -107,10 +106,9 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	return scan.classifyTail(dir, &s)
 }
 
-// checkTail looks for a proof that the bytes after the last valid record had been synced. If the
-// log belongs to a running member, the missing record may have been written since the scan, and
-// later records with it, which would look like a proof. So checkTail continues the scan until it
-// finds no more records.
+// checkTail looks for proof that the bytes after the last valid record had been synced. On a running member, records
+// that were written since the scan would look like such a proof, so checkTail resumes the scan until it finds no new
+// records.
 func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	for s.stopCause != "" {
 		o := s.size
@@ -131,10 +129,9 @@ func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	return nil
 }
 
-// classifyTail decides whether the bytes after the last valid record, at offset o, are damaged or
-// belong to an interrupted write. They are damaged if a watermark lies beyond o. It may be in the
-// watermark file or in a later record. A valid later record alone proves nothing, because the
-// sectors of a write that was not synced may reach the disk in any order.
+// classifyTail decides whether the bytes after the last valid record, at offset o, are corrupt or a torn write. They
+// are corrupt if a watermark, in the watermark file or a later record, is beyond o. A valid later record alone proves
+// nothing, because the sectors of an unsynced write can reach the disk in any order.
 func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 	path, o := segmentPath(dir, s.first), s.size
 	scan.fileSize = s.fileSize
@@ -144,7 +141,7 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		scan.tailCause = s.stopCause
 	}
 	if scan.watermark.segment > s.first {
-		return &Fault{File: segmentPath(dir, scan.watermark.segment), Cause: fmt.Sprintf("the file is missing; entries up to %d had been synced", scan.watermark.index)}
+		return &CorruptionError{File: segmentPath(dir, scan.watermark.segment), Cause: fmt.Sprintf("the file is missing; entries up to %d had been synced", scan.watermark.index)}
 	}
 	if scan.watermark.covers(s.first, o) {
 		what := s.stopCause
@@ -154,10 +151,10 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		case s.zeroTail:
 			what = "the rest of the file is zeros"
 		}
-		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)", what, scan.watermark.index, scan.watermark.offset)}
+		return &CorruptionError{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)", what, scan.watermark.index, scan.watermark.offset)}
 	}
 	if s.proof > 0 {
-		return &Fault{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced", s.stopCause, s.proof)}
+		return &CorruptionError{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced", s.stopCause, s.proof)}
 	}
 	scan.durable = watermark{segment: s.first}
 	for _, w := range []watermark{scan.watermark, s.last.durable} {
@@ -168,9 +165,8 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 	return nil
 }
 
-// repair cuts off what follows the last valid record, and makes the rest durable. A process that
-// was killed, or whose sync failed, may have left data that can be read now but would not survive a
-// power cut. raft will rely on that data.
+// repair truncates the log after the last valid record, and syncs the rest. A process that was killed, or whose sync
+// failed, may have left data that is readable but not durable, and Raft is about to rely on it.
 func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	tail := scan.segs[len(scan.segs)-1]
 	path := segmentPath(dir, tail.first)
@@ -184,7 +180,7 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 			path, tail.size, scan.tailCause, scan.fileSize-tail.size, tail.next()-1)
 	}
 	if scan.fileSize > tail.size {
-		// Preallocated zeros as well: tidwall/wal would take them for empty records.
+		// This includes preallocated zeros, which tidwall/wal would read as empty records.
 		if err := durable.Truncate(f, tail.size); err != nil {
 			return fmt.Errorf("truncate log tail: %w", err)
 		}
@@ -231,9 +227,8 @@ func startSegment(dir string, first uint64) error {
 	return durable.SyncDir(dir)
 }
 
-// finishReset executes the reset that is stored in the header. It removes all files, creates an
-// empty segment, and then clears resetTo in the header. It can be interrupted at any point and
-// started again: until resetTo is cleared no other file counts.
+// finishReset completes the reset that is recorded in the header: it removes all files, creates an empty segment, and
+// then clears resetTo. It is idempotent, because all other files are ignored until resetTo is cleared.
 func finishReset(dir string, h logHeader) error {
 	firsts, err := listSegments(dir)
 	if err != nil {

@@ -36,9 +36,9 @@ func segmentName(first uint64) string { return fmt.Sprintf("%020d", first) }
 
 func segmentPath(dir string, first uint64) string { return filepath.Join(dir, segmentName(first)) }
 
-// listSegments returns the first indices of all segment files in a directory, in ascending order.
-// A copy of a segment, such as NAME.bak next to NAME, is ignored. Other names with a suffix are an error: the segment
-// was renamed, or tidwall/wal would take the file for one of its own truncations, which this package never calls.
+// listSegments returns the first index of each segment file in a directory, in ascending order. A copy of a segment,
+// such as NAME.bak next to NAME, is ignored. Any other suffix is an error: either the segment was renamed, or
+// tidwall/wal would mistake the file for one of its own truncations.
 func listSegments(dir string) ([]uint64, error) {
 	files, err := os.ReadDir(dir) // sorted by name, and so by index
 	if err != nil {
@@ -55,7 +55,7 @@ func listSegments(dir string) ([]uint64, error) {
 			continue
 		}
 		if err != nil || first == 0 || len(name) > segmentNameLen || f.IsDir() {
-			return nil, &Fault{File: filepath.Join(dir, name), Cause: "unexpected file in the log directory"}
+			return nil, &CorruptionError{File: filepath.Join(dir, name), Cause: "unexpected file in the log directory"}
 		}
 		firsts = append(firsts, first)
 	}
@@ -72,17 +72,15 @@ type segmentScan struct {
 	last      frameHeader // last valid record, or zero
 }
 
-// scanSegment reads and verifies all records of a segment file. It needs no more memory than the
-// largest record. Damage is part of the result. An error means that the file could not be read,
-// which says nothing about its content.
+// scanSegment reads and verifies a segment file, buffering one record at a time. Corruption is reported in the result;
+// an error means that the file could not be read.
 func scanSegment(dir string, k frameKey, first uint64) (segmentScan, error) {
 	s := segmentScan{segment: segment{first: first}}
 	err := s.scanRest(dir, k)
 	return s, err
 }
 
-// scanRest continues after the last valid record. If the log belongs to a running member, what was
-// invalid before may have been written since.
+// scanRest resumes after the last valid record. On a running member, more records may have been written since.
 func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	f, err := os.Open(segmentPath(dir, s.first))
 	if err != nil {
@@ -109,7 +107,7 @@ func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	return nil
 }
 
-// onlyZeros reports whether there is nothing but zeros to read.
+// onlyZeros reports whether the rest of the input consists of zeros.
 func onlyZeros(r io.Reader) (bool, error) {
 	buf := make([]byte, len(zeros))
 	for {
@@ -165,12 +163,11 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 	return buf, nil
 }
 
-// findSyncProof searches a segment file from offset from, where the first invalid byte is. It looks
-// for a later record whose watermark says that this byte had been synced when the record was
-// written. It returns the offset of that record.
+// findSyncProof searches a segment file for a record whose watermark proves that the first invalid byte, at offset
+// from, had been synced. It returns the offset of that record.
 //
-// It checks only the record's header. A valid header was written by this log at this position, so
-// its watermark is true even if the record's data is damaged.
+// Only the header is verified. A valid header was written by this log at this position, so its watermark holds even if
+// the record's data is corrupt.
 func findSyncProof(dir string, k frameKey, first uint64, from int64) (at int64, found bool, err error) {
 	f, err := os.Open(segmentPath(dir, first))
 	if err != nil {

@@ -28,7 +28,7 @@ const (
 
 var crc64Table = crc64.MakeTable(crc64.ECMA)
 
-// snapMeta is the description of a snapshot. The file contains a checksum followed by JSON.
+// snapMeta is a snapshot's metadata. The file contains a checksum followed by JSON.
 type snapMeta struct {
 	raft.SnapshotMeta
 	StateCRC64 uint64 // ECMA, of the whole state
@@ -75,8 +75,8 @@ type snapID struct{ term, index, counter uint64 }
 
 func (id snapID) String() string { return fmt.Sprintf("%d-%d-%d", id.term, id.index, id.counter) }
 
-// newer reports whether id is the newer of two snapshots. The counter decides between two of the
-// same index and term: raft's recovery writes one with another configuration.
+// newer reports whether id is the newer of two snapshots. The counter breaks ties: Raft's recovery writes a snapshot
+// with the same index and term, but a different configuration.
 func (id snapID) newer(o snapID) bool {
 	if id.index != o.index {
 		return id.index > o.index
@@ -102,12 +102,11 @@ func parseSnapID(name string) (id snapID, ok bool) {
 	return id, id.String() == name
 }
 
-// readSnapMeta reads the description of the snapshot in dir. It checks all that can be checked
-// without reading the state. Damage is returned as a *Fault.
+// readSnapMeta reads and verifies the metadata of the snapshot in dir, without reading its state. Corruption is
+// returned as a *CorruptionError.
 func readSnapMeta(dir string, id snapID) (snapMeta, error) { return (*metaCache)(nil).read(dir, id) }
 
-// metaCache keeps decoded descriptions. The files are still read each time, because they may have
-// been damaged on disk. But the same bytes are decoded only once.
+// metaCache avoids decoding the same metadata twice. The files are still read each time, to detect corruption.
 type metaCache struct {
 	of map[snapID]cachedMeta // only snapshots that the last scan found
 }
@@ -117,7 +116,7 @@ type cachedMeta struct {
 	meta snapMeta
 }
 
-// decode returns the decoded description. Each caller gets a copy.
+// decode returns a copy of the decoded metadata.
 func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	if k == nil {
 		return decodeSnapMeta(b)
@@ -156,7 +155,7 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	path := filepath.Join(dir, snapMetaFile)
 	b, err := readBounded(path, snapHeadBytes+MaxSnapshotMetaBytes)
 	if errors.Is(err, os.ErrNotExist) {
-		return snapMeta{}, &Fault{File: path, Cause: "the file is missing"}
+		return snapMeta{}, &CorruptionError{File: path, Cause: "the file is missing"}
 	}
 	if err != nil {
 		return snapMeta{}, err
@@ -166,17 +165,17 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 		cause = fmt.Sprintf("metadata belongs to snapshot %.64q", m.ID)
 	}
 	if cause != "" {
-		return m, &Fault{File: path, Cause: cause}
+		return m, &CorruptionError{File: path, Cause: cause}
 	}
 	state := filepath.Join(dir, snapStateFile)
 	fi, err := os.Stat(state)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return m, &Fault{File: state, Cause: "the file is missing"}
+		return m, &CorruptionError{File: state, Cause: "the file is missing"}
 	case err != nil:
 		return m, err
 	case fi.Size() != m.Size:
-		return m, &Fault{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size)}
+		return m, &CorruptionError{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size)}
 	}
 	return m, nil
 }

@@ -20,7 +20,7 @@ import (
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
 
-// Snapshots is a raft.SnapshotStore. A snapshot gets its name only when all of it is durable.
+// Snapshots is a raft.SnapshotStore. A snapshot becomes visible only once it is completely durable.
 type Snapshots struct {
 	dir     string
 	keep    int // number of intact snapshots to keep
@@ -33,9 +33,8 @@ type Snapshots struct {
 	metas    metaCache
 }
 
-// OpenSnapshots opens the snapshots in dir, and creates the directory if it does not exist. It
-// removes incomplete snapshots. keep is the number of intact snapshots that are kept, at least 1.
-// When a snapshot is completed, those that are older than these are removed.
+// OpenSnapshots opens the store in dir, creating the directory if necessary, and removes incomplete snapshots. keep is
+// the number of intact snapshots to retain, at least 1; older ones are removed whenever a snapshot completes.
 func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	if keep < 1 {
 		return nil, fmt.Errorf("open snapshots: retain count is %d, must be at least 1", keep)
@@ -62,22 +61,22 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 		}
 	}
 	// A process may have been killed after it renamed a snapshot and before it synced the
-	// directory. raft will rely on the snapshots in List, so they must be durable.
+	// directory. Raft will rely on the snapshots in List, so they must be durable.
 	if err := durable.SyncDir(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	return s, nil
 }
 
-// LogTo sets the function that logs damaged snapshots, each of them once, and what Reconcile does
-// with them. Call it before other methods.
+// LogTo sets the logger for corrupt snapshots, each of which is reported once, and for the actions of Reconcile. It
+// must be called before any other method.
 func (s *Snapshots) LogTo(logf func(format string, args ...any)) { s.logf = logf }
 
 // foundSnapshot is a snapshot in the directory.
 type foundSnapshot struct {
 	id    snapID
 	meta  snapMeta
-	fault error // damage, a *Fault; or nil
+	fault error // a *CorruptionError, or nil
 }
 
 // scanSnapshots returns all snapshots, newest first. It does not read their state. If the directory
@@ -121,8 +120,8 @@ func (k *metaCache) findSnapshots(dir string, files []os.DirEntry) ([]foundSnaps
 	return found, nil
 }
 
-// List returns the snapshots that look intact, newest first. It logs the damaged ones; Damaged
-// returns their errors.
+// List returns the snapshots whose metadata is intact, newest first. It logs and omits the others; see
+// [Snapshots.Damaged].
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,8 +141,8 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-// Changes returns the number of snapshots that were completed or set aside since the store was
-// opened. While it does not change, List returns the same, so a caller can save reading the disk.
+// Changes returns the number of snapshots that were completed or quarantined since the store was opened. A caller can
+// cache the result of List for as long as this number is unchanged.
 func (s *Snapshots) Changes() uint64 { return s.changes.Load() }
 
 // Damaged returns an error for each damaged snapshot, newest first.
@@ -161,9 +160,8 @@ func (s *Snapshots) Damaged() ([]error, error) {
 	return faults, nil
 }
 
-// Open returns a snapshot's description and a reader of its state. The reader verifies the
-// checksum, and returns the last bytes only if it is correct. Otherwise Read returns a *Fault
-// (ErrCorrupt).
+// Open returns a snapshot's metadata and a reader of its state. The reader withholds the last bytes until it has
+// verified the checksum, and returns a *CorruptionError on a mismatch.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return openSnapshot(s.dir, id)
 }
@@ -215,9 +213,9 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	r.left -= int64(n)
 	switch {
 	case r.left == 0 && r.sum != r.want:
-		return 0, &Fault{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
+		return 0, &CorruptionError{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
 	case err == io.EOF && r.left > 0:
-		return n, &Fault{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left)}
+		return n, &CorruptionError{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left)}
 	case err == io.EOF:
 		err = nil // returned by the next call
 	}
@@ -226,9 +224,8 @@ func (r *stateReader) Read(p []byte) (int, error) {
 
 func (r *stateReader) Close() error { return r.f.Close() }
 
-// setAside renames a damaged snapshot to ID.damaged, so that List no longer finds it. Its files are
-// kept.
-func (s *Snapshots) setAside(id snapID) error {
+// quarantine renames a corrupt snapshot to ID.damaged, which hides it from List but preserves its files.
+func (s *Snapshots) quarantine(id snapID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.changes.Add(1)
@@ -239,8 +236,7 @@ func (s *Snapshots) setAside(id snapID) error {
 	return durable.SyncDir(s.dir)
 }
 
-// removeOld removes all snapshots that are older than the intact ones to keep, damaged ones included.
-// The caller holds s.mu.
+// removeOld removes every snapshot, intact or not, that is older than the retained ones. The caller holds s.mu.
 func (s *Snapshots) removeOld() error {
 	found, files, err := s.scan()
 	if err != nil {

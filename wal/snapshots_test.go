@@ -270,7 +270,7 @@ func TestSnapshotChanges(t *testing.T) {
 	require.NotEqual(t, before, finished)
 	parsed, ok := parseSnapID(id)
 	require.True(t, ok)
-	require.NoError(t, s.setAside(parsed))
+	require.NoError(t, s.quarantine(parsed))
 	require.NotEqual(t, finished, s.Changes())
 	require.Empty(t, ids(t, s))
 }

@@ -15,9 +15,8 @@ import (
 
 var _ raft.SnapshotSink = (*sink)(nil)
 
-// Create starts a snapshot. The snapshot exists when Close of the returned sink has returned nil.
-// After Cancel or a crash it does not exist. The transport is not used: it was needed for an older
-// format of the configuration.
+// Create starts a snapshot, which exists once the sink's Close returns nil. Cancel or a crash discards it. The
+// transport argument is unused; Raft needs it only for a legacy configuration format.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("create snapshot: unsupported version %d, expected %d", version, raft.SnapshotVersionMax)
@@ -78,9 +77,8 @@ func (k *sink) Cancel() error {
 	return nil
 }
 
-// Close makes the snapshot durable and gives it its name. The order matters: sync the state; write
-// and sync the description; sync the directory of the two; rename it; sync the parent directory.
-// Then old snapshots are removed.
+// Close commits the snapshot, and then removes old ones. The order matters: sync the state, write and sync the
+// metadata, sync their directory, rename it, and sync the parent.
 func (k *sink) Close() error {
 	if k.done {
 		return nil
@@ -98,7 +96,7 @@ func (k *sink) Close() error {
 	if err := durable.SyncDir(k.store.dir); err != nil {
 		return fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err)
 	}
-	// The snapshot exists even if an old one could not be removed. The next Close tries that again.
+	// The snapshot is committed even if an old one cannot be removed. The next Close retries the removal.
 	if err := k.store.removeOld(); err != nil {
 		k.store.logf("%v", err)
 	}

@@ -20,18 +20,17 @@ var _ raft.StableStore = (*Stable)(nil)
 // stableFile is the only file of a Stable.
 const stableFile = "stable"
 
-// raft stores a vote under these two keys.
+// Raft stores a vote under these two keys.
 const (
 	keyLastVoteTerm = "LastVoteTerm"
 	keyLastVoteCand = "LastVoteCand"
 )
 
-// Stable stores raft's term and vote. It is a raft.StableStore. All keys are in one record with a
-// checksum, in one file that is replaced atomically. So after a power cut the file always has a
-// content that was written as a whole.
+// Stable is a raft.StableStore for the term and vote. All keys are stored in one checksummed record, in a file that is
+// replaced atomically.
 //
-// No older record is kept as a backup. It would contain an older vote, and a member that forgets
-// its vote may vote twice in a term. So a record that cannot be read is an error.
+// There is deliberately no fallback to an older record: a member that forgets its vote could vote twice in one term. An
+// unreadable record is an error.
 type Stable struct {
 	path        string
 	deadline    time.Duration // for a write
@@ -40,18 +39,16 @@ type Stable struct {
 	mu     sync.Mutex
 	number uint64            // of the record, incremented with each write
 	values map[string][]byte // as on disk
-	// pendingVoteTerm is a LastVoteTerm that was set and not written yet. raft sets LastVoteTerm
-	// first and LastVoteCand after it. If LastVoteTerm alone was durable, a crash between the two
-	// would leave the new term with the candidate of an older vote. raft would then grant that
-	// candidate its vote without comparing the logs. So both are written together.
+	// pendingVoteTerm is a LastVoteTerm that is not written yet. Raft sets LastVoteTerm and then LastVoteCand. If each
+	// were persisted separately, a crash in between would pair the new term with the previous candidate, and Raft would
+	// grant that candidate its vote without comparing logs. So both are written together.
 	pendingVoteTerm []byte
 	failure         error
 }
 
-// OpenStable opens the stable store in dir, and creates both if they do not exist. A damaged record
-// is an error, a *Fault (ErrCorrupt). A write that takes longer than DefaultSyncDeadline, here or
-// later, counts as failed. Otherwise raft would wait for a hanging disk without an error that
-// anybody could see.
+// OpenStable opens the store in dir, creating both if necessary. A corrupt record results in a *CorruptionError. Every
+// write, including the one in OpenStable, fails after DefaultSyncDeadline, so that a hung disk does not block Raft
+// silently.
 func OpenStable(dir string) (*Stable, error) { return loadStable(dir, DefaultSyncDeadline) }
 
 func loadStable(dir string, deadline time.Duration) (*Stable, error) {
@@ -69,7 +66,7 @@ func loadStable(dir string, deadline time.Duration) (*Stable, error) {
 		return nil, fmt.Errorf("open stable store: %w", err)
 	}
 	s.number, s.values = rec.number, rec.values
-	// The process that wrote this record may have been killed before the last sync. raft will rely
+	// The process that wrote this record may have been killed before the last sync. Raft will rely
 	// on the record, so it is written again to make it durable.
 	if err := s.put(maps.Clone(s.values)); err != nil {
 		return nil, fmt.Errorf("open stable store: %w", err)
@@ -77,12 +74,12 @@ func loadStable(dir string, deadline time.Duration) (*Stable, error) {
 	return s, nil
 }
 
-// Interrupted reports whether a write was interrupted before the store was opened: a temporary file was
-// left. The record before it is still valid.
+// Interrupted reports whether OpenStable found the temporary file of an interrupted write. The previous record is still
+// valid.
 func (s *Stable) Interrupted() bool { return s.interrupted }
 
-// Set stores a value durably. See pendingVoteTerm for the keys of a vote. After any error but
-// ErrTooLarge it is unknown whether the value is durable, and the store can no longer be used.
+// Set stores a value durably, except that LastVoteTerm is deferred until LastVoteCand is set. After any error other
+// than ErrTooLarge, the value may or may not be durable, and the store is unusable.
 func (s *Stable) Set(key, val []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +106,7 @@ func (s *Stable) Set(key, val []byte) error {
 		s.pendingVoteTerm = nil
 	}
 	if sameValues(values, s.values) {
-		return nil // it is durable already: raft sets its term again at each start
+		return nil // already durable; Raft sets its term again on every start
 	}
 	if err := s.put(values); err != nil {
 		s.failure = fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, err)
@@ -117,7 +114,7 @@ func (s *Stable) Set(key, val []byte) error {
 	return s.failure
 }
 
-// Get returns the durable value of a key, or ErrNotFound. The value must not be changed.
+// Get returns the durable value of a key, or ErrNotFound. The caller must not modify it.
 func (s *Stable) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,11 +145,10 @@ func (s *Stable) GetUint64(key []byte) (uint64, error) {
 	return be64(val), nil
 }
 
-// put writes the values, and waits for at most the deadline. After an error the store must not be
-// used: a write that hangs may still end.
+// put writes the values with a timeout. After an error the store is unusable, because a hung write may still complete.
 func (s *Stable) put(values map[string][]byte) error {
 	err := runWithTimeout(s.deadline, func() error { return s.write(values) })
-	if errors.Is(err, ErrHangs) {
+	if errors.Is(err, ErrWriteTimeout) {
 		err = fmt.Errorf("write stable record: %s: %w", s.path, err)
 	}
 	return err

@@ -35,14 +35,14 @@ func requireStable(t testing.TB, s *Stable, term, vote uint64, cand string) {
 	require.Equal(t, cand, string(c), "candidate")
 }
 
-// vote stores a vote as raft's persistVote does.
+// vote stores a vote as Raft's persistVote does.
 func vote(t testing.TB, s *Stable, term uint64, cand string) {
 	t.Helper()
 	require.NoError(t, s.SetUint64(voteTerm, term))
 	require.NoError(t, s.Set(voteCand, []byte(cand)))
 }
 
-// raft compares the text of the error for a missing key.
+// Raft compares the text of the error for a missing key.
 func TestStableMissingKey(t *testing.T) {
 	s := openStable(t, t.TempDir())
 	v, err := s.Get(voteCand)
@@ -72,7 +72,7 @@ func TestStableSurvivesReopen(t *testing.T) {
 }
 
 // A vote of term 5 with the candidate of term 4 (hashicorp/raft#661) is never on disk nor in
-// memory, wherever the process stops between raft's two writes. The current term is durable at
+// memory, wherever the process stops between Raft's two writes. The current term is durable at
 // once, also in between.
 func TestVoteIsOneRecord(t *testing.T) {
 	dir := t.TempDir()

@@ -88,10 +88,10 @@ func readStable(path string) (stableRecord, error) {
 	}
 	r, cause := decodeStable(b)
 	if cause != "" {
-		return empty, &Fault{File: path, Cause: cause}
+		return empty, &CorruptionError{File: path, Cause: cause}
 	}
 	return r, nil
 }
 
-// be64 decodes a number as raft's stable stores encode it.
+// be64 decodes a number as Raft's stable stores encode it.
 func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }

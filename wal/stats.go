@@ -19,10 +19,9 @@ type Stats struct {
 	CacheBytes, CacheLimitBytes int
 }
 
-// counters holds the counters of Stats that are used for nothing else.
 type counters struct{ entries, bytes atomic.Uint64 }
 
-// Stats returns the current statistics, also after a failed write and for a closed log.
+// Stats returns the current statistics. It also works on a failed or closed log.
 func (l *Log) Stats() Stats {
 	s := Stats{
 		EntriesWritten: l.written.entries.Load(), BytesWritten: l.written.bytes.Load(),

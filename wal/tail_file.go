@@ -9,8 +9,7 @@ import (
 )
 
 const (
-	// minPreallocatedBytes and maxPreallocatedBytes limit how many zeros are written after the
-	// records of the last segment. Within these limits it is as many bytes as the records take.
+	// The preallocated space is as large as the segment's records, within these bounds.
 	minPreallocatedBytes = 64 << 10
 	maxPreallocatedBytes = 1 << 20
 )
@@ -18,19 +17,17 @@ const (
 // zeros is a block of the preallocated space.
 var zeros [64 << 10]byte
 
-// tailFile is the last segment file, with space preallocated after its records: zeros that later
-// records overwrite.
+// tailFile is the last segment file, with zeros preallocated after its records.
 //
-// This makes syncs cheaper. When a file grows with each batch, each sync has to write its new
-// length and blocks to the file system's journal. With preallocated space a sync writes only the
-// batch. The zeros are really written: blocks that are only reserved (fallocate) would cause
-// journal writes when they are first used.
+// Preallocation makes syncs cheaper: if the file grew with each batch, every sync would also write the file system's
+// journal. The zeros are actually written, because blocks that are only reserved with fallocate cause journal writes on
+// first use.
 //
-// tailFile has its own file descriptor, because tidwall/wal gives no access to its own. tidwall/wal
-// writes at its own offset and does not care what is after it.
+// tailFile has its own descriptor, because tidwall/wal does not expose its own. tidwall/wal writes at its own offset,
+// and ignores what follows it.
 //
-// Zeros are no valid record. Open and Close cut them off. They never go beyond
-// Options.SegmentBytes, so a full segment ends with its last record.
+// Zeros are not a valid record, and Open and Close truncate them. They never extend beyond Options.SegmentBytes, so a
+// full segment ends with its last record.
 type tailFile struct {
 	f   *os.File
 	end int64 // length of the file: records, then zeros

@@ -8,11 +8,10 @@ import (
 
 // tidwallLog is tidwall/wal with a preallocated buffer for the last segment.
 //
-// tidwall/wal keeps the last segment in memory to read from it, which this package never does. Its
-// buffer starts empty and grows by a quarter each time. So each byte is copied about four times and
-// leaves five bytes of garbage, which is a large part of the cost of a write. tidwall/wal has no
-// option to change that. So the buffer is put into its private field by reflection. If a version of
-// tidwall/wal has no such field, everything works without the preallocated buffer.
+// tidwall/wal keeps the last segment in memory, in a buffer that starts empty and grows by a quarter at a time. It has
+// no option to size the buffer, so the private field is set by reflection. Without this, BenchmarkStoreLogs/64
+// allocates six times as many bytes and uses about 70% more user CPU time. If a version of tidwall/wal lacks the field,
+// only the optimization is lost.
 type tidwallLog struct {
 	*tidwall.Log
 	buffer []byte // used for the last segment, and then for the next one

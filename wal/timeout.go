@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// runWithTimeout runs a write operation on a new goroutine and waits for at most timeout. After that
-// it returns ErrHangs, and the operation may still be running.
+// runWithTimeout runs a write operation on a new goroutine. After timeout it returns ErrWriteTimeout, while the
+// operation may still be running.
 func runWithTimeout(timeout time.Duration, op func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- op() }()
@@ -16,12 +16,12 @@ func runWithTimeout(timeout time.Duration, op func() error) error {
 	case err := <-done:
 		return err
 	case <-t.C:
-		return fmt.Errorf("%w within %v", ErrHangs, timeout)
+		return fmt.Errorf("%w within %v", ErrWriteTimeout, timeout)
 	}
 }
 
-// writeWorker does the same as runWithTimeout, but runs all operations on one goroutine. Entries are
-// stored so often that a new goroutine each time would be too slow, because its stack has to grow again.
+// writeWorker is like runWithTimeout, but reuses one goroutine. On the append path, growing the stack of a new
+// goroutine for each batch would be too slow.
 type writeWorker struct {
 	timeout time.Duration
 	ops     chan func() error // nil until the goroutine is started
@@ -29,8 +29,7 @@ type writeWorker struct {
 	timer   *time.Timer
 }
 
-// run runs a write operation and waits for at most the timeout. It must not be called again after it
-// has returned ErrHangs.
+// run must not be called again after it has returned ErrWriteTimeout.
 func (w *writeWorker) run(op func() error) error {
 	if w.ops == nil {
 		w.ops, w.done, w.timer = make(chan func() error), make(chan error, 1), time.NewTimer(w.timeout)
@@ -44,8 +43,8 @@ func (w *writeWorker) run(op func() error) error {
 		w.timer.Stop()
 		return err
 	case <-w.timer.C:
-		w.close() // the goroutine ends when the operation does
-		return fmt.Errorf("%w within %v", ErrHangs, w.timeout)
+		w.close() // the goroutine exits when the operation returns
+		return fmt.Errorf("%w within %v", ErrWriteTimeout, w.timeout)
 	}
 }
 
@@ -55,7 +54,6 @@ func (w *writeWorker) loop(ops <-chan func() error, done chan<- error) {
 	}
 }
 
-// close ends the goroutine.
 func (w *writeWorker) close() {
 	if w.ops != nil {
 		close(w.ops)

@@ -8,15 +8,13 @@ import (
 	"holdfast/wal/durable"
 )
 
-// DeleteRange deletes the entries from lo to hi. They must be a prefix or a suffix of the log, or
-// all of it (else ErrMiddle). Indices outside the log are allowed.
+// DeleteRange deletes the entries from lo to hi, inclusive. They must be a prefix or a suffix of the log, or the error
+// is ErrInvalidRange. Indices outside the log are allowed.
 //
-// When a prefix is deleted, only whole segments are removed, and never the last one. The other
-// entries stay and can still be read. That does no harm: they are committed, and raft's next
-// compaction asks for their deletion again. So nothing has to be remembered across a crash.
+// Deleting a prefix removes only whole segments, and never the last one. The remaining entries are harmless: they are
+// committed, and Raft's next compaction deletes them again.
 //
-// If all entries are deleted, the log is empty but keeps its first index. It may continue at that
-// index or any later one.
+// After all entries are deleted, the log can continue at its previous first index or any later one.
 func (l *Log) DeleteRange(lo, hi uint64) error {
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
@@ -32,12 +30,11 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case lo <= first:
 		return l.dropPrefix(hi)
 	}
-	return fmt.Errorf("delete entries [%d, %d] from log range [%d, %d]: %w", lo, hi, first, next-1, ErrMiddle)
+	return fmt.Errorf("delete entries [%d, %d] from log range [%d, %d]: %w", lo, hi, first, next-1, ErrInvalidRange)
 }
 
-// deleteToEnd deletes a range that reached the end of the log when DeleteRange looked. An append may
-// have extended the log since, because a compaction runs concurrently with appends. So deleteToEnd
-// locks out appends and looks again. If the range is no longer a suffix, it is deleted as a prefix.
+// deleteToEnd deletes a range that was a suffix when DeleteRange checked. Compaction runs concurrently with appends, so
+// deleteToEnd blocks appends and checks again. If the range is no longer a suffix, it is deleted as a prefix.
 func (l *Log) deleteToEnd(lo, hi uint64) error {
 	l.writeMu.Lock()
 	err := l.check()

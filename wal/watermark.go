@@ -12,9 +12,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// watermark is a position up to which the log was durable at some time. A sync had returned after
-// all segments before this one, and the bytes before offset in this one, were written. So a
-// watermark proves that invalid bytes before it are damage, and not an interrupted write.
+// watermark is a position up to which the log is known to have been synced. Invalid bytes before a watermark are
+// therefore corruption, not a torn write.
 type watermark struct {
 	index   uint64 // last entry before the position, 0 if there was none
 	segment uint64 // first index of the segment
@@ -27,11 +26,10 @@ func (w watermark) covers(segment uint64, offset int64) bool {
 	return w.segment > segment || w.segment == segment && w.offset > offset
 }
 
-// Each record contains the watermark of the time when it was written. The newest watermark is in a
-// file of its own, which is called hint. It is overwritten in place after each sync of the log, but
-// not synced itself. So after a power cut it may be old, new or unreadable. An old or unreadable
-// watermark is safe, it only proves less. A watermark beyond the end of the log would prove that
-// entries are lost, and the member would not start. That is why moveWatermarkBack exists.
+// Each record contains the watermark as of the time it was written. The newest watermark is in the file "hint", which
+// is overwritten in place after each sync of the log, but is not synced itself. After a power failure it may be stale
+// or unreadable, which is safe: it only proves less. A watermark beyond the end of the log would prevent the member
+// from starting, hence moveWatermarkBack.
 const (
 	watermarkFileName  = "hint"
 	watermarkMagic     = "HFH\x01"
@@ -65,8 +63,8 @@ func decodeWatermark(b []byte, k frameKey) (w watermark, storeCall uint64, cause
 	return w, word(3), ""
 }
 
-// readWatermark reads the watermark file. If there is no valid one it returns the zero watermark and
-// the cause. That is no error, because a power cut can lead to it.
+// readWatermark returns the zero watermark and a cause if the file is missing or invalid. That is not an error, because
+// a power failure can cause it.
 func readWatermark(dir string, k frameKey) (w watermark, storeCall uint64, cause string, err error) {
 	b, err := readBounded(filepath.Join(dir, watermarkFileName), watermarkFileBytes)
 	switch {
@@ -100,9 +98,8 @@ func openWatermarkFile(dir string, k frameKey) (*watermarkFile, error) {
 	return &watermarkFile{f: f, k: k}, nil
 }
 
-// put overwrites the watermark. Call it after the log has been synced up to w. After an error the
-// log cannot be used, as after any failed write: a disk that cannot write these forty bytes will
-// probably fail at the next StoreLogs, too.
+// put overwrites the watermark, after the log has been synced up to w. An error makes the log unusable, like any failed
+// write.
 func (h *watermarkFile) put(w watermark, storeCall uint64) error {
 	if err := durable.WriteAt(h.f, encodeWatermark(h.k, w, storeCall), 0); err != nil {
 		return fmt.Errorf("write hint: %w", err)

@@ -470,7 +470,7 @@ func TestList(t *testing.T) {
 		_, err := f.create("n/1", someView(t), "users")
 		require.NoError(t, err)
 	}
-	for name, content := range map[string]string{"x": "", "y": `{"backup_id":"y","format":1}`, "z": `{"backup_id":"z","format":2}`, "null": "null"} {
+	for name, content := range map[string]string{"x": "", "y": `{"backup_id":"y","format":2}`, "z": `{"backup_id":"z","format":3}`, "null": "null"} {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName(name)), []byte(content), 0o600))
 	}
 	list, err := f.List(t.Context(), top)

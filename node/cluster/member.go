@@ -192,7 +192,7 @@ func (m *Member) fatal(err error) {
 func adviseDisk(err error) error {
 	var path *fs.PathError
 	var link *os.LinkError
-	failed := errors.As(err, &path) || errors.As(err, &link) || errors.Is(err, wal.ErrHangs)
+	failed := errors.As(err, &path) || errors.As(err, &link) || errors.Is(err, wal.ErrWriteTimeout)
 	if !failed || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost) {
 		return err
 	}

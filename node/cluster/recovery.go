@@ -157,7 +157,7 @@ func (r *Recovery) errNoData() error {
 // adviseDamage replaces the advice in errors about damaged files: there is no cluster that could give this
 // member its data again.
 func (r *Recovery) adviseDamage(err error) error {
-	var fault *wal.Fault
+	var fault *wal.CorruptionError
 	if errors.As(err, &fault) {
 		err = fmt.Errorf("%w: %s: offset %d: %s", wal.ErrCorrupt, fault.File, fault.Offset, fault.Cause)
 	} else if !errors.Is(err, wal.ErrEntriesLost) {

@@ -39,8 +39,8 @@ var expiry = []Mutant{
 			},
 			{
 				File: "kernel/keys.go",
-				Old:  "// expire removes what is due, ",
-				New: `// ExpireHere drops what is due so much later.
+				Old:  "// expire implements ",
+				New: `// ExpireHere drops the nodes that expire within the given time.
 func (s *State) ExpireHere(later Time) {
 	for {
 		d, ok := s.deadlines.Min()
@@ -53,7 +53,7 @@ func (s *State) ExpireHere(later Time) {
 	}
 }
 
-// expire removes what is due, `,
+// expire implements `,
 			},
 		},
 	},

@@ -13,7 +13,6 @@ var pending = []string{
 	"httpd.Server:",
 	"jepsen.Operation:",
 	"jepsen.session:",
-	"kernel.State:",
 	"sim.nemesis:",
 	"sim.world:",
 }
