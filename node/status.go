@@ -12,15 +12,16 @@ import (
 
 // Types that describe a node, from the packages that implement it.
 type (
-	Status        = replica.Status        // a member's view of itself and its leader
-	View          = replica.View          // an immutable state of the store
-	Server        = replica.Server        // a member in the Raft configuration
-	Contact       = members.Contact       // the leader's last exchange with a member
-	Metrics       = replica.Metrics       // a member's counters
-	ProposalKind  = replica.Outcome       // an index into Metrics.Proposals
-	Gauge         = replica.Gauge         // the size and the limit of a queue or table
-	Histogram     = replica.Histogram     // counts by bucket
-	TimeHistogram = replica.TimeHistogram // collects durations for a Histogram
+	Status          = replica.Status          // a member's view of itself and its leader
+	View            = replica.View            // an immutable state of the store
+	Server          = replica.Server          // a member in the Raft configuration
+	Contact         = members.Contact         // the leader's last exchange with a member
+	Metrics         = replica.Metrics         // a member's counters
+	FollowerMetrics = replica.FollowerMetrics // the leader's counters for one follower
+	ProposalKind    = replica.Outcome         // an index into Metrics.Proposals
+	Gauge           = replica.Gauge           // the size and the limit of a queue or table
+	Histogram       = replica.Histogram       // counts by bucket
+	TimeHistogram   = replica.TimeHistogram   // collects durations for a Histogram
 )
 
 // NewTimeHistogram returns an empty histogram with the buckets that all latency metrics share.

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -340,4 +341,24 @@ func plain(err error) error {
 		return fmt.Errorf("timed out: %w", err)
 	}
 	return err
+}
+
+// UseTLS sets the configuration for endpoints with https. It must be called before the first request.
+func (c *Client) UseTLS(cfg *tls.Config) {
+	transport := c.http.Transport.(*http.Transport)
+	transport.TLSClientConfig = cfg
+	if !strings.Contains(strings.Join(c.endpoints, ""), "%") {
+		return
+	}
+	// net/http would look for the IPv6 zone in the certificate.
+	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := transport.DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		host, _, _ := net.SplitHostPort(addr)
+		cfg := cfg.Clone()
+		cfg.ServerName, _, _ = strings.Cut(host, "%")
+		return tls.Client(conn, cfg), nil // net/http does the handshake
+	}
 }

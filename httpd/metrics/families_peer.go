@@ -7,13 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holdfast/node"
-	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )
 
 // byFollower returns a family with one value for each follower, on the leader.
-func byFollower(name, help string, kind prometheus.ValueType, read func(f *replica.FollowerMetrics) float64) family {
+func byFollower(name, help string, kind prometheus.ValueType, read func(f *node.FollowerMetrics) float64) family {
 	return family{
 		name: name, help: help, kind: kind, labels: []string{"peer", "peer_id"},
 		collect: func(s *scrape, emit emit) {
@@ -27,11 +26,11 @@ func byFollower(name, help string, kind prometheus.ValueType, read func(f *repli
 
 var peerFamilies = slices.Concat([]family{
 	byFollower("holdfast_raft_peer_appends_total", "Number of AppendEntries responses from each follower. Leader only.", prometheus.CounterValue,
-		func(f *replica.FollowerMetrics) float64 { return float64(f.Appends) }),
+		func(f *node.FollowerMetrics) float64 { return float64(f.Appends) }),
 	byFollower("holdfast_raft_peer_append_seconds_total", "Total AppendEntries round-trip time, including the follower's fsync. Leader only.", prometheus.CounterValue,
-		func(f *replica.FollowerMetrics) float64 { return f.AppendSeconds }),
+		func(f *node.FollowerMetrics) float64 { return f.AppendSeconds }),
 	byFollower("holdfast_raft_peer_lag_entries", "Number of log entries that each follower has not acknowledged. Leader only.", prometheus.GaugeValue,
-		func(f *replica.FollowerMetrics) float64 { return float64(f.LagEntries) }),
+		func(f *node.FollowerMetrics) float64 { return float64(f.LagEntries) }),
 	{
 		name: "holdfast_raft_rpc_requests_total", help: "Number of Raft requests sent and received.",
 		kind: prometheus.CounterValue, labels: []string{"class", "direction"},

@@ -8,9 +8,6 @@ import (
 // pending lists the prefixes of known violations that are being fixed. Delete this file, and the
 // calls of withoutPending, when none is left.
 var pending = []string{
-	"holdfast/httpd", // imports node/replica
-	"httpd/client.Client:",
-	"httpd.Server:",
 	"jepsen.Operation:",
 	"jepsen.session:",
 	"sim.nemesis:",
