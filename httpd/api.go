@@ -10,9 +10,10 @@ import (
 
 // API is a set of routes with a common error format.
 type API struct {
-	// Routes are those of the client port. The first match wins, so a subtree must follow the routes below it.
+	// Routes are served on the client port. The first match wins, so a subtree must be listed after the routes below
+	// it.
 	Routes []Route
-	// OpsRoutes are those of the operations port, which serves only public reads.
+	// OpsRoutes are served on the operations port, which allows only public reads.
 	OpsRoutes []Route
 	// Deny responds to a request whose credentials are missing or wrong (status 401), or that lacks a permission (403). It
 	// may choose another status. With DeniesUnknown it also responds if the node cannot check permissions (503).
@@ -20,8 +21,8 @@ type API struct {
 	DeniesUnknown bool
 	// Etcd selects etcd's conventions: a path may contain "#", and status 403 does not mean that access was denied.
 	Etcd bool
-	// Unimplemented, if not nil, is offered each path without a route, and reports whether it has responded. A client of the
-	// original API could mistake a 404 for an empty result.
+	// Unimplemented, if not nil, is called for paths without a route, and reports whether it wrote a response. It
+	// exists because a client of the original API could mistake a 404 for an empty result.
 	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
 }
 
@@ -44,11 +45,13 @@ type Route struct {
 	// Error sends an error in the route's format. The default is [SendText].
 	Error func(ctx *fasthttp.RequestCtx, status int, message string)
 
-	// Delegate selects the requests that a member proxies to another one while it is catching up, before it authorizes them.
+	// Delegate reports whether a member that is still catching up should proxy the request instead of authorizing it
+	// locally.
 	Delegate func(*fasthttp.RequestCtx) bool
 	// Forward replaces [Request.Forward] on a client agent.
 	Forward Handler
-	// Slow selects the requests that may take any time. They have no timeout, and are canceled when the client disconnects.
+	// Slow reports whether a request may run indefinitely. Such requests have no timeout and are canceled when the
+	// client disconnects.
 	Slow func(*fasthttp.RequestCtx) bool
 	// Upload keeps the server from reading the body of a PUT into memory. The handler calls [Request.Receive].
 	Upload bool
@@ -61,7 +64,7 @@ type Route struct {
 	api *API
 }
 
-// need returns the permission that a request needs for this route.
+// need returns the permission that the route requires for the request's method.
 func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
 	if h.IsGet() || h.IsHead() {
 		return r.Read
@@ -69,7 +72,7 @@ func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
 	return r.Write
 }
 
-// Mount adds the routes of some APIs. It must be called before the server serves any port.
+// Mount registers the routes of the given APIs. It must be called before Serve or ServeOps.
 func (s *Server) Mount(apis ...*API) {
 	for _, api := range apis {
 		s.apis = append(s.apis, api)

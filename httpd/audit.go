@@ -16,12 +16,12 @@ import (
 	"holdfast/node/logs"
 )
 
-// Limits on what denied requests add to the audit log, so that an unauthenticated client can neither fill the disk nor
-// crowd out the lines about other clients. The next line reports how many were dropped.
+// Rate limits for logging denied requests, so that an unauthenticated client cannot fill the disk or crowd out entries
+// about other clients. The next entry reports how many were dropped.
 const (
 	maxAuditedDenials        = 100 // per second
 	maxAuditedDenialsPerHost = 10  // per second
-	maxAuditedFieldBytes     = 200 // of the method and the path
+	maxAuditedFieldBytes     = 200 // applies to the method and the path
 )
 
 // audit writes the audit log: a line of JSON for each management request and for each denied request. It omits
@@ -31,9 +31,9 @@ type audit struct {
 
 	mu      sync.Mutex
 	to      io.Writer
-	second  int64          // the Unix time to which denials and byHost belong
-	denials int            // lines written
-	byHost  map[string]int // the same by client address
+	second  int64          // the current rate-limit window, in Unix seconds
+	denials int            // denials logged in this window
+	byHost  map[string]int // denials logged in this window, by client address
 	missing int
 }
 
@@ -48,7 +48,7 @@ type auditLine struct {
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
 	Allowed bool      `json:"allowed"`
-	Missing int       `json:"missing,omitempty"` // denials before this line that were not written
+	Missing int       `json:"missing,omitempty"` // denials dropped since the previous entry
 }
 
 // record logs a request that has been served, if it was denied or manages the cluster. a may be nil.
@@ -59,15 +59,15 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	status := ctx.Response.StatusCode()
 	manages := r.Route != nil && r.Route.need(r.Header) >= node.Root
 	r.denied = r.denied || status == fasthttp.StatusUnauthorized || manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
-	// The failure of a request that was not authorized here says nothing about its permission.
+	// If this node did not authorize the request, a failure does not show whether the caller was permitted.
 	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.forwarded && ctx.Hijacked())
 	if r.denied || manages && authorized {
 		a.add(newAuditLine(ctx, r))
 	}
 }
 
-// newAuditLine describes a request. Names are looked up in the users from before the request, which may have deleted its
-// own user.
+// newAuditLine builds the entry for a request. It resolves names against the users as of before the request, because
+// the request may have deleted its own user.
 func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), For: shorten(r.client.Origin), Method: string(ctx.Method()), Path: string(r.Path), Allowed: !r.denied}
 	// A request that was rejected before routing has no route yet.

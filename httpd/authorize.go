@@ -29,7 +29,7 @@ func (r *Request) reauthorize(need node.Permission) error {
 	return r.server.node.Check(m.Access(), r.Caller(), need)
 }
 
-// IsDenial reports whether the error of an operation is one for [Request.Deny].
+// IsDenial reports whether err is an authorization error that should be passed to [Request.Deny].
 func IsDenial(err error) bool {
 	return errors.Is(err, node.ErrForbidden) || errors.Is(err, node.ErrAccessUnknown) || errors.Is(err, auth.ErrBusy)
 }

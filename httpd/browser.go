@@ -58,7 +58,8 @@ func (p *BrowserPolicy) allowedOrigin(h *fasthttp.RequestHeader) string {
 }
 
 // isForgedWrite reports whether a request is a write from a web page whose origin is not allowed. CORS alone does not
-// stop these: a browser sends a form's POST without asking. The rules are those of [net/http.CrossOriginProtection].
+// prevent these, because browsers submit forms without a preflight request. The rules match
+// [net/http.CrossOriginProtection].
 func (p *BrowserPolicy) isForgedWrite(h *fasthttp.RequestHeader) bool {
 	if h.IsGet() || h.IsHead() || h.IsOptions() || p.allowedOrigin(h) != "" {
 		return false

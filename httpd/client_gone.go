@@ -10,18 +10,18 @@ import (
 
 var errClientGone = errors.New("the client closed the connection, or this member is shutting down")
 
-// whileConnected returns a context for the work on a long request. It ends when the client closes its
-// connection, and when this server stops. The handler must call stop before it returns.
+// whileConnected returns a context for a long-running request. It is canceled when the client disconnects or the server
+// shuts down. The handler must call stop before it returns.
 func whileConnected(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
 	work, cancel := context.WithCancelCause(context.Background())
 	c, ok := ctx.Conn().(*fasthttpConn)
 	if !ok {
 		return work, func() { cancel(nil) }
 	}
-	if c.serverConn.SetReadDeadline(time.Time{}) != nil || c.shutdownError() != nil { // in this order, see readRaw
+	if c.serverConn.SetReadDeadline(time.Time{}) != nil || c.shutdownError() != nil { // the order matters; see readRaw
 		cancel(errClientGone)
 	}
-	var sent []byte // the client's next requests
+	var sent []byte // pipelined requests from the client
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -9,39 +9,37 @@ import (
 	"holdfast/transport/fair"
 )
 
-// clientMemory limits the memory that slow clients occupy: a large request from its first bytes until
-// it is answered, a large response until the client has read it. Over the limit it closes
-// connections of the client that occupies the most, the longest idle first. So no client can keep
-// others from being served.
+// clientMemory limits the memory that slow clients can hold. A large request counts from its first byte until the
+// response is ready, and a large response counts until the client has read it. When the limit is exceeded, connections
+// of the client that uses the most memory are closed, longest idle first, so one client cannot starve the others.
 //
-// A connection whose request is being carried out stays open: closing it would free nothing, and the
-// client could not know whether its change was made. If the largest client has only such requests,
-// the others may exceed the limit by a quarter. Beyond that any connection that was about to send more
-// is closed.
+// A connection stays open while its request is executing: closing it would free nothing and would leave the outcome
+// unknown to the client. If the largest client has only such connections, other clients may exceed the limit by 25%.
+// Beyond that, any connection that needs more memory is closed.
 type clientMemory struct {
 	limit uint64
 
 	mu     sync.Mutex
 	total  uint64
 	byConn map[*serverConn]*memoryUse
-	uses   fair.Shares[*memoryUse] // weighted by what each added to total
+	uses   fair.Shares[*memoryUse] // weighted by each connection's contribution to total
 	shared map[*byte]*sharedMemory
 	closed uint64 // connections that were closed because total was over the limit
 }
 
-// memoryUse is what one connection occupies: bytes of its own, or memory that it shares with others,
-// such as an event that is sent to many watches.
+// memoryUse is the memory held by one connection. It is either private or shared, such as an event that is sent to many
+// watches.
 type memoryUse struct {
 	conn   *serverConn
 	share  *fair.Share[*memoryUse]
 	bytes  uint64
 	shared *sharedMemory
-	keep   time.Time // the connection is not closed before
+	keep   time.Time // the connection is not closed before this time
 }
 
 // sharedMemory is counted once for all its users.
 type sharedMemory struct {
-	last         *byte // its last byte, which identifies it
+	last         *byte // address of the last byte, used as the identity
 	bytes, users uint64
 }
 
@@ -49,9 +47,9 @@ func newClientMemory(limit uint64) *clientMemory {
 	return &clientMemory{limit: limit, byConn: map[*serverConn]*memoryUse{}, shared: map[*byte]*sharedMemory{}}
 }
 
-// set replaces what is counted for a connection. If the memory can be shared with other connections,
-// shared is its last byte, otherwise nil. The connection is not closed before keep. The result reports
-// whether it is open: once set has closed it, nothing that it sent may be carried out.
+// set updates the memory accounted to a connection and reports whether the connection is still open. If it is not, its
+// pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. The
+// connection is not closed before keep.
 func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, keep time.Time) (open bool) {
 	var closing []*serverConn
 	m.mu.Lock()
@@ -84,7 +82,7 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, keep time.Tim
 	return open
 }
 
-// forget drops a closed connection. Later calls of set do not count it any more.
+// forget removes a closed connection. Later calls to set ignore it.
 func (m *clientMemory) forget(c *serverConn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -121,9 +119,8 @@ func (m *clientMemory) drop(use *memoryUse) {
 	}
 }
 
-// longestIdle finds the connection to close next. Closing one of many watches that share an event
-// frees nothing, so connections with a small part of shared memory are skipped if there are others.
-// The result is nil if all have to be kept.
+// longestIdle returns the next connection to close, or nil if none may be closed. Closing one of many watches that
+// share an event frees nothing, so connections with a small share of shared memory are chosen last.
 func longestIdle(uses iter.Seq[*memoryUse]) (first *memoryUse) {
 	now := time.Now()
 	for use := range uses {

@@ -21,10 +21,10 @@ import (
 type serverConn struct {
 	net.Conn
 	server *connections
-	number uint64 // in the order of accepts
+	number uint64 // sequence number assigned on accept
 	port   *port
 	share  *fair.Share[*serverConn] // in port.conns, guarded by connections.mu
-	// client is who sent the last request. Only the goroutine that reads the connection changes it.
+	// client identifies the sender of the most recent request. Only the connection's reading goroutine changes it.
 	client fair.Client
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
@@ -33,18 +33,18 @@ type serverConn struct {
 	idleSince atomic.Uint64
 	// evicted is set before the connection is closed to admit another one. It may still have a request in its buffer.
 	evicted atomic.Bool
-	// writesKey is set if the latest request changes a key. Such a request ends within the request timeout.
+	// writesKey is set if the most recent request is a key write, which always completes within the request timeout.
 	writesKey atomic.Bool
 	closed    sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
 	untracked bool
 	// active is set while fasthttp reads or serves a request.
 	active atomic.Bool
-	// draining is set when the last response is written, and only the client's close is awaited.
+	// draining is set after the last response is written, while waiting for the client to close.
 	draining atomic.Bool
-	// ended is set when nothing more comes from the client.
+	// ended is set once a read from the client has failed or reached EOF.
 	ended atomic.Bool
-	// watch is the watch that waits for an event on this connection, nil without one.
+	// watch is the watch that is waiting on this connection, or nil.
 	watch atomic.Pointer[clientWatch]
 }
 
@@ -66,10 +66,9 @@ func (c *serverConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// closeAnswered closes the connection so that the client gets all responses. Closing a socket with
-// unread bytes resets the connection, and the client could lose what it has not read yet. Therefore
-// what the client still sends is read and discarded, for a limited time.
-func (c *serverConn) closeAnswered() error {
+// closeGracefully closes the connection without losing responses. Closing a socket with unread data sends a reset,
+// which can discard data that the client has not read yet, so incoming data is first drained for a limited time.
+func (c *serverConn) closeGracefully() error {
 	c.drain()
 	return c.Close()
 }
@@ -93,27 +92,26 @@ func (c *serverConn) drain() {
 	_, _ = io.CopyN(io.Discard, c.Conn, drainBytes)
 }
 
-// fasthttpConn is the net.Conn that fasthttp serves. It lasts from the accept, or from the end of a
-// watch, until the next watch hijacks the connection.
+// fasthttpConn is the net.Conn that fasthttp serves. It is created on accept or when a watch ends, and is used until
+// the next watch hijacks the connection.
 type fasthttpConn struct {
 	*serverConn
-	buffered []byte // what was read while the connection was hijacked
+	buffered []byte // data read while the connection was hijacked
 	head     headNormalizer
-	// normalized are bytes that head has rewritten, and that fasthttp has not read yet.
+	// normalized holds bytes rewritten by head that fasthttp has not read yet.
 	normalized []byte
 	hijacked   atomic.Bool
-	// cancelHijack releases what a hijack has reserved, if fasthttp closes the connection before it
-	// runs the hijack handler.
+	// cancelHijack releases the resources reserved for a hijack if fasthttp closes the connection before running the
+	// hijack handler.
 	cancelHijack atomic.Pointer[func()]
 	// Only fasthttp's goroutine, which reads and writes, sets these deadlines.
 	readDeadline, writeDeadline deadline
 	// received is the length of the current request so far, and allocated the memory that it occupies.
 	received, allocated int
-	// answerBy is when the client should have read the answers to its changes. Before, the connection
-	// is not closed because of its memory.
-	answerBy time.Time
-	// writeDeadlineStale says that the write deadline is still that of the previous response. Write
-	// then sets a new one.
+	// respondBy is the deadline for the client to read the responses to its writes. Until then, the memory limit does
+	// not close the connection.
+	respondBy time.Time
+	// writeDeadlineStale reports that the write deadline belongs to the previous response, so Write must set a new one.
 	writeDeadlineStale bool
 }
 
@@ -141,7 +139,7 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readRaw reads what the client has sent, unchanged.
+// readRaw reads from the client without normalization.
 func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	if len(c.buffered) > 0 {
 		n := copy(p, c.buffered)
@@ -165,7 +163,7 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 		c.allocated = max(c.allocated, c.received+cap(p))
 	}
 	if c.allocated >= minTrackedBytes {
-		c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.answerBy)
+		c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.respondBy)
 	}
 	n, err := c.serverConn.Read(p)
 	if n == 0 {
@@ -177,14 +175,14 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	return n, err
 }
 
-// What a connection is spared for if the memory for clients is short.
+// Grace periods during which the client memory limit does not close a connection.
 const (
-	carryOutTime = time.Hour   // for a request to be carried out; longer than any takes
-	answerTime   = time.Second // for a client to read the answer to a change
+	executeGrace  = time.Hour   // while a request executes; effectively unlimited
+	responseGrace = time.Second // while the client reads the response to a write
 )
 
-// beginRequest is called when a request was read completely. It reports whether it may be carried
-// out: not if the connection was closed meanwhile.
+// beginRequest is called once a request has been read completely. It returns false if the connection was closed in the
+// meantime, in which case the request must not be executed.
 func (c *fasthttpConn) beginRequest() bool {
 	c.idleSince.Store(notIdle)
 	if c.evicted.Load() {
@@ -193,12 +191,11 @@ func (c *fasthttpConn) beginRequest() bool {
 	if c.allocated < minTrackedBytes {
 		return true
 	}
-	return c.server.clientMemory.set(c.serverConn, c.allocated, nil, time.Now().Add(carryOutTime))
+	return c.server.clientMemory.set(c.serverConn, c.allocated, nil, time.Now().Add(executeGrace))
 }
 
-// shutdownError returns an error once a stopping server reads nothing more from this connection. The
-// goroutine that reads a connection is also the one that closes it, so every request that was read
-// is answered.
+// shutdownError returns an error once the server has stopped reading from this connection because of a shutdown. The
+// same goroutine reads and closes a connection, so every request that was read gets a response.
 func (c *fasthttpConn) shutdownError() error {
 	switch stage := c.server.stage.Load(); {
 	case stage >= stageCloseIdle && !c.active.Load():
@@ -233,12 +230,12 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		if counted < minTrackedBytes {
 			counted = 0
 		}
-		c.server.clientMemory.set(c.serverConn, counted, nil, c.answerBy)
+		c.server.clientMemory.set(c.serverConn, counted, nil, c.respondBy)
 		defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
 	}
 	c.received, c.allocated = 0, 0
 	if c.idleSince.Load() != notIdle {
-		c.setIdle() // a client that reads a long response makes progress
+		c.setIdle() // reading a long response counts as activity
 	}
 	return c.serverConn.Write(p)
 }
@@ -255,16 +252,15 @@ func (c *fasthttpConn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// SetDeadline takes effect at once. fasthttp calls it before it runs a hijack handler.
+// SetDeadline takes effect immediately. fasthttp calls it before running a hijack handler.
 func (c *fasthttpConn) SetDeadline(t time.Time) error {
 	c.readDeadline, c.writeDeadline, c.writeDeadlineStale = deadline{t, t}, deadline{t, t}, false
 	return c.serverConn.SetDeadline(t)
 }
 
-// deadline is a read or write deadline of a connection: the current one, and the one that is wanted
-// for the next read or write. fasthttp sets three deadlines per request. Most are replaced before they
-// matter, or differ only by the time since the last request. Each system call costs as much as a small
-// response.
+// deadline defers updates of a connection's read or write deadline. fasthttp sets three deadlines per request, and each
+// update costs about as much as writing a small response. Most updates are overwritten before they matter or move the
+// deadline only slightly.
 type deadline struct{ wanted, current time.Time }
 
 // needsSyscall reports whether the wanted deadline has to be set on the connection. The current one may
@@ -288,7 +284,7 @@ func (c *fasthttpConn) Close() error {
 	if c.server.stopping() && !c.active.Load() {
 		return c.serverConn.Close()
 	}
-	return c.closeAnswered()
+	return c.closeGracefully()
 }
 
 // listener accepts connections for fasthttp, up to a limit per port.
@@ -298,8 +294,8 @@ type listener struct {
 	port   *port
 }
 
-// Accept implements net.Listener. It returns an error only when the listener is closed. After
-// temporary errors, such as a lack of file descriptors, it tries again.
+// Accept implements net.Listener. It retries after temporary errors, such as running out of file descriptors, and
+// returns an error only when the listener is closed.
 func (ln *listener) Accept() (net.Conn, error) {
 	pause := acceptPauseMin
 	for {

@@ -10,11 +10,11 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Methods are the methods by which requests are counted. The last one stands for all other methods,
-// and for requests that could not be parsed.
+// Methods are the method labels of the request counters. The last label covers all other methods and requests that
+// could not be parsed.
 var Methods = [...]string{"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "other"}
 
-// Classes are the classes of status codes by which requests are counted.
+// Classes are the status class labels of the request counters.
 var Classes = [...]string{"1xx", "2xx", "3xx", "4xx", "5xx"}
 
 // RequestCounts counts responses, by index into Methods and Classes.
@@ -22,7 +22,7 @@ type RequestCounts [len(Methods)][len(Classes)]uint64
 
 // PortStats are the counters of one port.
 type PortStats struct {
-	// Requests counts the responses since the start. A watch is counted when its head is sent.
+	// Requests counts responses since startup. A watch is counted when its headers are sent.
 	Requests RequestCounts
 	// Conns is the number of open connections, at most ConnsLimit. ConnsRefused counts the
 	// connections that were rejected or evicted because of the limit.
@@ -34,14 +34,14 @@ type PortStats struct {
 type Stats struct {
 	node.Stats
 	Client, Ops PortStats
-	// Latency is the time that requests on the client port took to handle, by index into Methods, in nanoseconds.
+	// Latency holds the request durations on the client port in nanoseconds, indexed like Methods.
 	Latency [len(Methods)]node.Histogram
-	// LongPolls and Streams are the numbers of watches that wait for an event.
+	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
-	// ClientMemory are the bytes of large requests and responses; Refused counts the connections that
-	// were closed because of the limit.
+	// ClientMemory is the size in bytes of large requests and responses. Its Refused field counts connections closed
+	// because of the limit.
 	ClientMemory node.Gauge
-	// Proxied is the number of requests that other members are answering for this one.
+	// Proxied is the number of requests that are currently proxied to other members.
 	Proxied node.Gauge
 }
 
@@ -80,7 +80,6 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 // requestCounts are the live counters behind RequestCounts.
 type requestCounts [len(Methods)][len(Classes)]atomic.Uint64
 
-// count counts the response in ctx.
 func (c *requestCounts) count(ctx *fasthttp.RequestCtx) {
 	c[methodNumber(ctx.Method())][classNumber(ctx.Response.StatusCode())].Add(1)
 }

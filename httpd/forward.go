@@ -26,7 +26,7 @@ const (
 	MaxProxied = 256
 )
 
-// The reads with which a client agent tests a member, or the permission of a client.
+// Read-only endpoints that a client agent uses to probe a member or to check a client's permission.
 const (
 	versionProbe = "/version"
 	healthProbe  = "/health"
@@ -49,7 +49,7 @@ func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *fo
 	f := &forwarder{node: n, conns: conns, networks: networks, vouchers: &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied}}
 	f.client = sync.OnceValue(func() *proxy.Client {
 		cfg := proxy.Config{Networks: networks, MaxRequests: f.limit(), PieceTimeout: conns.limits.WriteTimeout}
-		// The other member may need its whole timeout, and then has to deliver its response.
+		// Allow for the other member's full request timeout, plus time to deliver the response.
 		cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = (f.limit()+1)/2, n.RequestTimeout()+time.Second
 		if n.State() == node.ClientAgent {
 			cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = f.limit(), forwardTimeout+time.Second
@@ -59,8 +59,9 @@ func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *fo
 	return f
 }
 
-// limit is MaxProxied, or less if the process may open only few files. A client agent has a file descriptor for one
-// request per connection, because a lower limit would let the slow requests of one client block all others.
+// limit returns the maximum number of concurrent proxied requests. For a member this is MaxProxied, or less if the file
+// descriptor limit is low. A client agent allows one per client connection, because a lower limit would let one
+// client's slow requests block all others.
 func (f *forwarder) limit() int {
 	if f.node.State() == node.ClientAgent {
 		return f.conns.limits.MaxConns
@@ -82,7 +83,7 @@ func (f *forwarder) close() {
 	}
 }
 
-// agentRequest returns a request on behalf of r's client that only the members of the agent's cluster accept.
+// agentRequest builds the request to forward for r's client. Only members of the agent's cluster accept it.
 func (r *Request) agentRequest(h *fasthttp.RequestHeader, uri []byte) *proxy.Request {
 	return &proxy.Request{
 		Header: h, URI: uri, Sender: proxy.AgentSender, Cluster: formatIdentity(r.server.node.Upstream().FoundCluster()),
@@ -90,8 +91,8 @@ func (r *Request) agentRequest(h *fasthttp.RequestHeader, uri []byte) *proxy.Req
 	}
 }
 
-// Forward responds to a request on a client agent with the response of a member. It retries while no member accepts the
-// request, so that clients do not notice when a member stops.
+// Forward sends a request from a client agent to a member and relays the response. It retries until a member accepts
+// the request, so clients do not notice when a member stops.
 func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 	r.forwarded = true
 	if r.server.isUpload(r.Header) {
@@ -102,7 +103,7 @@ func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 	out.Body = ctx.Request.Body()
 	work, stop := r.Context(ctx)
 	defer stop()
-	if r.isSlow(ctx) { // a frozen member's connections stay open, so only the list of members shows that it has failed
+	if r.isSlow(ctx) { // connections to a frozen member stay open, so only the member list reveals the failure
 		out.KeepWaiting = func(server string) bool { return work.Err() == nil && upstream.ServerRuns(server) }
 	}
 	limited, cancel := context.WithTimeout(work, forwardTimeout)
@@ -124,7 +125,7 @@ func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 		case limited.Err() != nil || f.conns.stopping():
 			r.unavailable(ctx, node.ErrNoLeader.Error())
 		default:
-			time.Sleep(max(proxyRetryPause, time.Since(began)/16)) // many waiting requests must not flood members that are starting
+			time.Sleep(max(proxyRetryPause, time.Since(began)/16)) // back off so that waiting requests do not flood starting members
 			continue
 		}
 		return
@@ -146,7 +147,7 @@ func (f *forwarder) probe(out *proxy.Request, timeout time.Duration) (int, error
 // CheckUpstream returns nil if a client agent reaches a member that can serve a linearizable read.
 func (r *Request) CheckUpstream() error {
 	out := r.agentRequest(new(fasthttp.RequestHeader), []byte(healthProbe))
-	out.OverTLS, out.Origin = false, "" // it contains nothing from the client
+	out.OverTLS, out.Origin = false, "" // the probe contains no client data
 	status, err := r.server.forwarder.probe(out, node.ProbeTimeout)
 	if err == nil && status != fasthttp.StatusOK {
 		return fmt.Errorf("member health check failed with status %d", status)
@@ -154,9 +155,10 @@ func (r *Request) CheckUpstream() error {
 	return err
 }
 
-// authorize authorizes a request that is about a client agent itself, which stores no users. It sends the credentials to a
-// member, in a read that needs the same permission. An agent that reaches no member, and has not seen authentication
-// enabled, can be managed from its own host, so that it can be joined to a cluster.
+// authorize checks a request that is addressed to the client agent itself. An agent stores no users, so it sends the
+// credentials to a member in a read that requires the same permission. If no member is reachable and the agent has
+// never seen authentication enabled, it accepts requests from its own host so that an operator can join it to a
+// cluster.
 func (f *forwarder) authorize(r *Request, need node.Permission, upstream node.Upstream) error {
 	path := map[node.Permission]string{node.AnyUser: anyUserProbe, node.Root: rootProbe, node.Joining: rootProbe}[need]
 	if path == "" {

@@ -18,11 +18,10 @@ import (
 	"holdfast/transport"
 )
 
-// A member that has just started must first apply the entries that it may have served before. Until
-// then it proxies the requests of its clients to other members. The leader confirms what those return,
-// so it is never older than what a client has read here before. Before a client gets such a response,
-// this member tells its replica (AllowProxiedAnswer), whose own later responses are then not older
-// either.
+// After a restart, a member must reapply every entry that it may have served before. Until then, it proxies client
+// requests to other members. Those responses are confirmed by the leader, so they are never older than anything this
+// member returned earlier. Before relaying one, the member calls AllowProxiedAnswer, which ensures that later local
+// reads are at least as recent.
 
 // MustProxy reports whether the request's member has not caught up, so that another member should serve the request.
 func (r *Request) MustProxy() bool {
@@ -45,8 +44,8 @@ func otherClientURLs(m *node.Member) (urls []string) {
 	return urls
 }
 
-// Proxy responds with another member's response to the request, which is sent to uri. If it returns false, the handler must
-// respond itself: this member has caught up in the meantime, or no other member is available.
+// Proxy sends the request to uri on another member and relays the response. It returns false if this member has caught
+// up in the meantime or no other member is available. The handler must then serve the request locally.
 func (r *Request) Proxy(ctx *fasthttp.RequestCtx, uri []byte) (responded bool) {
 	if proxy.IsProxied(r.Header) {
 		proxy.Refuse(ctx, node.ErrNotReady.Error())
@@ -97,9 +96,9 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 	}
 }
 
-// checkSender returns an error for a forwarded request that this node must not serve: it is not a member, or the sender
-// belongs to another cluster. The certificate of a forwarded request is that of a node and never stands for a user;
-// a voucher does.
+// checkSender returns an error if this node must not serve a forwarded request, because it is not a member or the
+// sender belongs to another cluster. The client certificate of a forwarded request identifies a node, so the user is
+// taken from the voucher instead.
 func (f *forwarder) checkSender(r *Request) (err error) {
 	h := r.Header
 	if !proxy.IsProxied(h) {
@@ -132,7 +131,7 @@ func (f *forwarder) checkSender(r *Request) (err error) {
 	return err
 }
 
-// formatIdentity formats the ids of cluster and lineage for the header of a proxied request.
+// formatIdentity formats the cluster and lineage IDs for the header of a proxied request.
 func formatIdentity(id transport.ClusterIdentity) string {
 	return fmt.Sprintf("%x/%x", id.Cluster, id.Lineage)
 }
@@ -160,7 +159,7 @@ func noResponse(ctx *fasthttp.RequestCtx, err error) error {
 // has received nothing yet.
 func (r *Request) CopyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) error {
 	var content []byte
-	// A large body is streamed, so that it needs no memory that clientMemory would have to count.
+	// Stream large bodies, so that they do not count against the client memory limit.
 	small := resp.ContentLength >= 0 && resp.ContentLength < minTrackedBytes
 	if small && !ctx.IsHead() {
 		var err error

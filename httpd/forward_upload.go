@@ -37,12 +37,13 @@ func (r *Request) forwardUpload(ctx *fasthttp.RequestCtx) {
 		var done atomic.Bool
 		body := newUploadReader(c, func() bool { return !done.Load() })
 		sending.Go(func() {
-			// The connection to the server must not outlive an evicted client connection, which no longer counts.
+			// Close the upstream connection when the client is evicted, because it would no longer count toward any
+			// limit.
 			if _, err := io.Copy(server, body); err != nil && c.ended.Load() {
 				_ = server.Close()
 			}
 		})
-		_, _ = io.Copy(c.serverConn, server) // the server closes the connection after its answer
+		_, _ = io.Copy(c.serverConn, server) // the server closes the connection after responding
 		done.Store(true)
 		c.wakeReader()
 		sending.Wait()
@@ -50,7 +51,8 @@ func (r *Request) forwardUpload(ctx *fasthttp.RequestCtx) {
 	}, func() { _ = server.Close() })
 }
 
-// dialServer connects to the first server that accepts a probe. An upload that is rejected could not be sent again.
+// dialServer connects to the first server that accepts a probe. Probing first is necessary because a rejected upload
+// cannot be replayed.
 func (f *forwarder) dialServer(probe *proxy.Request) (net.Conn, error) {
 	servers, err := probe.Targets(f.node.Upstream().ServerURLs())
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"holdfast/node"
 )
 
-// aliveInterval is how often the watch of a client agent checks that its server is still there. A server
-// whose process ends is noticed at once.
+// aliveInterval is how often a forwarded watch checks that its member is still alive. A member whose process exits is
+// detected immediately.
 const aliveInterval = 5 * time.Second
 
 // Cursor tracks the position of a watch that a client agent forwards, so that it can resume at another member.
@@ -41,9 +41,9 @@ type forwardedWatch struct {
 	client  *hijackedConn
 
 	mu     sync.Mutex
-	conn   net.Conn // to the server of now
-	member string   // its client URL
-	gone   bool     // the client has closed its connection, or this node stops
+	conn   net.Conn // connection to the current member
+	member string   // client URL of the current member
+	gone   bool     // the client disconnected, or this node is stopping
 }
 
 // ForwardWatch is like Forward for a watch. The client receives the headers of the first member's response.
@@ -78,7 +78,7 @@ func (r *Request) ForwardWatch(ctx *fasthttp.RequestCtx, cursor Cursor) {
 	}, w.stop)
 }
 
-// open asks one server after the other, until one answers or forwardTimeout has passed.
+// open tries the members in turn until one responds or forwardTimeout expires.
 func (w *forwardedWatch) open() (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
@@ -103,7 +103,7 @@ func (w *forwardedWatch) open() (*http.Response, error) {
 	}
 }
 
-// use makes conn the connection to the server of now, unless the client is gone.
+// use makes conn the current upstream connection, unless the client has disconnected.
 func (w *forwardedWatch) use(conn net.Conn, member string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,7 +112,7 @@ func (w *forwardedWatch) use(conn net.Conn, member string) bool {
 		return false
 	}
 	if w.conn != nil {
-		_ = w.conn.Close() // of the former server
+		_ = w.conn.Close() // connection to the previous member
 	}
 	w.conn, w.member = conn, member
 	return true
@@ -124,7 +124,6 @@ func (w *forwardedWatch) isGone() bool {
 	return w.gone
 }
 
-// stop ends the watch.
 func (w *forwardedWatch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -132,11 +131,11 @@ func (w *forwardedWatch) stop() {
 	_ = w.conn.Close()
 }
 
-// serve writes the response, whose body ends with the connection.
+// serve writes the response. The body is delimited by closing the connection.
 func (w *forwardedWatch) serve(head []byte, resp *http.Response) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer w.client.wakeReader() // the caller closes the connection, with closeAnswered
+	defer w.client.wakeReader() // the caller closes the connection with closeGracefully
 	defer w.stop()
 	wg.Go(w.readClient)
 	if !w.write(head) {
@@ -149,12 +148,12 @@ func (w *forwardedWatch) serve(head []byte, resp *http.Response) {
 			return
 		}
 		if resp.StatusCode != fasthttp.StatusOK {
-			return // its events are no longer kept: the client asks again, and is told so
+			return // the events were compacted; the client gets that error when it retries
 		}
 	}
 }
 
-// copyEvents copies whole events to the client. It returns true if the watch is to go on at another server.
+// copyEvents copies complete events to the client. It returns true if the watch should resume on another member.
 func (w *forwardedWatch) copyEvents(resp *http.Response) (again bool) {
 	events := bufio.NewReader(resp.Body)
 	for {
@@ -172,8 +171,8 @@ func (w *forwardedWatch) copyEvents(resp *http.Response) (again bool) {
 	}
 }
 
-// readEvent reads an event, which is one line. A large one gets a buffer of its own, which counts in clientMemory
-// while it grows, and again while it is written. The result is valid until the next call.
+// readEvent reads one event, which is a single line. A large event gets its own buffer, which counts against the client
+// memory limit while it is read and written. The result is valid until the next call.
 func (w *forwardedWatch) readEvent(from *bufio.Reader) ([]byte, error) {
 	piece, err := from.ReadSlice('\n')
 	if !errors.Is(err, bufio.ErrBufferFull) {
@@ -198,12 +197,12 @@ func (w *forwardedWatch) write(b []byte) bool {
 	return err == nil
 }
 
-// readClient notices when the client closes its connection, and when the server of now has failed.
+// readClient detects when the client disconnects or the current member fails.
 func (w *forwardedWatch) readClient() {
 	ignored := make([]byte, 256) // the connection closes after this response
 	for {
 		err := w.client.serverConn.SetReadDeadline(time.Now().Add(aliveInterval))
-		if w.isGone() { // after the deadline is set, which may have replaced that of wakeReader
+		if w.isGone() { // check after setting the deadline, which may have overwritten wakeReader's
 			return
 		}
 		if err == nil {
@@ -218,7 +217,7 @@ func (w *forwardedWatch) readClient() {
 			alive := w.node.Upstream().ServerURLs()
 			w.mu.Lock()
 			if !slices.Contains(alive, w.member) {
-				_ = w.conn.Close() // copyEvents then goes on at another server
+				_ = w.conn.Close() // makes copyEvents resume on another member
 			}
 			w.mu.Unlock()
 		}

@@ -21,11 +21,10 @@ type hijackedConn struct {
 	tryWriter                   *transport.TryWriter
 }
 
-// hijack takes the connection from fasthttp once the handler has returned. run then writes the
-// response to the bare connection, in a goroutine of its own, so that a waiting watch keeps none of
-// fasthttp's buffers. If run returns true, c.buffered has the client's next request, and fasthttp
-// serves the connection again. If fasthttp closes the connection before run is called, abandon is
-// called instead.
+// hijack takes over the connection from fasthttp after the handler returns. run then writes the response to the raw
+// connection from a separate goroutine, so a waiting watch holds none of fasthttp's buffers. If run returns true,
+// c.buffered contains the client's next request and the connection is handed back to fasthttp. If fasthttp closes the
+// connection first, abandon is called instead of run.
 func (s *Server) hijack(ctx *fasthttp.RequestCtx, run func(c *hijackedConn) (again bool), abandon func()) {
 	s.beginHijack()
 	cancel := func() {
@@ -39,7 +38,7 @@ func (s *Server) hijack(ctx *fasthttp.RequestCtx, run func(c *hijackedConn) (aga
 	ctx.Hijack(func(wrapped net.Conn) {
 		c, ok := newHijackedConn(wrapped)
 		if !ok {
-			cancel() // not from our listener; this does not happen
+			cancel() // unreachable: all connections come from our listener
 			return
 		}
 		go s.serveHijacked(c, run)
@@ -79,11 +78,11 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 	defer s.endHijack()
 	if !s.runHijacked(c, run) {
-		_ = c.closeAnswered()
+		_ = c.closeGracefully()
 		return
 	}
 	c.setIdle()
-	// The error is about the client's connection, which is closed in any case.
+	// Any error concerns the client's connection, which is closed anyway.
 	_ = s.http.ServeConn(&fasthttpConn{
 		serverConn: c.serverConn, buffered: c.buffered, readDeadline: c.readDeadline, writeDeadline: c.writeDeadline,
 	})
@@ -100,8 +99,8 @@ func (s *Server) runHijacked(c *hijackedConn, run func(*hijackedConn) bool) (aga
 	return run(c)
 }
 
-// writeUntil writes p before the deadline. Without mayWait it writes only what the socket accepts at
-// once.
+// writeUntil writes p with the given deadline. If mayWait is false, it writes only as much as the socket accepts
+// without blocking.
 func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n int, err error) {
 	if c.writeDeadline.wanted = until; c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
 		c.writeDeadline.current = until
@@ -141,16 +140,15 @@ func (c *hijackedConn) readMore() error {
 // longAgo is a deadline that has passed.
 var longAgo = time.Unix(1, 0)
 
-// wakeReader makes readMore return, in whatever goroutine it waits. Afterwards the reader sets
-// readDeadline.current = longAgo, because only the reader may write that field.
+// wakeReader interrupts readMore from any goroutine. The reader must then set readDeadline.current to longAgo itself,
+// because only the reader may write that field.
 func (c *hijackedConn) wakeReader() {
 	if c.serverConn.SetReadDeadline(longAgo) != nil {
 		_ = c.serverConn.Close()
 	}
 }
 
-// appendHead appends the head of a 200 response that ends with the connection. Its headers are those
-// set in ctx.
+// appendHead appends the status line and ctx's headers for a 200 response that is delimited by closing the connection.
 func appendHead(dst []byte, ctx *fasthttp.RequestCtx) []byte {
 	h := &ctx.Response.Header
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)

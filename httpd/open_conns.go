@@ -21,9 +21,9 @@ type connections struct {
 	clientMemory  *clientMemory
 	refusedConns  refusedConns
 
-	lastNumber         atomic.Uint64 // of a serverConn
+	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	longPolls, streams atomic.Int64  // watches that wait for an event
-	stage              atomic.Int32  // of a shutdown; set with mu held
+	stage              atomic.Int32  // shutdown stage; written with mu held
 
 	mu                  sync.Mutex
 	conns               map[*serverConn]struct{}
@@ -75,9 +75,9 @@ func (s *connections) addConn(c *serverConn) bool {
 	return true
 }
 
-// victim returns the connection to close for a new one from a client, or nil. It belongs to the client with
-// the most connections, and is the one that has been idle longest. A watch or a running request is only
-// sacrificed for a client that has fewer connections. A running write never is, because it would still be applied.
+// victim returns the connection to evict for a new connection from client, or nil. It picks the longest-idle connection
+// of the client with the most connections. Watches and running requests are evicted only in favor of a client with
+// fewer connections. A running write is never evicted, because it would still be applied.
 func (p *port) victim(client fair.Client) (victim *serverConn) {
 	conns, lead := p.conns.Largest(client)
 	longest := uint64(notIdle)
@@ -121,7 +121,7 @@ func (c *serverConn) setOrigin(origin []byte) bool {
 	return allowed
 }
 
-// clientOf returns the client to which a request counts in shared limits.
+// clientOf returns the client that a request is attributed to for shared limits.
 func clientOf(ctx *fasthttp.RequestCtx) fair.Client {
 	if c, ok := ctx.Conn().(*fasthttpConn); ok {
 		return c.client
@@ -148,8 +148,8 @@ func (s *connections) signalChange() {
 	}
 }
 
-// addWatch registers a waiting watch, which a shutdown has to end. If the shutdown has begun already,
-// the watch ends at once.
+// addWatch registers a waiting watch so that Shutdown can end it. If the shutdown has already begun, the watch ends
+// immediately.
 func (s *connections) addWatch(w *clientWatch) {
 	w.conn.serverConn.watch.Store(w)
 	s.watchCount(w).Add(1)

@@ -12,10 +12,9 @@ const tooManyConnsText = "too many connections; try again later"
 const tooManyConns = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n" +
 	"Connection: close\r\nContent-Length: 38\r\n\r\n" + tooManyConnsText + "\n"
 
-// refuseConn answers 503 to a client because there are too many connections. The caller closes the
-// connection a little later: if it were closed at once, a client that has already sent its request
-// would not get the response. The response fits into the socket's buffer. The deadline is for
-// networks without such a buffer, and long enough for a busy machine.
+// refuseConn sends status 503 because there are too many connections. The caller delays closing the connection, because
+// a client that has already sent its request would otherwise lose the response. The response fits in the socket buffer,
+// so the deadline matters only on unbuffered networks.
 func refuseConn(c net.Conn) {
 	if c.SetWriteDeadline(time.Now().Add(drainTime)) == nil {
 		_, _ = io.WriteString(c, tooManyConns)
@@ -25,15 +24,14 @@ func refuseConn(c net.Conn) {
 	}
 }
 
-// refusedConns are the connections that were refused last and are not closed yet.
+// refusedConns holds recently rejected connections that are not closed yet.
 type refusedConns struct {
 	mu    sync.Mutex
 	conns [maxRefusedConns]net.Conn
 	next  int
 }
 
-// add refuses a connection. It is closed after drainTime, or earlier when maxRefusedConns more have
-// been refused.
+// add rejects a connection. It is closed after drainTime, or sooner if maxRefusedConns more connections are rejected.
 func (r *refusedConns) add(c net.Conn) {
 	refuseConn(c)
 	r.mu.Lock()

@@ -15,13 +15,14 @@ import (
 	"holdfast/transport/fair"
 )
 
-// Request is what the router has determined about a request.
+// Request holds the routing and authorization state of one request.
 type Request struct {
 	Header *fasthttp.RequestHeader
 	Route  *Route
 	// Path is clean and unescaped. Query is still escaped, and has no question mark.
 	Path, Query []byte
-	// Member is nil if the node had none when the request arrived, which can happen only in the states in Route.Local.
+	// Member is nil if the node was not a member when the request arrived, which is possible only in the states listed
+	// in Route.Local.
 	Member *node.Member
 
 	server    *Server
@@ -53,7 +54,7 @@ var (
 	tokenParameter      = []byte("token=")
 )
 
-// authorization returns the credentials of the request. Every API also accepts a token in the places where Consul does.
+// authorization returns the request's credentials. All APIs also accept a token in Consul's header and query parameter.
 func (r *Request) authorization() []byte {
 	if authorization := r.Header.PeekCanonical(headerAuthorization); len(authorization) > 0 {
 		return authorization
@@ -112,8 +113,8 @@ func (r *Request) Access() *kernel.Access {
 	return new(kernel.Access)
 }
 
-// Context returns a context for the work on the request, which ends early only as Route.Slow describes. The handler must call
-// stop before it returns.
+// Context returns the context for handling the request. It is canceled early only for requests selected by Route.Slow.
+// The handler must call stop before it returns.
 func (r *Request) Context(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
 	if !r.isSlow(ctx) {
 		return context.Background(), func() {}
@@ -138,7 +139,7 @@ func (r *Request) unavailable(ctx *fasthttp.RequestCtx, message string) {
 	r.fail(ctx, fasthttp.StatusServiceUnavailable, message)
 }
 
-// NewQueue returns a queue that runs the expensive requests for one path one at a time, taking turns among clients.
+// NewQueue returns a queue that runs expensive requests one at a time, in round-robin order among clients.
 func NewQueue() *fair.Queue {
 	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
 }

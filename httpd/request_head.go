@@ -6,18 +6,18 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// headNormalizer rewrites request heads that net/http, and so etcd, accepts and fasthttp does not.
-// fasthttp requires CRLF at the end of the head, and refuses an empty Host. People who type a request
-// end lines with a bare LF, and some health checks send an empty Host.
+// headNormalizer rewrites request headers that net/http (and therefore etcd) accepts but fasthttp rejects. fasthttp
+// requires a CRLF after the headers and a non-empty Host. Manually typed requests use bare LFs, and some health checks
+// send an empty Host.
 type headNormalizer struct {
 	inHead bool // the end of the head has not been read
-	lines  int  // read so far, without blank ones
-	length int  // of the current line
+	lines  int  // non-blank lines read so far
+	length int  // length of the current line
 	last   byte // the last byte of the current line that was read
 }
 
-// normalize returns what fasthttp should read instead of p, the next bytes of a connection; nil if p
-// needs no change. Bytes after the end of the head, such as another request, are not changed.
+// normalize returns the replacement for p, the next bytes read from a connection, or nil if p needs no change. Bytes
+// after the end of the headers are left unchanged.
 func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 	if h.inHead && h.lines == 0 && h.length == 0 && isNormal(p) {
 		h.inHead = false
@@ -60,8 +60,8 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 	return append(normalized, p[done:]...)
 }
 
-// isNormal reports whether a whole request needs no change. It does not look at each line, and
-// recognizes nearly every request without a body.
+// isNormal is a fast check that a complete request needs no normalization. It matches nearly every request without a
+// body.
 func isNormal(request []byte) bool {
 	if !bytes.HasSuffix(request, []byte("\r\n\r\n")) {
 		return false
@@ -83,8 +83,8 @@ var (
 	expectContinue = []byte("100-continue")
 )
 
-// expectsContinue reports whether a client waits for "100 Continue" before it sends the body. As in
-// net/http, one of several tokens is enough.
+// expectsContinue reports whether the client is waiting for "100 Continue". As in net/http, the token may appear in a
+// list.
 func expectsContinue(h *fasthttp.RequestHeader) bool {
 	for token := range bytes.SplitSeq(h.PeekCanonical(headerExpect), []byte(",")) {
 		if bytes.EqualFold(bytes.TrimSpace(token), expectContinue) {
@@ -94,8 +94,8 @@ func expectsContinue(h *fasthttp.RequestHeader) bool {
 	return false
 }
 
-// normalizeExpect makes fasthttp send "100 Continue" when net/http does: only if there is a body. With
-// any other expectation the request is refused, and its body is not read.
+// normalizeExpect makes fasthttp match net/http: it sends "100 Continue" only if there is a body, and rejects any other
+// expectation without reading the body.
 func normalizeExpect(h *fasthttp.RequestHeader) {
 	const chunked = -1
 	switch {

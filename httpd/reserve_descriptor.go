@@ -8,13 +8,12 @@ import (
 	"syscall"
 )
 
-// reserveListener keeps one file descriptor in reserve. When the process has no other left, it
-// accepts a client with the reserved one and answers 503. Without that the client would wait until
-// other connections are closed.
+// reserveListener keeps one file descriptor in reserve. When the process runs out of descriptors, it uses the reserve
+// to accept a connection and respond with 503. Otherwise the client would hang until other connections close.
 type reserveListener struct {
 	net.Listener
-	reserve io.Closer // nil: none could be opened
-	// onRefused is called for each client that was refused in this way.
+	reserve io.Closer // nil if no descriptor could be reserved
+	// onRefused is called for each client that is rejected this way.
 	onRefused func()
 }
 
@@ -40,9 +39,9 @@ func (ln *reserveListener) Accept() (net.Conn, error) {
 		ln.closeReserve()
 		c, err = ln.Listener.Accept()
 		if ln.openReserve(); err != nil || ln.reserve != nil {
-			return c, err // there are free descriptors again
+			return c, err // descriptors are available again
 		}
-		ln.onRefused() // first, so that who has the answer finds it counted
+		ln.onRefused() // count first, so that the metric is updated before the client sees the response
 		refuseConn(c)
 		ln.reserve = c // stays open until the next client needs the descriptor
 	}

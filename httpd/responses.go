@@ -31,25 +31,25 @@ func SetUint(h *fasthttp.ResponseHeader, name []byte, v uint64) {
 	h.SetCanonical(name, strconv.AppendUint(digits[:0], v, 10))
 }
 
-// Error answers as net/http's Error does.
+// Error responds like [net/http.Error].
 func Error(ctx *fasthttp.RequestCtx, status int, text string) {
 	ctx.Response.Header.SetCanonical(headerNoSniff, []byte("nosniff"))
 	SendText(ctx, status, text+"\n")
 }
 
-// malformed answers a request that cannot be parsed, as net/http does: without the headers that
-// etcd's handlers set, and without a newline. It closes the connection.
+// malformed responds to an unparsable request like net/http, without etcd's headers or a trailing newline, and closes
+// the connection.
 func malformed(ctx *fasthttp.RequestCtx) {
 	SendText(ctx, fasthttp.StatusBadRequest, "400 Bad Request")
 	ctx.SetConnectionClose()
 }
 
-// NotFound responds as net/http's NotFound does.
+// NotFound responds like [net/http.NotFound].
 func NotFound(ctx *fasthttp.RequestCtx) {
 	Error(ctx, fasthttp.StatusNotFound, "404 page not found")
 }
 
-// MethodNotAllowed answers a method that the path does not have; allow may be "".
+// MethodNotAllowed responds with status 405. allow is the value of the Allow header, and may be empty.
 func MethodNotAllowed(ctx *fasthttp.RequestCtx, allow string) {
 	if allow != "" {
 		ctx.Response.Header.SetCanonical(headerAllow, []byte(allow))
@@ -57,7 +57,7 @@ func MethodNotAllowed(ctx *fasthttp.RequestCtx, allow string) {
 	Error(ctx, fasthttp.StatusMethodNotAllowed, "Method Not Allowed")
 }
 
-// Allows reports whether a path has the method of a request. Otherwise it answers so.
+// Allows reports whether the request uses one of the given methods. If not, it responds with status 405.
 func Allows(ctx *fasthttp.RequestCtx, methods ...string) bool {
 	if slices.Contains(methods, string(ctx.Method())) {
 		return true

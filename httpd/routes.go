@@ -90,7 +90,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if c, ok := ctx.Conn().(*fasthttpConn); ok && !ctx.IsGet() && (r.Route == nil || r.Route.Write != node.PerKey) {
 		c.writesKey.Store(false)
 	}
-	switch result { // etcd responds to these below its handlers, without the headers that they set
+	switch result { // etcd responds to these before its handlers run, so their headers are absent
 	case uriTooLong:
 		Error(ctx, fasthttp.StatusRequestURITooLong, "414 URI too long; shorten the key or the query")
 		ctx.SetConnectionClose()
@@ -193,7 +193,7 @@ func isUnder(path []byte, prefix string) bool {
 	return bytes.HasPrefix(path, []byte(prefix)) && (len(path) == len(prefix) || path[len(prefix)] == '/')
 }
 
-// redirect answers as net/http's Redirect does.
+// redirect responds like [net/http.Redirect].
 func redirect(ctx *fasthttp.RequestCtx, to string) {
 	ctx.SetStatusCode(fasthttp.StatusMovedPermanently)
 	ctx.Response.Header.Set("Location", to)

@@ -15,8 +15,7 @@ import (
 	"holdfast/transport"
 )
 
-// Limits are the limits that can be configured. Zero values stand for the defaults in limits.go:
-// DefaultMaxConns and so on.
+// Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
 type Limits struct {
 	MaxConns                                            int
 	MaxClientMemory                                     uint64 // bytes
@@ -44,8 +43,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// deadlineSlack returns a small part of the shortest timeout. A deadline may pass earlier than asked
-// for by up to this much, which saves most of the system calls that set a deadline.
+// deadlineSlack returns a small fraction of the shortest timeout. Letting deadlines expire this much early avoids most
+// deadline updates.
 func (l Limits) deadlineSlack() time.Duration {
 	return min(l.HeadTimeout, l.BodyTimeout, l.IdleTimeout, l.WriteTimeout) / 16
 }
@@ -101,7 +100,7 @@ func New(n *node.Node, cfg Config) *Server {
 	s.http = s.newHTTP(s.handle, &s.requests)
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)
 	s.ops.HeaderReceived = ignoreBody
-	// By default fasthttp keeps buffers of any size, with their connection and in its pools.
+	// By default, fasthttp retains buffers of any size in connections and pools.
 	fasthttp.SetBodySizePoolLimit(maxKeptBody, MaxPooled)
 	return s
 }
@@ -133,8 +132,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 	}
 }
 
-// headReceived is fasthttp's callback between the head and the body of a request. A body that may not
-// fit into one read with the head gets a timeout of its own.
+// headReceived is called by fasthttp after it has read a request's headers. It gives large bodies their own timeout.
 func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
 	normalizeExpect(h)
 	if s.isUpload(h) {
@@ -159,8 +157,7 @@ func ignoreBody(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
 	return c
 }
 
-// discardLogger discards fasthttp's messages. They are about faulty requests, with which any client
-// could fill the log.
+// discardLogger discards fasthttp's messages about malformed requests, which any client could use to flood the log.
 type discardLogger struct{}
 
 // Printf implements fasthttp.Logger.
@@ -172,7 +169,7 @@ func (s *Server) Serve(ln net.Listener) error {
 	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s.connections, &s.clientPort})
 }
 
-// ServeOps serves the ops port in the same way.
+// ServeOps is like Serve, but for the operations port.
 func (s *Server) ServeOps(ln net.Listener) error {
 	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsPort.refused), s.connections, &s.opsPort})
 }
@@ -191,8 +188,7 @@ func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
 	return nil
 }
 
-// recoverAndCount wraps a handler. It answers 500 after a panic, so that only one request fails, and
-// counts the response.
+// recoverAndCount wraps a handler to count its responses and to turn a panic into status 500 for that request.
 func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *requestCounts) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		c, ok := ctx.Conn().(*fasthttpConn)
@@ -214,17 +210,16 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			}
 			if ok && !ctx.IsGet() && !ctx.IsHead() {
 				now := time.Now()
-				c.answerBy = now.Add(answerTime)
-				// fasthttp holds back the answer to a pipelined request while the next one is incomplete.
-				// With a deadline from the handler it does not. The client of a change must not wait for
-				// that, or lose the answer if the next request never comes.
+				c.respondBy = now.Add(responseGrace)
+				// fasthttp buffers the response to a pipelined request while the next request is incomplete, unless the
+				// handler sets a deadline. The response to a write must not depend on a request that may never arrive.
 				_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // this connection's method returns no error
 			}
 			if ok && !ctx.Hijacked() {
 				c.setIdle()
 			}
 			counts.count(ctx)
-			ctx.Request.ReleaseBody(maxKeptBody) // it is not counted while the client reads the response
+			ctx.Request.ReleaseBody(maxKeptBody) // the body is no longer counted once the response is being sent
 		}()
 		if ok && !c.setOrigin(proxy.OriginOf(&ctx.Request.Header)) {
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
@@ -244,7 +239,7 @@ func (s *connections) logPanic(fault any) {
 	s.log.Panic("panic while serving a request", fault)
 }
 
-// badRequest answers a request that fasthttp could not read, or not in time.
+// badRequest responds to a request that fasthttp could not parse or that timed out.
 func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	var tooLong *fasthttp.ErrSmallBuffer
 	var slow net.Error

@@ -14,7 +14,7 @@ const (
 	stageServing       = iota
 	stageStopping      // no new connections; each response closes its connection
 	stageCloseIdle     // connections without a request are closed
-	stageRejectPartial // requests that have not been received completely are refused
+	stageRejectPartial // partially received requests are rejected
 )
 
 func (s *connections) stopping() bool { return s.stage.Load() != stageServing }

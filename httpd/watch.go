@@ -314,7 +314,7 @@ func (w *clientWatch) finish() {
 	w.endedAt = time.Now()
 	w.conn.setIdle()
 	if !w.keepConn {
-		// The reader closes the connection, with closeAnswered: the client may still be sending.
+		// The reader closes the connection, with closeGracefully: the client may still be sending.
 		w.end()
 		w.conn.wakeReader()
 		return
