@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/node/auth"
+	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/fair"
 )
@@ -82,6 +83,39 @@ func TestWatchesGiveWay(t *testing.T) {
 			}
 			require.Equal(t, 503, watch(f, "greedy"))
 		})
+	}
+}
+
+// A running write keeps its connection at the connection limit. Otherwise it would be applied without a response.
+func TestRunningWritesKeepTheirConnections(t *testing.T) {
+	const addr, limit = "server:2479", 3
+	f := newFixture(t, Limits{})
+	s := newServer(f.node, Config{Limits: Limits{MaxConns: limit}, Log: logs.New(logs.Options{Output: t.Output()})})
+	running, keys := make(chan struct{}, limit), findRoute(s.clientRoutes, []byte(keysPrefix))
+	paused, resume := context.WithCancel(t.Context())
+	serve := keys.Serve
+	keys.Serve = func(ctx *fasthttp.RequestCtx, r *Request) {
+		running <- struct{}{}
+		<-paused.Done()
+		serve(ctx, r)
+	}
+	ln, err := f.network.Host("server").Listen(addr)
+	require.NoError(t, err)
+	go func() { _ = s.Serve(ln) }()
+	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
+
+	var writers [limit]*conn
+	for i := range writers {
+		writers[i] = dialFrom(t, f.network, "writer", addr)
+		writers[i].send(request("PUT", fmt.Sprint("/v2/keys/k", i), "value=v"))
+		<-running
+	}
+	other := dialFrom(t, f.network, "other", addr)
+	go func() { _, _ = io.WriteString(other, request("GET", "/version", "")) }() // it may be rejected first
+	require.Equal(t, 503, other.head("GET").StatusCode)
+	resume()
+	for _, c := range writers {
+		require.Equal(t, 201, c.head("PUT").StatusCode)
 	}
 }
 

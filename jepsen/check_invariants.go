@@ -2,7 +2,11 @@ package jepsen
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"slices"
+
+	"holdfast/kernel"
 )
 
 // checkInvariants compares what members reported about themselves with what Raft and the state
@@ -84,10 +88,43 @@ func checkAgreement(r *Run, entries []*Commit, c *collector) {
 		if k.Restored {
 			how = "restored"
 		}
-		c.add("", k.At, "%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events",
+		c.add("", k.At, "%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events%s",
 			what, k.LogIndex, k.Member, k.Life, how, sec(k.At), k.Hash, k.Term, k.StoreIndex, sec(k.Now), len(k.Events),
-			e.Member, e.Life, e.LogIndex, sec(e.At), e.Hash, e.Term, e.StoreIndex, sec(e.Now), len(e.Events))
+			e.Member, e.Life, e.LogIndex, sec(e.At), e.Hash, e.Term, e.StoreIndex, sec(e.Now), len(e.Events), firstDifferentCommand(k, e))
 	}
+}
+
+// firstDifferentCommand describes the first command of an entry that differs between two members in its content, result or
+// event. It returns "" if the entries are unknown.
+func firstDifferentCommand(a, b *Commit) string {
+	ours, errA := kernel.EntryCommands(a.Entry)
+	theirs, errB := kernel.EntryCommands(b.Entry)
+	if errA != nil || errB != nil {
+		return ""
+	}
+	for i := range max(len(ours), len(theirs)) {
+		if x, y := a.describeCommand(ours, i), b.describeCommand(theirs, i); x != y {
+			return fmt.Sprintf("; the first difference is in command %d: %.400s on %s, but %.400s on %s", i+1, x, a.Member, y, b.Member)
+		}
+	}
+	return ""
+}
+
+// describeCommand describes command i of the entry, and its effect. Events that are not the result of a command, such as
+// expirations, are attributed to the next command that has an event, or to the last command.
+func (k *Commit) describeCommand(commands []kernel.Command, i int) string {
+	if i >= len(commands) || i >= len(k.Results) {
+		return "no command"
+	}
+	result, previous := k.Results[i], uint64(0)
+	for _, r := range k.Results[:i] {
+		previous = max(previous, r.EventIndex)
+	}
+	events := slices.DeleteFunc(slices.Clone(k.Events), func(e Event) bool {
+		return e.Index <= previous || e.Index > result.EventIndex && i < len(commands)-1
+	})
+	fields, _ := json.Marshal(commands[i]) // cannot fail: strings and numbers only
+	return fmt.Sprintf("%T with error code %d, fields %s and events %+v", commands[i], result.Code, fields, events)
 }
 
 func differs(k, e *Commit) string {

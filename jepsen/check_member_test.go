@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -48,6 +50,19 @@ func TestInvariantsTellsApart(t *testing.T) {
 		{"hashes differ", func(s *runBuilder) { lastOf(s, "n2").Hash++ }, "the history hash differs"},
 		{"clocks differ", func(s *runBuilder) { lastOf(s, "n2").Now++ }, "the clock differs"},
 		{"terms of an entry differ", func(s *runBuilder) { lastOf(s, "n2").Term++ }, "the term of the entry"},
+		{"a command's result differs", func(s *runBuilder) {
+			var commands [][]byte
+			for _, path := range []string{"/a", "/b", "/c"} {
+				command, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpDelete, Path: path})
+				require.NoError(t, err)
+				commands = append(commands, command)
+			}
+			for _, m := range memberNames {
+				lastOf(s, m).Entry, lastOf(s, m).Results = kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, commands), make([]CommandResult, 3)
+			}
+			lastOf(s, "n2").Hash++
+			lastOf(s, "n2").Results[1].Code = 100
+		}, "the first difference is in command 2: *kernel.KeyCommand with error code 100"},
 		{"events differ", func(s *runBuilder) { lastOf(s, "n2").Events = nil }, "the list of events"},
 		{"a restored state has another hash", func(s *runBuilder) {
 			s.restart("n1")

@@ -13,6 +13,7 @@ func checkMembers(r *Run, _ Limits) Result {
 	if len(r.Configurations) > 0 {
 		checkElections(r, c)
 		checkSettled(r, c)
+		checkMemberChanges(r, c)
 	}
 	return c.result()
 }

@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -103,4 +104,62 @@ func TestPromotedMemberMayLead(t *testing.T) {
 			t.Errorf("promoted in term %d, found: %v", term, found)
 		}
 	}
+}
+
+// replaceMember adds n4, promotes it, and removes it again, with requests and responses.
+func replaceMember(s *runBuilder) {
+	threeVote(s)
+	three, four := servers(memberNames...), servers("n1", "n2", "n3", "n4")
+	learner := slices.Clone(four)
+	learner[3].Votes = false
+	s.r.Addrs[four[3].Addr] = "n4"
+	s.r.Tables[0].Member, s.r.Configurations[0].Member = "n2", "n2"
+	table := func(list []Server) {
+		s.do(Operation{Op: Write, Key: "/a", Arg: fmt.Sprint(s.now)}) // stands for the entry that changes the table
+		s.r.Tables = append(s.r.Tables, Table{Member: "n2", At: s.now, LogIndex: lastOf(s, "n2").LogIndex, Servers: list})
+	}
+	configure := func(list []Server) {
+		index := uint64(100 + len(s.r.Configurations))
+		s.now += ms
+		for _, m := range []string{"n2", "n1", "n3", "n4"} {
+			s.r.Configurations = append(s.r.Configurations, Configuration{Member: m, At: s.now, Stage: Stored, Index: index, Term: 3, Servers: list})
+		}
+		s.r.Configurations = append(s.r.Configurations, Configuration{Member: "n2", At: s.now, Stage: Applied, Index: index, Term: 3, Servers: list})
+	}
+	request := func(method string, status int, list []Server) {
+		q := MemberRequest{Method: method, ID: four[3].ID, Addr: four[3].Addr, Call: s.now, Status: status}
+		table(list)
+		q.Return = s.now
+		s.r.MemberRequests = append(s.r.MemberRequests, q)
+		configure(list)
+	}
+	s.r.Tables[0].LogIndex = 0
+	request("POST", 201, learner)
+	table(four)
+	configure(four)
+	request("DELETE", 204, three)
+}
+
+func TestMemberChangesTellApart(t *testing.T) {
+	silent := func(member string) func(*runBuilder) {
+		return func(s *runBuilder) { s.r.Silences = append(s.r.Silences, Silence{Member: member, To: s.now}) }
+	}
+	respond := func(i, status int, body string) func(*runBuilder) {
+		return func(s *runBuilder) { s.r.MemberRequests[i].Status, s.r.MemberRequests[i].Body = status, body }
+	}
+	tellsApart(t, "members", replaceMember, []bend{
+		{"an addition without a quorum", silent("n3"), "n2 accepted a POST of member id of n4, although only 2 of the 4"},
+		{"a removal without a quorum", func(s *runBuilder) { silent("n1")(s); silent("n3")(s) }, "n2 removed voter id of n4, although only 1 of the 3"},
+		{"a rejected change is applied", respond(1, 503, ""), "every such request was reported as not applied"},
+		{"a member is not found", respond(1, 404, ""), "contradicts the member table: status 404"},
+		{"a free address is in use", respond(0, 409, "peerURL exists"), "contradicts the member table: status 409"},
+		{"an early acknowledgment", func(s *runBuilder) { s.r.MemberRequests[1].Return = s.r.MemberRequests[1].Call }, "status 204"},
+		{"tables differ", func(s *runBuilder) {
+			s.r.Tables = append(s.r.Tables, Table{Member: "n3", LogIndex: s.r.Tables[1].LogIndex, Servers: servers("n1")})
+		}, "the member table of n3"},
+		{"a promotion of an empty learner", func(s *runBuilder) {
+			s.r.Configurations = slices.DeleteFunc(s.r.Configurations, func(k Configuration) bool { return k.Member == "n4" })
+		}, "it was promoted before"},
+		{"a removal from the configuration only", func(s *runBuilder) { s.r.Tables = s.r.Tables[:3] }, "is still in the member table"},
+	})
 }

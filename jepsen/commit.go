@@ -25,7 +25,13 @@ type Commit struct {
 	// its leader. Then there are no events.
 	Restored bool    `json:"restored,omitempty"`
 	Events   []Event `json:"events,omitempty"`
+	// Entry is the encoded entry, and Results has the result of each of its commands. They are optional, and explain findings.
+	Entry   []byte          `json:"-"`
+	Results []CommandResult `json:"-"`
 }
+
+// CommandResult is the error code of a command, and the store index of its event; 0: it has none.
+type CommandResult struct{ Code, EventIndex uint64 }
 
 // Role is a change of a member's Raft role: "follower", "candidate" or "leader". Each process
 // reports one at its start.

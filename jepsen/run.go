@@ -20,6 +20,10 @@ type Run struct {
 	Configurations []Configuration
 	Tables         []Table
 	Joined         []Joined
+	// MemberRequests has either all requests that change the membership, or none. Silences has intervals in which members
+	// certainly could not respond to each other.
+	MemberRequests []MemberRequest
+	Silences       []Silence
 	// Access has the users and roles of members, ordered by time. Management has the operations that change
 	// them, and those of the kind Manage. They are not in History.
 	Access     []Access

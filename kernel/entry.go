@@ -56,6 +56,21 @@ type entry struct {
 	commands []decodedCommand
 }
 
+// EntryCommands returns the commands of a log entry, for diagnostics. They point into b.
+func EntryCommands(b []byte) ([]Command, error) {
+	e, err := decodeEntry(b, nil)
+	if err != nil {
+		return nil, err
+	}
+	commands := make([]Command, len(e.commands))
+	for i := range e.commands {
+		if commands[i] = e.commands[i].other; commands[i] == nil {
+			commands[i] = &e.commands[i].key
+		}
+	}
+	return commands, nil
+}
+
 // decodeEntry decodes an entry. It stores the commands in buffer, which must be zeroed, if they fit.
 func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	if len(b) > MaxBatchEntryBytes {

@@ -54,7 +54,8 @@ func TestUnplayedDecisions(t *testing.T) {
 
 // A log that cannot be played is refused with the line, or the fault, and the reason.
 func TestBadDecisions(t *testing.T) {
-	d := drawn(15, 3)
+	d := drawn(1, 3)
+	d.Plan.Spares, d.Faults = 0, nil
 	d.Faults, d.Verdict = d.Faults[:1], VerdictOK
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))

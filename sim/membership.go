@@ -3,11 +3,15 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/node/replica"
 	"holdfast/sim/disk"
+	"holdfast/sim/engine"
 	"holdfast/sim/operator"
 )
 
@@ -20,8 +24,9 @@ type membership struct {
 	waits bool
 	// ran reports that a member has run since the machine got an empty disk.
 	ran bool
-	// left is when its member was removed; meaningful if outside.
-	left int64
+	// left is when its member was removed, and formerID is the ID of that member; meaningful if outside.
+	left     int64
+	formerID string
 	// closed is when its process closed the client port, with which a stop begins; 0: the port is open.
 	closed int64
 	// together reports, of the machine of an operator, that another one has been at work at the same time.
@@ -86,7 +91,28 @@ func (s *scenario) removed(m *machine) {
 	if m == s.w.leader {
 		s.w.reached(probeLeaderRemoved)
 	}
-	m.membership.id, m.membership.outside, m.membership.left = "", true, s.w.Now()
+	own := &m.membership
+	own.formerID, own.id, own.outside, own.left = own.id, "", true, s.w.Now()
+}
+
+// checkRemovedExit checks that a member that exits because it was removed is no longer needed as a voter.
+func (s *scenario) checkRemovedExit(m *machine) {
+	removed := slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, replica.ErrRemoved.Error()) })
+	if removed && s.w.tookPart(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
+		s.w.violate("%s: exited after its removal from the member table, but is still a voter in the committed configuration", m.Name)
+	}
+}
+
+// silence records that from now on a member cannot respond to a peer, or to any peer if the name is empty.
+func (w *world) silence(member, peer string) {
+	w.silences = append(w.silences, jepsen.Silence{Member: member, Peer: peer, From: w.Now(), To: math.MaxInt64})
+}
+
+// endSilence ends what silence began.
+func (w *world) endSilence(member, peer string) {
+	if i := slices.IndexFunc(w.silences, func(s jepsen.Silence) bool { return s.Member == member && s.Peer == peer && s.To == math.MaxInt64 }); i >= 0 {
+		w.silences[i].To = w.Now()
+	}
 }
 
 // The time from a change of the table to the start of the new member's process.
@@ -196,6 +222,10 @@ func (w *world) notedOperator(p *process, b []byte) error {
 		return err
 	}
 	w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s %s", r.Op, r.Addr, r.Outcome, r.ID, r.Detail))
+	for _, q := range r.Requests {
+		q.Call, q.Return = q.Call-engine.EpochNanos, q.Return-engine.EpochNanos
+		w.memberRequests = append(w.memberRequests, q)
+	}
 	if r.Refusals > 0 {
 		w.reached(probeRefusedChange)
 		if p.m.membership.together {
@@ -214,4 +244,14 @@ func (w *world) notedOperator(p *process, b []byte) error {
 		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table", p.m.Name, r.Addr, r.ID)
 	}
 	return nil
+}
+
+// knowsMember reports whether a process has the address of a current member, from which it can learn that it was removed.
+func (s *scenario) knowsMember(m *machine) bool {
+	return slices.ContainsFunc(s.members, func(peer *machine) bool {
+		if used := m.configurations.used; len(used) > 0 {
+			return !peer.absent() && slices.ContainsFunc(used, func(one jepsen.Server) bool { return one.Addr == peerAddr(peer) })
+		}
+		return !peer.absent() && strings.Contains(strings.Join(m.args, " "), peerAddr(peer))
+	})
 }

@@ -12,11 +12,13 @@ func (n *nemesis) cut(from, to *machine, on bool) {
 	key, net := [2]int{from.Index, to.Index}, n.s.w.net
 	if on {
 		if n.cuts[key]++; n.cuts[key] == 1 {
+			n.s.w.silence(from.Name, to.Name)
 			net.SetCut(from.Index, to.Index, true)
 		}
 		return
 	}
 	if n.cuts[key]--; n.cuts[key] == 0 {
+		n.s.w.endSilence(from.Name, to.Name)
 		net.SetCut(from.Index, to.Index, false)
 	}
 }

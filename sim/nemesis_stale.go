@@ -8,7 +8,7 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	v, halfway := m.Index, w.Now()+f.For*6/10
+	halfway := w.Now() + f.For*6/10
 	switch f.N {
 	case 1, 4:
 		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.lateAnswers(m, halfway, f.For)
@@ -17,7 +17,7 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 			n.lateQuestions(m, f)
 	}
 	n.stall(m, f.For)
-	both := func(from, to int) bool { return from == v || to == v }
+	both := n.minorityPartition(f, m)
 	switch f.N {
 	case 0:
 		return "clock stopped; isolated", n.cutAll(both)
@@ -38,6 +38,22 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 		members, text = n.until(halfway, members), "clock stopped; briefly isolated, and clients can reach only this member"
 	}
 	return text, func() { members(); clients() }
+}
+
+// minorityPartition returns the links that separate a leader from a majority of the voters. The leader keeps its learners and,
+// in half of the faults, as many voters as possible. So it serves stale reads if it miscounts its quorum.
+func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int) bool {
+	side, spare := map[int]bool{leader.Index: true}, int(n.chance(f)(0)%2)*((len(n.voters)-1)/2-1)
+	for _, m := range n.s.members {
+		switch {
+		case m == leader || !isMember(m) || len(n.voters) == 0:
+		case !n.isVoter(m):
+			side[m.Index] = true
+		case spare > 0:
+			side[m.Index], spare = true, spare-1
+		}
+	}
+	return func(from, to int) bool { return side[from] != side[to] }
 }
 
 // Forms of the stale leader. metFresh: it meets its successor and then clients, with no requests of

@@ -63,7 +63,7 @@ func (s *scenario) checkStopped() {
 		if m.proc != nil && m.cond.stopAsked > 0 && (m.node == nil || !m.node.held) { // a node that leaves may take longer
 			s.w.violate("%s: did not exit after being told to shut down", m.Name)
 		}
-		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos {
+		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {
 			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)
 		}
 	}

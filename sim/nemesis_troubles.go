@@ -20,6 +20,8 @@ const (
 	stepStored
 	// stepApplied: a member has applied a new configuration.
 	stepApplied
+	// stepPublished: the new member has published its client URLs, and is still a learner.
+	stepPublished
 )
 
 // memberChange is a change of members in progress, with what may go wrong at one of its steps.
@@ -30,12 +32,21 @@ type memberChange struct {
 	mend func()
 }
 
-// trouble is a fault at a step of a change. It strikes the leader or the member that the change is about.
+// trouble is a fault at a step of a change.
 type trouble struct {
 	at     memberStep // 0: nothing goes wrong
-	leader bool
+	victim victim
 	way    way
 }
+
+// victim is the member that a trouble affects.
+type victim string
+
+const (
+	theLeader     victim = "the leader"
+	changedMember victim = "the affected member"
+	otherVoter    victim = "another voter"
+)
 
 type way int
 
@@ -43,16 +54,19 @@ const (
 	killed way = iota
 	withoutPower
 	cutOff
+	turnsStale // see staleLeader
 )
 
 // allTroubles has the meaning of N for most changes of members.
 var allTroubles = [...]trouble{
 	{}, {}, {},
-	{stepTable, true, killed}, {stepTable, true, cutOff},
-	{stepStored, true, killed}, {stepStored, true, withoutPower}, {stepStored, true, cutOff}, {stepStored, true, cutOff},
-	{stepStored, false, killed}, {stepStored, false, cutOff},
-	{stepApplied, true, killed}, {stepApplied, false, killed}, {stepApplied, false, cutOff},
-	{stepAsked, true, cutOff}, {stepAsked, true, cutOff}, {stepAsked, true, cutOff},
+	{stepTable, theLeader, killed}, {stepTable, theLeader, cutOff},
+	{stepStored, theLeader, killed}, {stepStored, theLeader, withoutPower}, {stepStored, theLeader, cutOff}, {stepStored, theLeader, cutOff},
+	{stepStored, changedMember, killed}, {stepStored, changedMember, cutOff},
+	{stepApplied, theLeader, killed}, {stepApplied, changedMember, killed}, {stepApplied, changedMember, cutOff},
+	{stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff},
+	{stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff}, {stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
+	{stepPublished, theLeader, turnsStale}, {stepPublished, theLeader, turnsStale}, {stepPublished, changedMember, cutOff},
 }
 
 const troubles = int64(len(allTroubles))
@@ -62,16 +76,13 @@ func (t trouble) String() string {
 	if t.at == 0 {
 		return ""
 	}
-	who := "the leader"
-	if !t.leader {
-		who = "the affected member"
-	}
-	how := map[way]string{killed: "is killed", withoutPower: "loses power", cutOff: "is isolated"}[t.way]
+	how := map[way]string{killed: "is killed", withoutPower: "loses power", cutOff: "is isolated", turnsStale: "is isolated with a stopped clock"}[t.way]
 	when := map[memberStep]string{
 		stepAsked: "when the operator sends the request", stepTable: "when the member table changes",
 		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
+		stepPublished: "when the new member has published its URLs",
 	}[t.at]
-	return fmt.Sprintf("; %s %s %s", who, how, when)
+	return fmt.Sprintf("; %s %s %s", t.victim, how, when)
 }
 
 // membersStep lets go wrong what is to go wrong at a step.
@@ -82,10 +93,14 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 	}
 	for _, change := range n.changes {
 		m := change.member
-		if change.leader {
+		reached := change.at == step || change.at == stepPublished && step == stepTable && n.isPublishedLearner(m)
+		switch change.victim {
+		case theLeader:
 			m = n.s.w.leader
+		case otherVoter:
+			m = n.from(change.fault, n.isVoter, m, n.s.w.leader)
 		}
-		if change.at != step || m == nil || n.member(&Fault{Member: m.Name}) == nil || m.isForeign() {
+		if !reached || m == nil || n.member(&Fault{Member: m.Name}) == nil || m.isForeign() {
 			continue
 		}
 		n.s.w.log(m.Name, "fault", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
@@ -94,7 +109,18 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 	}
 }
 
+func (n *nemesis) isVoter(m *machine) bool { return slices.Contains(n.voters, m.membership.id) }
+
+func (n *nemesis) isPublishedLearner(m *machine) bool {
+	return !n.isVoter(m) && slices.ContainsFunc(n.s.w.table.Servers, func(s jepsen.Server) bool { return s.ID == m.membership.id && s.Votes })
+}
+
 func (n *nemesis) goWrong(c *memberChange, m *machine) {
+	if c.way == turnsStale {
+		n.stall(m, c.fault.At+c.fault.For-n.s.w.Now())
+		c.mend = n.cutAll(n.minorityPartition(c.fault, m))
+		return
+	}
 	if c.way == cutOff {
 		c.mend = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
 		return

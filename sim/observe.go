@@ -132,7 +132,10 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	if c.Restored {
 		w.timeline.line(p.Now(), p.m.Name, "restored", fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
 	}
-	c.Events = jepsen.EventsOf(a.Events, a.Swapped)
+	c.Events, c.Entry = jepsen.EventsOf(a.Events, a.Swapped), a.Entry
+	for _, r := range a.Results {
+		c.Results = append(c.Results, jepsen.CommandResult(r))
+	}
 	w.commits = append(w.commits, c)
 	if a.Swapped != nil {
 		what := "restored the store from"

@@ -82,6 +82,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		w.logState()
 	}
 	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
+	if !s.nemesis.idle(len(s.operators)) {
+		w.memberRequests = nil // some are not reported yet
+	}
 	w.Close()
 	err = errors.Join(err, t.Close())
 	stats := w.Stats()

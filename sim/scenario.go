@@ -110,6 +110,7 @@ func (s *scenario) memberArgs(m *machine, initial []*machine) []string {
 
 func (s *scenario) start(m *machine) {
 	s.w.counts.Starts++
+	s.w.endSilence(m.Name, "")
 	what := "start"
 	if m.Incarnation > 0 {
 		what = "restart"
@@ -151,6 +152,7 @@ const restartPause = 500_000_000
 func (s *scenario) ended(m *machine, e engine.Exit) {
 	w, stopped := s.w, m.cond.stopAsked > 0
 	w.outageAtEnd(m, e)
+	w.silence(m.Name, "")
 	m.cond.stopAsked = 0
 	switch {
 	case m == s.client || slices.Contains(s.operators, m):
@@ -171,6 +173,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		return
 	case (m.membership.outside || m.membership.waits) && e.Exited && e.Code == 1:
 		w.log(m.Name, "left", "the member was removed from the cluster")
+		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
 	case m.membership.joins > 0 && !w.tookPart(m) && e.Exited && e.Code == 1: // it got no answer in time

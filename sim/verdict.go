@@ -117,7 +117,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		MinRingBytes: w.plan.limit(minHistoryBytes),
 		SmallLimits:  len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
-	run.Configurations, run.Tables = w.reported, w.tables
+	run.Configurations, run.Tables, run.MemberRequests, run.Silences = w.reported, w.tables, w.memberRequests, w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos
 	}

@@ -39,6 +39,8 @@ type world struct {
 	// What members reported about who is a member.
 	reported       []jepsen.Configuration
 	tables         []jepsen.Table
+	memberRequests []jepsen.MemberRequest
+	silences       []jepsen.Silence
 	access         []jepsen.Access
 	configurations configurations
 	table          jepsen.Table // the newest of tables

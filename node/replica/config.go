@@ -126,9 +126,11 @@ func (c Config) complete() (Config, error) {
 	return c, nil
 }
 
+const baseRequestTimeout = 5 * time.Second
+
 // RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts.
 func (c *Config) RequestTimeout() time.Duration {
-	return 5*time.Second + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
+	return baseRequestTimeout + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
 }
 
 // Limits of the batcher.

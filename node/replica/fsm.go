@@ -98,7 +98,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		out[i] = &appliedEntry{done.Results, kernel.LogIndex(l.Index), l.Term, len(done.Events) > 0}
 		if o := f.cfg.Observer; o != nil {
 			seen := newAppliedState(s.kernel, l.Term, done.Events)
-			seen.Swapped = done.Swapped
+			seen.Swapped, seen.Entry, seen.Results = done.Swapped, l.Data, done.Results
 			o.Applied(seen)
 		}
 		if events == nil {

@@ -65,6 +65,9 @@ type AppliedState struct {
 	// events.
 	Restored bool
 	Events   []*kernel.Event
+	// Entry is the encoded entry, and Results has the result of each of its commands.
+	Entry   []byte
+	Results []kernel.Result
 	// Swapped describes the restore from an archive that the entry has completed, nil if there was none.
 	Swapped *kernel.Swapped
 	// Members is the table of members. It is another slice after each change of it.

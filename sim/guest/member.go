@@ -131,6 +131,7 @@ func (o *observer) Applied(a replica.AppliedState) {
 	}
 	o.buffer = note.AppendApplied(o.buffer[:0], &note.Applied{
 		Index: uint64(a.Index), Term: a.Term, Hash: a.Hash, StoreIndex: uint64(a.StoreIndex), Now: uint64(a.Now),
+		Entry: a.Entry, Results: note.ResultsOf(a.Results),
 		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped, Quota: uint64(a.Quota),
 	})
 	note.SendBytes(note.Commit, o.buffer)

@@ -136,6 +136,7 @@ var ofReplica = []Limit{
 	{Package: "node/watch", Const: "replayBytes", Low: 64, High: 2 << 10, Compared: []string{"readEvents: maxBytes"}},
 	{Package: "node/replica", Const: "maxPeerConns", Low: 12, High: 24, Unreached: absent},
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
+	{Package: "node/replica", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
 	{Package: "node/replica", Const: "restoreIdleTime", Type: "time.Duration", Low: second / 4, High: 4 * second},
 	{Package: "node/replica", Const: "maxLogFactor", Type: "uint64", Low: 1, High: 8},
 }

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -29,8 +31,8 @@ const (
 // made it makes no other.
 func Run(network transport.Network, t Task, report func(Report)) error {
 	time.Sleep(t.Wait)
-	for _, c := range t.Changes {
-		o := &operator{network: network, task: &t, report: Report{Change: c, Outcome: Unknown}}
+	for i, c := range t.Changes {
+		o := &operator{network: network, task: &t, last: i == len(t.Changes)-1, report: Report{Change: c, Outcome: Unknown}}
 		o.make(time.Now().Add(t.Patience))
 		report(o.report)
 		if o.report.Outcome != Done && !c.Once {
@@ -44,6 +46,7 @@ func Run(network transport.Network, t Task, report func(Report)) error {
 type operator struct {
 	network transport.Network
 	task    *Task
+	last    bool // it is the last change of the task
 	report  Report
 	// asked reports that a removal was requested, perhaps without an answer.
 	asked bool
@@ -59,6 +62,9 @@ func (o *operator) make(until time.Time) {
 		}
 		if done {
 			o.report.Outcome = Done
+			if o.last { // the next change follows without delay
+				o.verify(o.task.Endpoints[(attempt+1)%len(o.task.Endpoints)])
+			}
 			return
 		}
 		if o.report.Once && o.report.Refusals > 0 || !time.Now().Add(pause).Before(until) {
@@ -95,7 +101,7 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 		return o.asked, fmt.Errorf("%s knows no member at %s", endpoint, o.report.Addr)
 	}
 	o.asked = true
-	status, body, err := o.request(endpoint, "DELETE", "/v2/members/"+id, "")
+	status, body, err := o.change(endpoint, "DELETE", id)
 	switch {
 	case err != nil:
 		return false, err
@@ -108,7 +114,7 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 
 // add adds the member. If an earlier request without an answer has done it, the address is in use.
 func (o *operator) add(endpoint string) (done bool, err error) {
-	status, body, err := o.request(endpoint, "POST", "/v2/members", fmt.Sprintf(`{"peerURLs":["http://%s"]}`, o.report.Addr))
+	status, body, err := o.change(endpoint, "POST", "")
 	if err != nil {
 		return false, err
 	}
@@ -120,9 +126,43 @@ func (o *operator) add(endpoint string) (done bool, err error) {
 	if err := json.Unmarshal([]byte(body), &added); err != nil {
 		return false, fmt.Errorf("answer of %s: %w", endpoint, err)
 	}
-	o.report.ID = added.ID
+	o.report.ID, o.report.Requests[len(o.report.Requests)-1].ID = added.ID, added.ID
 	return true, nil
 }
+
+// verify repeats a completed change at another member, and updates the member's peer URL to its current value. Neither request
+// should change anything. The checkers evaluate the responses and errors.
+func (o *operator) verify(endpoint string) {
+	completed := o.report
+	switch {
+	case completed.ID == "":
+		return
+	case completed.Op == Add:
+		_, _ = o.add(endpoint)
+	default:
+		_, _, _ = o.change(endpoint, "DELETE", completed.ID)
+	}
+	_, _, _ = o.change(endpoint, "PUT", completed.ID)
+	completed.Requests = o.report.Requests
+	o.report = completed
+}
+
+// change sends a request to the members API and records it.
+func (o *operator) change(endpoint, method, id string) (status int, response string, err error) {
+	body, call := "", time.Now().UnixNano()
+	if method != "DELETE" {
+		body = fmt.Sprintf(`{"peerURLs":["http://%s"]}`, o.report.Addr)
+	}
+	status, response, err = o.request(endpoint, method, path.Join("/v2/members", id), body)
+	if !errors.Is(err, errNotSent) {
+		o.report.Requests = append(o.report.Requests, jepsen.MemberRequest{
+			Method: method, ID: id, Addr: o.report.Addr, Call: call, Return: time.Now().UnixNano(), Status: status, Body: strings.TrimSpace(response),
+		})
+	}
+	return status, response, err
+}
+
+var errNotSent = errors.New("cannot connect")
 
 // refusal returns the error for an answer that is no success. It counts those that say why the change
 // was not made.
@@ -165,7 +205,7 @@ func (o *operator) request(endpoint, method, path, body string) (status int, ans
 	defer cancel()
 	conn, err := o.network.Dial(ctx, strings.TrimPrefix(endpoint, "http://"))
 	if err != nil {
-		return 0, "", fmt.Errorf("connect to %s: %w", endpoint, err)
+		return 0, "", fmt.Errorf("%w to %s: %w", errNotSent, endpoint, err)
 	}
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"holdfast/jepsen"
 )
 
 // Task is what an operator has to do.
@@ -58,6 +60,8 @@ type Report struct {
 	// Refusals counts the answers with a reason, Detail is the last one, or the last error.
 	Refusals int    `json:"refusals,omitempty"`
 	Detail   string `json:"detail,omitempty"`
+	// Requests has the requests of an Add or Remove that may change the membership, with times in Unix nanoseconds.
+	Requests []jepsen.MemberRequest `json:"requests,omitempty"`
 }
 
 // Arg returns the task as an argument of a process. ParseArgs reads it.

@@ -1,6 +1,7 @@
 package note
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,14 +20,33 @@ type Applied struct {
 	Restored    bool
 	Events      []*kernel.Event
 	Swapped     *kernel.Swapped
+	Entry       []byte
+	Results     []Result // of each command in Entry
+}
+
+// Result is the error code of a command, and the store index of its event; 0: it has none.
+type Result struct{ Code, EventIndex uint64 }
+
+// ResultsOf summarizes the results of commands.
+func ResultsOf(results []kernel.Result) []Result {
+	list := make([]Result, len(results))
+	for i, r := range results {
+		if r.Err != nil {
+			list[i].Code = uint64(r.Err.Code)
+		} else if r.Event != nil {
+			list[i].EventIndex = uint64(r.Event.Index)
+		}
+	}
+	return list
 }
 
 // What follows the hash.
 const (
-	plain    = iota // events
-	restored        // nothing
-	swapped         // a kernel.Swapped, and events
-	limited         // the quota, and one of the above
+	plain     = iota // events
+	restored         // nothing
+	swapped          // a kernel.Swapped, and events
+	limited          // the quota, and one of the above
+	withEntry        // the results and the entry, and one of the above
 )
 
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.
@@ -38,6 +58,13 @@ func AppendApplied(b []byte, a *Applied) []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = binary.LittleEndian.AppendUint64(b, a.Hash)
+	if len(a.Entry) > 0 {
+		b = binary.AppendUvarint(binary.AppendUvarint(append(b, withEntry), uint64(len(a.Results))), uint64(len(a.Entry)))
+		for _, r := range a.Results {
+			b = binary.AppendUvarint(binary.AppendUvarint(b, r.Code), r.EventIndex)
+		}
+		b = append(b, a.Entry...)
+	}
 	if a.Quota != 0 {
 		b = binary.AppendUvarint(append(b, limited), a.Quota)
 	}
@@ -76,6 +103,11 @@ func DecodeApplied(b []byte) (*Applied, error) {
 		return nil, fmt.Errorf("%w: truncated hash", ErrMalformed)
 	}
 	a.Hash, b = binary.LittleEndian.Uint64(b), b[8:]
+	if b[0] == withEntry {
+		if b, err = a.decodeEntry(b[1:]); err != nil {
+			return nil, err
+		}
+	}
 	if b[0] == limited {
 		if b, err = numbers(b[1:], &a.Quota); err != nil || len(b) == 0 {
 			return nil, fmt.Errorf("%w: truncated quota", ErrMalformed)
@@ -108,6 +140,22 @@ func DecodeApplied(b []byte) (*Applied, error) {
 		a.Events, b = append(a.Events, e), b[4+size:]
 	}
 	return a, nil
+}
+
+// decodeEntry decodes the results and the entry, and returns what follows them, which is not empty.
+func (a *Applied) decodeEntry(b []byte) ([]byte, error) {
+	var results, length uint64
+	b, err := numbers(b, &results, &length)
+	for ; results > 0 && err == nil; results-- {
+		var r Result
+		b, err = numbers(b, &r.Code, &r.EventIndex)
+		a.Results = append(a.Results, r)
+	}
+	if err != nil || length >= uint64(len(b)) {
+		return nil, fmt.Errorf("%w: truncated entry", ErrMalformed)
+	}
+	a.Entry = bytes.Clone(b[:length])
+	return b[length:], nil
 }
 
 // numbers decodes numbers, and returns what follows them.

@@ -1,0 +1,247 @@
+package jepsen
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// MemberRequest is a request to the members API, and its response.
+type MemberRequest struct {
+	// Method is POST to add a member, PUT to update its peer URL, or DELETE to remove it.
+	Method string `json:"method"`
+	// ID is the member's ID; for a POST, that of the response. Addr is its peer address: "10.0.0.4:2380".
+	ID   string `json:"id,omitempty"`
+	Addr string `json:"addr"`
+	// Call and Return are on the clock of the history.
+	Call   int64  `json:"call"`
+	Return int64  `json:"return"`
+	Status int    `json:"status,omitempty"` // 0: no response
+	Body   string `json:"body,omitempty"`
+}
+
+// Silence is an interval in which a member could not respond to a peer, or to any peer if Peer is empty.
+type Silence struct {
+	Member, Peer string
+	From, To     int64
+}
+
+// memberHistory is a member's time in the member table.
+type memberHistory struct {
+	Server
+	added, removed *Table // the first table with it, and the first later one without it or nil
+}
+
+// memberModel is the sequence of member tables that the cluster has committed.
+type memberModel struct {
+	*Run
+	c       *collector
+	tables  []*Table // the first report of each
+	members []*memberHistory
+}
+
+// checkMemberChanges compares the member tables, the changes of the Raft configuration, and the responses of the members API.
+func checkMemberChanges(r *Run, c *collector) {
+	m := &memberModel{Run: r, c: c}
+	for i := range r.Tables {
+		m.addTable(&r.Tables[i])
+	}
+	m.checkConfigurations()
+	for i := range r.MemberRequests {
+		m.checkResponse(&r.MemberRequests[i])
+	}
+	if len(r.MemberRequests) == 0 {
+		return
+	}
+	for _, h := range m.members {
+		m.checkRequested(h, http.MethodPost, h.added)
+		m.checkRequested(h, http.MethodDelete, h.removed)
+	}
+}
+
+func findServer(list []Server, id string) (Server, bool) {
+	if i := slices.IndexFunc(list, func(s Server) bool { return s.ID == id }); i >= 0 {
+		return list[i], true
+	}
+	return Server{}, false
+}
+
+func votersOf(list []Server) []Server {
+	return slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return !s.Votes })
+}
+
+// lastWhere returns the last element that matches, or nil.
+func lastWhere[T any](list []T, matches func(*T) bool) *T {
+	for i := len(list) - 1; i >= 0; i-- {
+		if matches(&list[i]) {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+// addTable adds a new table to the model, or compares a table with the one that was first reported for its log index.
+func (m *memberModel) addTable(t *Table) {
+	known := lastWhere(m.tables, func(k **Table) bool { return (*k).LogIndex <= t.LogIndex })
+	if n := len(m.tables); n > 0 && t.LogIndex <= m.tables[n-1].LogIndex {
+		if known != nil && !slices.Equal((*known).Servers, t.Servers) {
+			m.c.add("", t.At, "the member table of %s at log index %d is %s, but that of %s is %s",
+				t.Member, t.LogIndex, namesOf(m.Run, t.Servers), (*known).Member, namesOf(m.Run, (*known).Servers))
+		}
+		return
+	}
+	m.tables = append(m.tables, t)
+	for _, h := range m.members {
+		if _, listed := findServer(t.Servers, h.ID); !listed && h.removed == nil {
+			h.removed = t
+		}
+	}
+	for i, s := range t.Servers {
+		switch h := m.history(s.ID); {
+		case slices.ContainsFunc(t.Servers[:i], func(other Server) bool { return other.Addr == s.Addr }) && len(m.MemberRequests) > 0:
+			m.c.add("", t.At, "two members have the address %s at log index %d", s.Addr, t.LogIndex)
+		case h == nil:
+			m.members = append(m.members, &memberHistory{Server: s, added: t})
+		case h.removed != nil || h.Votes && !s.Votes:
+			m.c.add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d", s.ID, t.LogIndex)
+		default:
+			h.Server = s
+		}
+	}
+}
+
+func (m *memberModel) history(id string) *memberHistory {
+	if i := slices.IndexFunc(m.members, func(h *memberHistory) bool { return h.ID == id }); i >= 0 {
+		return m.members[i]
+	}
+	return nil
+}
+
+func (h *memberHistory) removedBy(at int64) bool {
+	return h != nil && h.removed != nil && h.removed.At <= at
+}
+
+// checkResponse checks that a response was true at some moment between the call and the return.
+func (m *memberModel) checkResponse(q *MemberRequest) {
+	h, valid := m.history(q.ID), true
+	switch {
+	case q.Status == http.StatusCreated:
+		valid = h != nil && h.Addr == q.Addr && q.Call <= h.added.At && h.added.At <= q.Return
+	case q.Status == http.StatusNoContent:
+		valid = h != nil && !h.removedBy(q.Call) && (q.Method == http.MethodPut || h.removedBy(q.Return))
+	case q.Status == http.StatusGone, q.Status == http.StatusNotFound && q.Method == http.MethodPut:
+		valid = h.removedBy(q.Return)
+	case q.Status == http.StatusNotFound:
+		valid = h == nil || h.added.At > q.Call
+	case q.Status == http.StatusConflict && strings.Contains(q.Body, "peerURL exists"):
+		valid = slices.ContainsFunc(m.members, func(other *memberHistory) bool {
+			return other != h && other.Addr == q.Addr && other.added.At <= q.Return && !other.removedBy(q.Call)
+		})
+	}
+	if m.c.operations++; !valid {
+		m.c.add("", q.Return, "the response to %s of member %s at %s, sent at %s, contradicts the member table: status %d %s",
+			q.Method, q.ID, q.Addr, sec(q.Call), q.Status, q.Body)
+	}
+}
+
+// checkRequested checks that a request caused the addition or removal of a member in table t, and that the leader was
+// allowed to accept that request.
+func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) {
+	if t == nil {
+		return
+	}
+	before := lastWhere(m.Configurations, func(k *Configuration) bool { return k.Stage == Applied && k.Member == t.Member && k.At <= t.At })
+	if before == nil {
+		return
+	}
+	if _, initial := findServer(before.Servers, h.ID); initial && method == http.MethodPost {
+		return
+	}
+	since := t.At + 1
+	for _, q := range m.MemberRequests {
+		rejected := q.Status >= http.StatusBadRequest && q.Status != http.StatusInternalServerError
+		if q.Method == method && q.Addr == h.Addr && (q.ID == h.ID || q.ID == "") && !rejected {
+			since = min(since, q.Call)
+		}
+	}
+	if since > t.At {
+		m.c.add("", t.At, "log index %d applies a %s of member %s at %s, but every such request was reported as not applied", t.LogIndex, method, h.ID, h.Addr)
+		return
+	}
+	entry := lastWhere(m.Commits, func(k *Commit) bool { return k.LogIndex == t.LogIndex && !k.Restored })
+	voters := votersOf(before.Servers)
+	if entry == nil || len(voters) == 1 {
+		return
+	}
+	size := len(voters) + 1
+	if method == http.MethodDelete {
+		voters = slices.DeleteFunc(voters, func(s Server) bool { return s.ID == h.ID })
+		size = len(voters)
+	}
+	m.checkQuorum("accepted a "+method+" of member "+h.ID, entry.Term, voters, size, since, t.At)
+}
+
+// checkQuorum checks that the voters that could respond to the leader of a term in an interval are a majority of size.
+func (m *memberModel) checkQuorum(change string, term uint64, voters []Server, size int, from, to int64) {
+	leader := lastWhere(m.Roles, func(o *Role) bool { return o.State == "leader" && o.Term == term })
+	if leader == nil || slices.ContainsFunc(m.Stalls, func(s Stall) bool { return s.From <= to && from <= s.To }) {
+		return // with a stopped clock, a leader cannot tell old responses from new ones
+	}
+	reachable := slices.DeleteFunc(slices.Clone(voters), func(v Server) bool {
+		return slices.ContainsFunc(m.Silences, func(s Silence) bool {
+			return s.Member == m.member(v.Addr) && (s.Peer == "" || s.Peer == leader.Member) && s.From <= from && to <= s.To
+		})
+	})
+	if m.c.operations++; len(reachable) <= size/2 {
+		m.c.add("", to, "%s %s, although only %d of the %d resulting voters could respond since %s: %s",
+			leader.Member, change, len(reachable), size, sec(from), namesOf(m.Run, reachable))
+	}
+}
+
+// checkConfigurations checks each configuration that a leader creates against that leader's member table.
+func (m *memberModel) checkConfigurations() {
+	for i := range m.Configurations {
+		k, earlier := &m.Configurations[i], m.Configurations[:i]
+		if k.Stage != Stored || slices.ContainsFunc(earlier, func(e Configuration) bool { return e.Index == k.Index && e.Term == k.Term }) {
+			continue
+		}
+		before := lastWhere(earlier, func(e *Configuration) bool { return e.Member == k.Member && e.Stage != Applied })
+		table := lastWhere(m.Tables, func(t *Table) bool { return t.Member == k.Member && t.At <= k.At })
+		if before == nil || table == nil {
+			continue
+		}
+		report := func(s Server, problem string) {
+			m.c.add("", k.At, "%s changed member %s in configuration entry %d: %s", k.Member, s.ID, k.Index, problem)
+		}
+		for _, s := range k.Servers {
+			old, existed := findServer(before.Servers, s.ID)
+			listed, isListed := findServer(table.Servers, s.ID)
+			switch {
+			case !existed && (s.Votes || !isListed):
+				report(s, "a new member must be in the member table, and must start as a learner")
+			case s.Votes && !old.Votes && (!listed.Votes || !m.caughtUp(s, earlier, k.At)):
+				report(s, "it was promoted before it had published its client URLs and caught up")
+			}
+		}
+		for _, s := range before.Servers {
+			if _, kept := findServer(k.Servers, s.ID); kept {
+				continue
+			}
+			if h, voters := m.history(s.ID), votersOf(k.Servers); !h.removedBy(k.At) {
+				report(s, "it was removed, but is still in the member table")
+			} else if s.Votes {
+				m.checkQuorum("removed voter "+s.ID, k.Term, voters, len(voters), h.removed.At, k.At)
+			}
+		}
+	}
+}
+
+// caughtUp reports whether a learner has received at least the entry that added it to the configuration.
+func (m *memberModel) caughtUp(s Server, earlier []Configuration, at int64) bool {
+	name := m.member(s.Addr)
+	hasIt := func(k Configuration) bool { _, found := findServer(k.Servers, s.ID); return found }
+	added := slices.IndexFunc(earlier, func(k Configuration) bool { return k.Stage == Applied && hasIt(k) })
+	return name == s.Addr || added < 0 || // a copy of a member's disk does not report what it stores
+		slices.ContainsFunc(earlier, func(k Configuration) bool { return k.Member == name && hasIt(k) }) ||
+		slices.ContainsFunc(m.Commits, func(k Commit) bool { return k.Member == name && k.At <= at && k.LogIndex >= earlier[added].Index })
+}
