@@ -97,10 +97,14 @@ func (s *scenario) removed(m *machine) {
 
 // checkRemovedExit checks that a member that exits because it was removed is no longer needed as a voter.
 func (s *scenario) checkRemovedExit(m *machine) {
-	removed := slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, replica.ErrRemoved.Error()) })
-	if removed && s.w.tookPart(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
+	if m.printed(replica.ErrRemoved) && s.w.tookPart(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
 		s.w.violate("%s: exited after its removal from the member table, but is still a voter in the committed configuration", m.Name)
 	}
+}
+
+// printed reports whether the last output of a machine's process contains an error.
+func (m *machine) printed(err error) bool {
+	return slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, err.Error()) })
 }
 
 // silence records that from now on a member cannot respond to a peer, or to any peer if the name is empty.
@@ -252,6 +256,6 @@ func (s *scenario) knowsMember(m *machine) bool {
 		if used := m.configurations.used; len(used) > 0 {
 			return !peer.absent() && slices.ContainsFunc(used, func(one jepsen.Server) bool { return one.Addr == peerAddr(peer) })
 		}
-		return !peer.absent() && strings.Contains(strings.Join(m.args, " "), peerAddr(peer))
+		return !peer.absent() && strings.Contains(strings.Join(m.Args, " "), peerAddr(peer))
 	})
 }

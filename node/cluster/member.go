@@ -9,10 +9,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
@@ -74,6 +77,9 @@ func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transpo
 	background, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
 	m.wg.Go(func() { m.initializer().setUp(background) })
+	if cfg.Existing && cfg.Mode != Server {
+		m.wg.Go(func() { m.awaitFirstEntry(background) })
+	}
 	if m.moved {
 		m.wg.Go(func() { m.announceMove(background) })
 	}
@@ -219,3 +225,30 @@ func (m *Member) Close() error {
 func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
+
+// awaitFirstEntry stops a new member if none of its peers responds for BootstrapTimeout before it has received the
+// configuration. If both it and those peers were removed, no member would ever contact it.
+func (m *Member) awaitFirstEntry(ctx context.Context) {
+	responds := func(peer InitialMember) bool {
+		addr, err := hostPort(peer.PeerURL)
+		if err != nil || peer.PeerURL == m.cfg.PeerURL {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		_, err = replica.QueryClusterInfo(ctx, m.cfg.Network, addr)
+		return err == nil
+	}
+	for lastResponse := time.Now(); ; {
+		if wait.Sleep(ctx, m.cfg.BootstrapTimeout/8); ctx.Err() != nil || len(m.replica.Servers()) > 0 {
+			return
+		}
+		if slices.ContainsFunc(m.cfg.Initial, responds) {
+			lastResponse = time.Now()
+		} else if time.Since(lastResponse) > m.cfg.BootstrapTimeout && ctx.Err() == nil && len(m.replica.Servers()) == 0 {
+			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
+				ErrUnsure, m.cfg.BootstrapTimeout))
+			return
+		}
+	}
+}
