@@ -248,6 +248,27 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	removed(t, c)
 }
 
+// If its only known peer is removed too, a new member cannot learn of its removal. It stops nevertheless.
+func TestRemovedWithItsOnlyPeer(t *testing.T) {
+	t.Parallel()
+	c, first := newGrowing(t)
+	second := c.join(first, 2)
+	require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
+	c.memory.Cut("n1", "n3")
+	cfg := c.config(3)
+	cfg.Initial[0] = InitialMember{"n2", "http://n2:2380"}
+	start(t, cfg).end(t)
+	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
+	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 2}))
+	removed(t, c)
+	second.end(t)
+
+	cfg.BootstrapTimeout = 100 * time.Millisecond
+	start(t, cfg)
+	eventually(t, "the new member stops", func() bool { return len(c.fatal) > 0 })
+	require.ErrorIs(t, <-c.fatal, ErrUnsure)
+}
+
 // A new member tells the leader that it has started, although no configuration names that yet. Otherwise it would wait until
 // the leader's last attempt to reach it has timed out.
 func TestNewMemberAnnouncesItsStart(t *testing.T) {
