@@ -89,14 +89,16 @@ func mergeVariants(original string, variants map[string]string, selector string)
 	return Insert(original, insertions) + tail, nil
 }
 
-// addVariants merges the variants into the files that they change.
+// addVariants merges the variants into the files that they change. It reports all variants that no longer apply.
 func (p *patched) addVariants(variants map[string][]Edit, modules map[string]module) error {
 	byFile := map[string]map[string]string{} // the content of each file in each variant
+	var errs error
 	for _, id := range slices.Sorted(maps.Keys(variants)) {
 		for _, e := range variants[id] {
 			path, err := p.target(e, modules)
 			if err != nil {
-				return fmt.Errorf("%s: %w", id, err)
+				errs = errors.Join(errs, fmt.Errorf("%s: %w", id, err))
+				break
 			}
 			if byFile[path] == nil {
 				byFile[path] = map[string]string{}
@@ -106,11 +108,14 @@ func (p *patched) addVariants(variants map[string][]Edit, modules map[string]mod
 				content = p.changed[path]
 			}
 			if byFile[path][id], err = e.Apply(content); err != nil {
-				return fmt.Errorf("%s: %w", id, err)
+				errs = errors.Join(errs, fmt.Errorf("%s: %w", id, err))
+				break
 			}
 		}
 	}
-	var errs error
+	if errs != nil {
+		return errs
+	}
 	for i, path := range slices.Sorted(maps.Keys(byFile)) {
 		var err error
 		p.changed[path], err = mergeVariants(p.changed[path], byFile[path], fmt.Sprint("selectedVariant", i))
