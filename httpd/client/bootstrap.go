@@ -23,37 +23,32 @@ type BootstrapStatus struct {
 func (c *Client) StartBootstrap(ctx context.Context, action string, body any) error {
 	ctx, cancel := c.limit(ctx, http.MethodPost)
 	defer cancel()
-	status, answer, err := c.sendJSON(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
-	if err != nil || status == http.StatusOK {
+	r, err := c.Do(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
+	if err != nil || r.Status == http.StatusOK {
 		return err
 	}
-	var refusal struct {
-		Description string          `json:"description"`
-		Details     json.RawMessage `json:"error_details"`
+	var failure struct {
+		BootstrapStatus        // from a validation
+		Description     string `json:"description"`
 	}
-	var failed BootstrapStatus // the answer of a validation
-	_, _ = json.Unmarshal(answer, &refusal), json.Unmarshal(answer, &failed)
-	text := refusal.Description + failed.Details.Message
-	if text == "" {
-		text = unexpected(status, answer)
-	}
-	return &SentenceError{status, text}
+	_ = json.Unmarshal(r.Body, &failure) // apiError shows any other body
+	return r.apiError(failure.Description + failure.Details.Message)
 }
 
-// Bootstrap returns the state of the first endpoint that responds, and the whole answer. A node that does not know the sender tells only
+// Bootstrap returns the state of the first endpoint that responds, and the whole response. A node that does not know the sender tells only
 // the state.
-func (c *Client) Bootstrap(ctx context.Context) (s BootstrapStatus, answer []byte, err error) {
+func (c *Client) Bootstrap(ctx context.Context) (s BootstrapStatus, resp []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	status, answer, err := c.sendJSON(ctx, http.MethodGet, "/v1/bootstrap", nil)
+	r, err := c.Do(ctx, http.MethodGet, "/v1/bootstrap", nil)
 	if err != nil {
 		return s, nil, err
 	}
 	var body struct {
 		Status *BootstrapStatus `json:"bootstrap_status"`
 	}
-	if json.Unmarshal(answer, &body) != nil || body.Status == nil {
-		return s, nil, &SentenceError{status, unexpected(status, answer)}
+	if json.Unmarshal(r.Body, &body) != nil || body.Status == nil {
+		return s, nil, r.apiError("")
 	}
-	return *body.Status, answer, nil
+	return *body.Status, r.Body, nil
 }

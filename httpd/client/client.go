@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"holdfast/transport"
 )
@@ -25,9 +26,9 @@ import (
 const (
 	// MaxEndpoints is the highest number of endpoints.
 	MaxEndpoints = 64
-	// MaxAnswerBytes is the longest response. A directory with a longer recursive listing must
+	// MaxResponseBytes is the longest response. A directory with a longer recursive listing must
 	// be read in parts.
-	MaxAnswerBytes = 256 << 20
+	MaxResponseBytes = 256 << 20
 	// maxDial is the timeout of one connection attempt. A host that drops packets must not use
 	// up the time for the other endpoints.
 	maxDial = 2 * time.Second
@@ -43,10 +44,11 @@ type Client struct {
 	// SlowTimeout replaces the timeout for management writes, which may wait until a node has joined or left a cluster.
 	SlowTimeout time.Duration
 
-	endpoints []string // scheme://host:port, no trailing slash
-	timeout   time.Duration
-	stall     time.Duration // longest time without progress of a snapshot
-	http      *http.Client
+	endpoints     []string // scheme://host:port, no trailing slash
+	timeout       time.Duration
+	stall         time.Duration // longest time without progress of a snapshot
+	http          *http.Client
+	authorization string // the value of the header; empty: none
 }
 
 // New returns a client for endpoints in the form "http://host:port", "https://host:port" or "host:port". All calls
@@ -72,9 +74,9 @@ func New(endpoints []string, timeout time.Duration) (*Client, error) {
 	return newClient(normal, timeout), nil
 }
 
-// At returns a client for the server of a URL, which may have the scheme https. The client's paths do
+// ForURL returns a client for the server of a URL, which may have the scheme https. The client's paths do
 // not begin with that of the URL.
-func At(server *url.URL, timeout time.Duration) *Client {
+func ForURL(server *url.URL, timeout time.Duration) *Client {
 	return newClient([]string{BaseURL(server)}, timeout)
 }
 
@@ -138,36 +140,53 @@ func ParseURL(text string) (*url.URL, error) {
 // BaseURL returns the scheme, host and port of a URL.
 func BaseURL(u *url.URL) string { return (&url.URL{Scheme: u.Scheme, Host: u.Host}).String() }
 
-// Answer is a response with a 2xx status. Its body is empty if the server ended a watch.
-type Answer struct {
+// Response is the response of one endpoint.
+type Response struct {
 	Status   int
-	Body     []byte
+	Body     []byte // empty if the server ended a watch
 	Index    uint64 // X-Etcd-Index, 0 if absent
 	Endpoint string
 }
 
+// err returns nil for a 2xx status, and otherwise a *StoreError or a *ProtocolError.
+func (r Response) err() error {
+	if r.Status/100 == 2 {
+		return nil
+	}
+	e := &StoreError{Status: r.Status, Endpoint: r.Endpoint}
+	if json.Unmarshal(r.Body, e) != nil || e.Message == "" {
+		return r.unexpected()
+	}
+	return e
+}
+
+// unexpected returns the error for a response that is not from the etcd v2 API.
+func (r Response) unexpected() error {
+	return &ProtocolError{Endpoint: r.Endpoint, Status: r.Status, Body: strings.TrimSpace(string(r.Body[:min(len(r.Body), snippetBytes)]))}
+}
+
 // Get reads a path from the first endpoint that responds. After a lost connection, a timeout or
 // a 5xx status it tries the next one.
-func (c *Client) Get(ctx context.Context, path string, query url.Values) (Answer, error) {
-	return first(ctx, c, func(endpoint string, timeout time.Duration) (Answer, error) {
+func (c *Client) Get(ctx context.Context, path string, query url.Values) (Response, error) {
+	return first(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
 		return c.getOne(ctx, endpoint, path, query, timeout)
 	})
 }
 
-// first calls ask for one endpoint after another until one responds. The client's timeout is
+// first calls try for one endpoint after another until one responds. The client's timeout is
 // for all endpoints together. Each gets an equal part of the remaining time.
-func first[T any](ctx context.Context, c *Client, ask func(endpoint string, timeout time.Duration) (T, error)) (T, error) {
+func first[T any](ctx context.Context, c *Client, try func(endpoint string, timeout time.Duration) (T, error)) (T, error) {
 	var none T
 	var failed []Attempt
-	var answered error
+	var storeErr error
 	deadline := time.Now().Add(c.timeout)
 	for i, endpoint := range c.endpoints {
-		answer, err := ask(endpoint, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
-		if err == nil || !mayAskNext(err) {
-			return answer, err
+		resp, err := try(endpoint, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
+		if err == nil || !canTryNext(err) {
+			return resp, err
 		}
-		if isAnswer(err) {
-			answered = err
+		if _, ok := errors.AsType[*StoreError](err); ok {
+			storeErr = err
 		}
 		failed = append(failed, Attempt{endpoint, err})
 		if ctx.Err() != nil {
@@ -175,29 +194,29 @@ func first[T any](ctx context.Context, c *Client, ask func(endpoint string, time
 		}
 	}
 	// The response "no leader" of one member is more useful than a failed connection to another.
-	if answered != nil {
-		return none, answered
+	if storeErr != nil {
+		return none, storeErr
 	}
 	return none, &UnreachableError{Attempts: failed}
 }
 
-func (c *Client) getOne(ctx context.Context, endpoint, path string, query url.Values, timeout time.Duration) (Answer, error) {
+func (c *Client) getOne(ctx context.Context, endpoint, path string, query url.Values, timeout time.Duration) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	request, err := newRequest(ctx, http.MethodGet, endpoint, path, query, body{})
+	r, err := c.roundTrip(ctx, http.MethodGet, endpoint, target(path, query), body{})
 	if err != nil {
-		return Answer{}, err
+		return r, err
 	}
-	return c.exchange(request, endpoint)
+	return r, r.err()
 }
 
 // GetFrom reads a path from one endpoint, given as a base URL. It is the only call for URLs that a server reports. A
 // client with an https:// endpoint does not follow such a URL to http://, which would expose its credentials.
-func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Answer, error) {
+func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, error) {
 	endpoint = strings.TrimRight(endpoint, "/")
 	isHTTPS := func(url string) bool { return strings.HasPrefix(url, "https://") }
 	if !isHTTPS(endpoint) && !slices.Contains(c.endpoints, endpoint) && slices.ContainsFunc(c.endpoints, isHTTPS) {
-		return Answer{}, errClearText
+		return Response{}, errClearText
 	}
 	return c.getOne(ctx, endpoint, path, nil, c.timeout)
 }
@@ -207,128 +226,150 @@ var errClearText = errors.New("skipped because --endpoints uses TLS and this URL
 // Write sends a request that changes the store. It tries the next endpoint only if no
 // connection was made, or if the store answers 503. After the request was sent, a missing response or
 // another 5xx status gives an *UnknownOutcomeError.
-func (c *Client) Write(ctx context.Context, method, path string, query, form url.Values) (Answer, error) {
+func (c *Client) Write(ctx context.Context, method, path string, query, form url.Values) (Response, error) {
 	if form == nil {
 		return c.write(ctx, method, path, query, body{})
 	}
-	return c.write(ctx, method, path, query, body{"application/x-www-form-urlencoded", form.Encode()})
+	return c.write(ctx, method, path, query, textBody("application/x-www-form-urlencoded", form.Encode()))
 }
 
-// body is the body of a request. The zero value stands for none.
-type body struct{ mediaType, text string }
+// body is the body of a request. The zero value is an empty body.
+type body struct {
+	mediaType string
+	size      int64
+	open      func() io.Reader // called for each attempt
+}
 
-func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Answer, error) {
+func textBody(mediaType, text string) body {
+	return body{mediaType, int64(len(text)), func() io.Reader { return strings.NewReader(text) }}
+}
+
+// jsonBody encodes a request; nil is an empty body.
+func jsonBody(request any) (body, error) {
+	if request == nil {
+		return body{}, nil
+	}
+	if !utf8.ValidString(fmt.Sprintf("%v", request)) { // the text contains all strings unchanged
+		return body{}, ErrNotUTF8
+	}
+	text, err := json.Marshal(request)
+	if err != nil {
+		return body{}, fmt.Errorf("create request: %w", err)
+	}
+	return textBody("application/json", string(text)), nil
+}
+
+func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	// A proxy may return 503 after it has forwarded the request. The store does so only if nothing was changed.
+	r, err := c.failover(ctx, method, target(path, query), content, func(r Response) bool {
+		_, fromStore := errors.AsType[*StoreError](r.err())
+		return fromStore
+	})
+	if err != nil {
+		return r, err
+	}
+	err = r.err()
+	if _, fromStore := errors.AsType[*StoreError](err); r.Status/100 == 5 && (!fromStore || r.Status != http.StatusServiceUnavailable) {
+		err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
+	}
+	return r, err
+}
+
+// writeJSON sends a write with a JSON body, or without a body if request is nil.
+func (c *Client) writeJSON(ctx context.Context, method, path string, request any) (Response, error) {
+	content, err := jsonBody(request)
+	if err != nil {
+		return Response{}, err
+	}
+	return c.write(ctx, method, path, nil, content)
+}
+
+// failover sends a request to one endpoint after another, and returns the last response of any status. It continues if no
+// connection was made, if a read failed, or after a 503 response that retry accepts. Reads share the time until the deadline.
+func (c *Client) failover(ctx context.Context, method, target string, content body, retry func(Response) bool) (last Response, _ error) {
 	var failed []Attempt
-	var refused error
-	for _, endpoint := range c.endpoints {
-		var connected atomic.Bool
-		traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-			GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
-		})
-		request, err := newRequest(traced, method, endpoint, path, query, content)
+	for i, endpoint := range c.endpoints {
+		attempt, cancel := ctx, func() {}
+		if deadline, ok := ctx.Deadline(); ok && method == http.MethodGet {
+			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
+		}
+		r, err := c.roundTrip(attempt, method, endpoint, target, content)
+		cancel()
+		if _, unknown := errors.AsType[*UnknownOutcomeError](err); unknown {
+			return r, err
+		}
 		if err != nil {
-			return Answer{}, err
+			failed = append(failed, Attempt{endpoint, err})
+		} else if last = r; r.Status != http.StatusServiceUnavailable || !retry(r) {
+			break
 		}
-		answer, err := c.exchange(request, endpoint)
-		if err == nil || !mayAskNext(err) {
-			return answer, err
-		}
-		var refusal *StoreError
-		if errors.As(err, &refusal) && refusal.Status == http.StatusServiceUnavailable {
-			refused = err // the store says so only if nothing was done
-			continue
-		}
-		if connected.Load() && !WantsCertificate(err) {
-			return Answer{}, &UnknownOutcomeError{Endpoint: endpoint, Err: err}
-		}
-		failed = append(failed, Attempt{endpoint, err})
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	if refused != nil {
-		return Answer{}, refused
+	if last.Status == 0 {
+		return last, &UnreachableError{Attempts: failed}
 	}
-	return Answer{}, &UnreachableError{Attempts: failed}
+	return last, nil
 }
 
-func newRequest(ctx context.Context, method, endpoint, path string, query url.Values, content body) (*http.Request, error) {
-	target := endpoint + (&url.URL{Path: path, RawQuery: query.Encode()}).String()
-	request, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(content.text))
+// roundTrip sends a request to one endpoint and reads the response. If a write fails after the connection was made, the error is
+// an *UnknownOutcomeError.
+func (c *Client) roundTrip(ctx context.Context, method, endpoint, target string, content body) (r Response, err error) {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	response, err := c.start(ctx, method, endpoint+target, content)
+	if err == nil {
+		defer response.Body.Close()
+		r, err = readResponse(response, endpoint)
+	}
+	if err != nil && method != http.MethodGet && connected.Load() && !IsCertificateRejected(err) {
+		err = &UnknownOutcomeError{Endpoint: endpoint, Err: err}
+	}
+	return r, err
+}
+
+// target returns the escaped path and query of a request.
+func target(path string, query url.Values) string {
+	return (&url.URL{Path: path, RawQuery: query.Encode()}).String()
+}
+
+// start sends a request and returns when the response headers have arrived.
+func (c *Client) start(ctx context.Context, method, url string, content body) (*http.Response, error) {
+	var from io.Reader
+	if content.open != nil {
+		from = content.open()
+	}
+	request, err := http.NewRequestWithContext(ctx, method, url, from)
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
-	if content.mediaType != "" {
+	if request.ContentLength = content.size; content.mediaType != "" {
 		request.Header.Set("Content-Type", content.mediaType)
 	}
-	return request, nil
-}
-
-// exchange sends a request and reads the response.
-func (c *Client) exchange(request *http.Request, endpoint string) (Answer, error) {
+	if c.authorization != "" {
+		request.Header.Set("Authorization", c.authorization)
+	}
 	response, err := c.http.Do(request)
+	return response, plain(err)
+}
+
+// readResponse reads a response. A body that is too long is an error, and is never truncated.
+func readResponse(response *http.Response, endpoint string) (Response, error) {
+	body, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes+1))
 	if err != nil {
-		return Answer{}, plain(err)
+		return Response{}, fmt.Errorf("truncated response: %w", plain(err))
 	}
-	defer response.Body.Close()
-	return readAnswer(response, endpoint)
+	if len(body) > MaxResponseBytes {
+		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, Body: fmt.Sprintf("more than %d bytes", MaxResponseBytes)}
+	}
+	return Response{Status: response.StatusCode, Body: body, Endpoint: endpoint, Index: parseIndex(response.Header.Get("X-Etcd-Index"))}, nil
 }
 
-func readAnswer(response *http.Response, endpoint string) (Answer, error) {
-	body, err := readBody(response, endpoint)
-	if err != nil {
-		return Answer{}, err
-	}
-	if response.StatusCode/100 == 2 {
-		return Answer{
-			Status: response.StatusCode, Body: body, Endpoint: endpoint,
-			Index: parseIndex(response.Header.Get("X-Etcd-Index")),
-		}, nil
-	}
-	refusal := &StoreError{Status: response.StatusCode, Endpoint: endpoint}
-	if json.Unmarshal(body, refusal) != nil || refusal.Message == "" {
-		return Answer{}, foreign(endpoint, response.StatusCode, body)
-	}
-	return Answer{}, refusal
-}
-
-// readBody reads a response. One that is too long is an error, and is never truncated.
-func readBody(response *http.Response, endpoint string) ([]byte, error) {
-	body, err := io.ReadAll(io.LimitReader(response.Body, MaxAnswerBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("truncated response: %w", plain(err))
-	}
-	if len(body) > MaxAnswerBytes {
-		return nil, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, Body: fmt.Sprintf("more than %d bytes", MaxAnswerBytes)}
-	}
-	return body, nil
-}
-
-func foreign(endpoint string, status int, body []byte) *ProtocolError {
-	text := strings.TrimSpace(string(body[:min(len(body), snippetBytes)]))
-	return &ProtocolError{Endpoint: endpoint, Status: status, Body: text}
-}
-
-// mayAskNext reports whether another endpoint may give a better response. After an error of the
-// store it would be the same on every member.
-func mayAskNext(err error) bool {
-	var refusal *StoreError
-	if errors.As(err, &refusal) {
-		return refusal.Status/100 == 5
-	}
-	var protocol *ProtocolError
-	if errors.As(err, &protocol) {
-		return protocol.Status/100 == 5
-	}
-	return true
-}
-
-func isAnswer(err error) bool {
-	var refusal *StoreError
-	return errors.As(err, &refusal)
-}
+// canTryNext reports whether another endpoint may give a better response. Other errors would be the same on every member.
+func canTryNext(err error) bool { return StatusOf(err) == 0 || StatusOf(err)/100 == 5 }
 
 // plain removes the method and the URL from a transport error, because the message already has
 // the endpoint and the key.

@@ -1,10 +1,8 @@
-// Package client sends the requests of the holdfast command line to the etcd v2
-// HTTP API.
+// Package client is the HTTP client that the holdfast command line and the test tools share. It supports the etcd v2 API and the
+// management APIs, with failover between endpoints.
 //
-// It repeats requests only if that is safe. A read may be repeated at the next
-// endpoint. A write is repeated only if no connection was made, so that it cannot have
-// reached a member. If a write was sent and its response is lost, the error is
-// [UnknownOutcomeError], because the write may have succeeded.
+// It repeats requests only if that is safe. A read may be repeated at the next endpoint. A write is repeated only if it cannot have
+// been applied. If a write was sent and its response is lost, the error is an [UnknownOutcomeError].
 //
-// This is not a general client library. Programs can use any client for etcd v2.
+// Applications can use any client for etcd v2 instead.
 package client

@@ -106,25 +106,28 @@ type EndpointError struct {
 // Error has the endpoint and the reason.
 func (e *EndpointError) Error() string { return fmt.Sprintf("%q %s", e.Endpoint, e.Reason) }
 
+// APIError is an error response of the Consul, Antfly or Redis Enterprise API.
+type APIError struct {
+	Status int
+	Text   string
+}
+
+// Error returns the text.
+func (e *APIError) Error() string { return e.Text }
+
 // StatusOf returns the HTTP status of an error response of any API, or 0 for other errors.
 func StatusOf(err error) int {
 	if e, ok := errors.AsType[*StoreError](err); ok {
 		return e.Status
 	}
-	if e, ok := errors.AsType[*SentenceError](err); ok {
+	if e, ok := errors.AsType[*APIError](err); ok {
 		return e.Status
 	}
-	if e, ok := errors.AsType[*AgentError](err); ok {
-		return e.Status
-	}
-	if e, ok := asProtocol(err); ok {
+	if e, ok := errors.AsType[*ProtocolError](err); ok {
 		return e.Status
 	}
 	return 0
 }
 
-func asProtocol(err error) (*ProtocolError, bool) {
-	var protocol *ProtocolError
-	ok := errors.As(err, &protocol)
-	return protocol, ok
-}
+// ErrNotUTF8 says that a request cannot be sent as it is. JSON would change it.
+var ErrNotUTF8 = errors.New("not UTF-8")

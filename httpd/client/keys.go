@@ -21,7 +21,7 @@ type Node struct {
 	CreatedIndex  uint64 `json:"createdIndex"`
 }
 
-// Result is the answer to a request under /v2/keys.
+// Result is the response to a request under /v2/keys.
 type Result struct {
 	Action   string `json:"action"`
 	Node     Node   `json:"node"`
@@ -46,11 +46,11 @@ func CleanKey(key string) string { return path.Clean("/" + key) }
 
 // GetKey reads a key or directory. The query may have the options sorted, recursive and quorum.
 func (c *Client) GetKey(ctx context.Context, key string, query url.Values) (Result, error) {
-	answer, err := c.Get(ctx, KeyPath(key), query)
+	resp, err := c.Get(ctx, KeyPath(key), query)
 	if err != nil {
 		return Result{}, err
 	}
-	return decodeResult(answer)
+	return decodeResult(resp)
 }
 
 // WriteKey sends a PUT, POST or DELETE for a key. See [Client.Write] for its
@@ -62,23 +62,23 @@ func (c *Client) WriteKey(ctx context.Context, method, key string, query, form u
 	case http.MethodPost:
 		key += "/"
 	}
-	answer, err := c.Write(ctx, method, KeyPath(key), query, form)
+	resp, err := c.Write(ctx, method, KeyPath(key), query, form)
 	if err != nil {
 		return Result{}, err
 	}
-	result, err := decodeResult(answer)
+	result, err := decodeResult(resp)
 	if err != nil {
-		return Result{}, &UnknownOutcomeError{Endpoint: answer.Endpoint, Err: err}
+		return Result{}, &UnknownOutcomeError{Endpoint: resp.Endpoint, Err: err}
 	}
 	return result, nil
 }
 
-func decodeResult(answer Answer) (Result, error) {
+func decodeResult(resp Response) (Result, error) {
 	var result Result
-	if json.Unmarshal(answer.Body, &result) != nil || result.Action == "" {
-		return Result{}, foreign(answer.Endpoint, answer.Status, answer.Body)
+	if json.Unmarshal(resp.Body, &result) != nil || result.Action == "" {
+		return Result{}, resp.unexpected()
 	}
-	result.Index, result.Raw = answer.Index, answer.Body
+	result.Index, result.Raw = resp.Index, resp.Body
 	return result, nil
 }
 

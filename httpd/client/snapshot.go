@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,12 +63,7 @@ func (c *Client) Snapshot(ctx context.Context, stale bool) (*Snapshot, error) {
 func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Values, timeout time.Duration) (*Snapshot, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	late := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
-	request, err := newRequest(ctx, http.MethodGet, endpoint, "/v1/snapshot", query, body{})
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	response, err := c.http.Do(request)
+	response, err := c.start(ctx, http.MethodGet, endpoint+target("/v1/snapshot", query), body{})
 	inTime := late.Stop()
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
 		s := &Snapshot{Endpoint: endpoint, Contents: contentsOf(response.Header), body: response.Body, cancel: cancel}
@@ -77,10 +73,7 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 	}
 	defer cancel(nil)
 	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		return nil, plain(err)
+		return nil, cmp.Or(plain(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	if !inTime {
@@ -96,7 +89,7 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 		message, _, _ = strings.Cut(strings.TrimPrefix(message, fmt.Sprint(response.StatusCode, " ")), "; ")
 		return nil, &StoreError{Status: response.StatusCode, Endpoint: endpoint, Message: message}
 	}
-	return nil, foreign(endpoint, response.StatusCode, text)
+	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.unexpected()
 }
 
 // contentsOf returns what the head of an answer says about a snapshot, or nil.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -85,7 +86,7 @@ func TestSnapshotOfAnotherService(t *testing.T) {
 	} {
 		_, err := snapshotClient(t, 5*time.Second, serve(t, handler)).Snapshot(t.Context(), false)
 		require.Error(t, err, name)
-		protocol, ok := asProtocol(err)
+		protocol, ok := errors.AsType[*ProtocolError](err)
 		if assert.True(t, ok, "%s: %v", name, err) {
 			assert.LessOrEqual(t, len(protocol.Body), snippetBytes)
 		}

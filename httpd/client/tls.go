@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// WantsCertificate reports whether a server has refused the client's certificate, or that it has none. With
+// IsCertificateRejected reports whether a server has refused the client's certificate, or that it has none. With
 // TLS 1.3 the client learns that only after its request, which the server has not read.
-func WantsCertificate(err error) bool {
+func IsCertificateRejected(err error) bool {
 	var alert *net.OpError
 	return errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Error(), "certificate")
 }

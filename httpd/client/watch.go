@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,22 +47,22 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 	var failed []Attempt
 	for {
 		endpoint := w.client.endpoints[w.current]
-		answer, connected, err := w.poll(ctx, endpoint)
+		resp, connected, err := w.poll(ctx, endpoint)
 		switch {
 		case ctx.Err() != nil:
 			return Result{}, ctx.Err()
-		case err == nil && len(answer.Body) > 0:
-			result, err := decodeResult(answer)
+		case err == nil && len(resp.Body) > 0:
+			result, err := decodeResult(resp)
 			if err == nil {
 				w.waitIndex = result.Node.ModifiedIndex + 1
 			}
 			return result, err
 		case err == nil: // the server ended the watch: continue after its index
-			if w.waitIndex == 0 && answer.Index > 0 {
-				w.waitIndex = answer.Index + 1
+			if w.waitIndex == 0 && resp.Index > 0 {
+				w.waitIndex = resp.Index + 1
 			}
 			err = errors.New("the server closed the watch")
-		case !mayAskNext(err):
+		case !canTryNext(err):
 			return Result{}, err
 		}
 		if connected {
@@ -72,8 +73,10 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 			return Result{}, &UnreachableError{Attempts: failed[len(failed)-len(w.client.endpoints):]}
 		}
 		w.current = (w.current + 1) % len(w.client.endpoints)
-		if err := sleep(ctx, pause); err != nil {
-			return Result{}, err
+		select {
+		case <-ctx.Done():
+			return Result{}, ctx.Err()
+		case <-time.After(pause):
 		}
 	}
 }
@@ -81,7 +84,7 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 // poll makes one long poll. The headers must arrive within the client's timeout, because a
 // store sends them at once. The event may take any time. connected reports whether the endpoint
 // accepted the watch.
-func (w *Watcher) poll(ctx context.Context, endpoint string) (answer Answer, connected bool, err error) {
+func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, connected bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	query := url.Values{"wait": {"true"}}
@@ -91,21 +94,14 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (answer Answer, con
 	if w.waitIndex > 0 {
 		query.Set("waitIndex", strconv.FormatUint(w.waitIndex, 10))
 	}
-	request, err := newRequest(ctx, http.MethodGet, endpoint, KeyPath(w.key), query, body{})
-	if err != nil {
-		return Answer{}, false, err
-	}
 	timeout := w.client.timeout
 	timer := time.AfterFunc(timeout, func() {
 		cancel(fmt.Errorf("no response to the watch request within %v: %w", timeout, context.DeadlineExceeded))
 	})
 	defer timer.Stop()
-	response, err := w.client.http.Do(request)
+	response, err := w.client.start(ctx, http.MethodGet, endpoint+target(KeyPath(w.key), query), body{})
 	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		return Answer{}, false, plain(err)
+		return Response{}, false, cmp.Or(plain(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	timer.Stop()
@@ -117,17 +113,8 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (answer Answer, con
 			}
 		}()
 	}
-	answer, err = readAnswer(response, endpoint)
-	return answer, response.StatusCode == http.StatusOK, err
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
+	if resp, err = readResponse(response, endpoint); err == nil {
+		err = resp.err()
 	}
+	return resp, response.StatusCode == http.StatusOK, err
 }

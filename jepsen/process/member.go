@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -13,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"holdfast/httpd/client"
 )
 
 const (
@@ -319,29 +320,22 @@ func (m *Member) LogTail() string {
 	return string(b[max(0, len(b)-logTailBytes):])
 }
 
-// askTimeout limits one request to a member, and answerBytes its answer.
-const (
-	askTimeout  = 2 * time.Second
-	answerBytes = 1 << 20
-)
+// fetchTimeout limits one request to a member.
+const fetchTimeout = 2 * time.Second
 
-// Fetch does one GET on a connection of its own, so that a killed member leaves no dead connection
-// behind.
+// Fetch sends one GET on its own connection, so that a killed member leaves no dead connection behind.
 func Fetch(ctx context.Context, url string) (body []byte, status int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, 0, fmt.Errorf("query %s: %w", url, err)
-	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	u, err := client.ParseURL(url)
 	if err != nil {
 		return nil, 0, err
 	}
-	defer resp.Body.Close()
-	if body, err = io.ReadAll(io.LimitReader(resp.Body, answerBytes)); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	c := client.ForURL(u, fetchTimeout)
+	defer c.Close()
+	r, err := c.Do(ctx, http.MethodGet, u.RequestURI(), nil)
+	if err != nil {
 		return nil, 0, fmt.Errorf("query %s: %w", url, err)
 	}
-	return body, resp.StatusCode, nil
+	return r.Body, r.Status, nil
 }

@@ -82,7 +82,7 @@ var layers = []layer{
 	{"transport", []string{"transport"}},
 	{"node", []string{"kernel", "wal", "transport", "node"}},
 	{"httpd", []string{"kernel", "wal", "transport", "node", "httpd"}},
-	{"jepsen", []string{"kernel", "node", "jepsen", "wal/faults"}},
+	{"jepsen", []string{"kernel", "node", "jepsen", "wal/faults", "httpd/client"}},
 	{"sim", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
 	{"cmd", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
 
 	"github.com/urfave/cli/v3"
 )
@@ -28,15 +29,7 @@ func authCommand() *cli.Command {
 
 // authAction changes the authentication switch, unless method is GET, and prints its state.
 func authAction(method string) cli.ActionFunc {
-	return func(ctx context.Context, cmd *cli.Command) error {
-		if _, err := program.Arguments(cmd, 0, 0); err != nil {
-			return err
-		}
-		c, err := newClient(cmd)
-		if err != nil {
-			return err
-		}
-		defer c.Close()
+	return withClient(func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		var state struct {
 			Enabled     bool        `json:"enabled"`
 			GuestAccess guestAccess `json:"guest_access"`
@@ -60,10 +53,10 @@ func authAction(method string) cli.ActionFunc {
 		case err != nil:
 			return failRequest("auth status", c, err)
 		case method == http.MethodGet || outputFormat(cmd) == cmdline.FormatJSON:
-			return printAccess(cmd, answer.Body, authLine(state.Enabled)+state.GuestAccess.notice())
+			return printResponse(cmd, answer.Body, authLine(state.Enabled)+state.GuestAccess.notice())
 		}
 		return write(out, []byte(state.GuestAccess.notice()))
-	}
+	})
 }
 
 // authLine returns the line that etcdctl prints for a state of authentication.

@@ -102,9 +102,6 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 
 // manageLong sends a request that takes long, and shows its progress on a terminal. A signal ends it.
 func manageLong(ctx context.Context, cmd *cli.Command, method, path string, content, result any, progress func(context.Context, *client.Client) string) ([]byte, error) {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return nil, err
-	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -172,9 +169,6 @@ func backupProgress(ctx context.Context, c *client.Client) string {
 
 // manageShort sends a request that is answered at once.
 func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any) ([]byte, error) {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return nil, err
-	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -195,10 +189,10 @@ func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, p
 
 // failManage returns the error of a command. The management API says itself what to do.
 func failManage(cmd *cli.Command, c *client.Client, err error) error {
-	var refusal *client.SentenceError
+	var rejection *client.APIError
 	var unknown *client.UnknownOutcomeError
 	switch {
-	case errors.As(err, &refusal):
+	case errors.As(err, &rejection):
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	case errors.As(err, &unknown):
 		return fail(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")
@@ -208,18 +202,12 @@ func failManage(cmd *cli.Command, c *client.Client, err error) error {
 
 func backupList(ctx context.Context, cmd *cli.Command) error {
 	var list backup.Listing
-	timeout := listTimeout
-	if cmd.IsSet("timeout") {
-		timeout = cmd.Duration("timeout")
-	}
+	timeout := timeoutOr(cmd, listTimeout)
 	body, err := manageShort(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
 	if err != nil {
 		return err
 	}
 	printWarnings(cmd, list.Warnings)
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printRaw(cmd.Root().Writer, body)
-	}
 	var text bytes.Buffer
 	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(w, "BACKUP ID\tTIME\tTABLES\tLOCATION")
@@ -227,7 +215,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", b.BackupID, b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), b.Location)
 	}
 	_ = w.Flush() // a buffer takes everything
-	return write(cmd.Root().Writer, text.Bytes())
+	return printResponse(cmd, body, text.String())
 }
 
 func backupStatus(ctx context.Context, cmd *cli.Command) error {

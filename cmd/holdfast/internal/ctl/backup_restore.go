@@ -71,26 +71,16 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	}
 	printWarnings(cmd, started.Warnings)
 	if cmd.Bool("no-wait") {
-		if outputFormat(cmd) == cmdline.FormatJSON {
-			return printRaw(cmd.Root().Writer, body)
-		}
-		return write(cmd.Root().Writer, fmt.Appendf(nil, "Started restoring %d tables\n", len(started.Tables)))
+		return printResponse(cmd, body, fmt.Sprintf("Started restoring %d tables\n", len(started.Tables)))
 	}
 	p, err := awaitRestore(ctx, cmd, &started)
 	if err != nil {
 		return err
 	}
-	if err := printRestore(cmd, p); err != nil || p.Status == backup.Completed {
+	if err := printEither(cmd, p, describeRestore(p)); err != nil || p.Status == backup.Completed {
 		return err
 	}
 	return fail("restore", request.BackupID, errors.New("not all tables were restored"), "retry the failed tables with --tables")
-}
-
-func printRestore(cmd *cli.Command, p *backup.RestoreProgress) error {
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, p)
-	}
-	return write(cmd.Root().Writer, []byte(describeRestore(p)))
 }
 
 func cancelRestore(ctx context.Context, cmd *cli.Command) error {
@@ -103,7 +93,7 @@ func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 	if _, err := manageLong(ctx, cmd, http.MethodDelete, "/restore", nil, &ended, restoreLine); err != nil {
 		return err
 	}
-	return printRestore(cmd, &ended)
+	return printEither(cmd, ended, describeRestore(&ended))
 }
 
 // awaitTime is how long awaitRestore tries to reach a member.

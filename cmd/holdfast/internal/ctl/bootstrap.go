@@ -52,7 +52,7 @@ func bootstrapCommand() *cli.Command {
 		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
 			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{
-			{Name: "status", Usage: "show a node's bootstrap state", Action: bootstrapStatus},
+			{Name: "status", Usage: "show a node's bootstrap state", Action: withClient(bootstrapStatus)},
 			action("create", "create a cluster on a node", "The user given by --username becomes the first administrator, and authentication is enabled.", name, rackAware),
 			action("join", "add a node to a cluster", "", name, node, uid, override),
 			action("recover", "create a cluster from a snapshot", "The other nodes then join with their previous --uid.", name, file, uid),
@@ -144,9 +144,6 @@ func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
 
 // bootstrapNode starts an action and waits for its end.
 func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := limitLong(ctx, cmd)
@@ -192,26 +189,15 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 	}
 }
 
-func bootstrapStatus(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	c, err := newClient(cmd)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	s, answer, err := c.Bootstrap(ctx)
 	if err != nil {
 		return failManage(cmd, c, err)
 	}
 	noteEndpoint(cmd, c)
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printRaw(cmd.Root().Writer, answer)
-	}
 	text := s.State + "\n"
 	if s.Code != "" {
 		text += s.Code + ": " + s.Details.Message + "\n"
 	}
-	return write(cmd.Root().Writer, []byte(text))
+	return printResponse(cmd, answer, text)
 }

@@ -32,9 +32,6 @@ func certCommand() *cli.Command {
 			{
 				Name: "init", Usage: "create a certificate authority (ca.crt and ca.key)", Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
-					if _, err := program.Arguments(cmd, 0, 0); err != nil {
-						return err
-					}
 					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, authorityName))
 					return saveCertificate(cmd, authorityName, issued, err)
 				},
@@ -52,11 +49,11 @@ func certCommand() *cli.Command {
 				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
 				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
 					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
-				Action: renewAction,
+				Action: withAuthority(renewCertificate),
 			},
 			{
 				Name: "revoke", Usage: "add NAME.crt to the revocation list ca.crl",
-				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: revokeAction,
+				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: withAuthority(revokeCertificate),
 			},
 		},
 	}
@@ -89,32 +86,17 @@ func lifetime(cmd *cli.Command, name string) time.Duration {
 	return certs.CertificateLife
 }
 
-// warnIfShortened reports a certificate that expires earlier than requested, because the CA does.
-func warnIfShortened(cmd *cli.Command, name string, until time.Time) {
-	if time.Until(until) < lifetime(cmd, name)-time.Hour {
-		cmdline.Warn(cmd, `warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
-	}
-}
-
-func renewAction(_ context.Context, cmd *cli.Command) error {
-	args, err := program.Arguments(cmd, 1, 1, "NAME")
-	if err != nil {
-		return err
-	}
-	authority, err := openAuthority(cmd)
-	if err != nil {
-		return err
-	}
-	cert, key := certificateFiles(cmd, args[0])
+func renewCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
+	cert, key := certificateFiles(cmd, name)
 	var until time.Time
 	target, err := durable.ResolveLinks(cert)
 	if err == nil {
-		until, err = authority.Renew(filepath.Join(cmd.String("dir"), authorityName+".crl"), target, lifetime(cmd, args[0]))
+		until, err = authority.Renew(list, target, lifetime(cmd, name))
 	}
 	if err != nil {
 		return fmt.Errorf("cert renew: %w", err)
 	}
-	return printCertificate(cmd, args[0], cert, key, until)
+	return printCertificate(cmd, name, cert, key, until)
 }
 
 func issueAction(_ context.Context, cmd *cli.Command) error {
@@ -157,17 +139,8 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	return saveCertificate(cmd, name, issued, err)
 }
 
-func revokeAction(_ context.Context, cmd *cli.Command) error {
-	args, err := program.Arguments(cmd, 1, 1, "NAME")
-	if err != nil {
-		return err
-	}
-	authority, err := openAuthority(cmd)
-	if err != nil {
-		return err
-	}
-	revoked, _ := certificateFiles(cmd, args[0])
-	list := filepath.Join(cmd.String("dir"), authorityName+".crl")
+func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
+	revoked, _ := certificateFiles(cmd, name)
 	target, err := durable.ResolveLinks(list) // members may read it by its own name
 	if err == nil {
 		revoked, err = durable.ResolveLinks(revoked) // as for a renewal
@@ -214,7 +187,24 @@ func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err err
 
 // printCertificate reports the files of a new or renewed certificate.
 func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
-	warnIfShortened(cmd, name, until)
+	if time.Until(until) < lifetime(cmd, name)-time.Hour {
+		cmdline.Warn(cmd, `warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
+	}
 	return printEither(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
 		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
+}
+
+// withAuthority returns an action that calls do with the CA, the argument NAME and the path of the revocation list.
+func withAuthority(do func(cmd *cli.Command, authority *certs.Authority, name, list string) error) cli.ActionFunc {
+	return func(_ context.Context, cmd *cli.Command) error {
+		args, err := program.Arguments(cmd, 1, 1, "NAME")
+		if err != nil {
+			return err
+		}
+		authority, err := openAuthority(cmd)
+		if err != nil {
+			return err
+		}
+		return do(cmd, authority, args[0], filepath.Join(cmd.String("dir"), authorityName+".crl"))
+	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Commands returns the client commands and tools, in the order of the help.
 func Commands() []*cli.Command {
-	return slices.Concat([]*cli.Command{
+	commands := slices.Concat([]*cli.Command{
 		setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
 		watchCommand(), execWatchCommand(),
 		mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
@@ -21,6 +21,23 @@ func Commands() []*cli.Command {
 		authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
 		certCommand(), clusterHealthCommand(),
 	}, nodeCommands(), []*cli.Command{bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand()})
+	rejectArguments(commands)
+	return commands
+}
+
+// rejectArguments makes each command whose synopsis has no arguments reject them.
+func rejectArguments(commands []*cli.Command) {
+	for _, command := range commands {
+		rejectArguments(command.Commands)
+		if action := command.Action; action != nil && command.ArgsUsage == "" {
+			command.Action = func(ctx context.Context, cmd *cli.Command) error {
+				if _, err := program.Arguments(cmd, 0, 0); err != nil {
+					return err
+				}
+				return action(ctx, cmd)
+			}
+		}
+	}
 }
 
 // Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.

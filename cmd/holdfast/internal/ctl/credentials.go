@@ -65,12 +65,12 @@ func findPassword(cmd *cli.Command, name string) (string, error) {
 		return password, nil
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		return askPassword(cmd, in, "Password for "+name+": ")
+		return promptPassword(cmd, in, "Password for "+name+": ")
 	}
 	return "", program.Usage(cmd, "no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
 }
 
-func askPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {
+func promptPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {
 	fmt.Fprint(cmd.Root().ErrWriter, prompt)
 	defer fmt.Fprintln(cmd.Root().ErrWriter)
 	password, err := readHidden(context.Background(), int(terminal.Fd()))
@@ -84,7 +84,7 @@ func askPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, er
 func newPassword(cmd *cli.Command) (string, error) {
 	in := cmd.Root().Reader
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		return askPassword(cmd, f, "New password: ")
+		return promptPassword(cmd, f, "New password: ")
 	}
 	line, _ := bufio.NewReader(in).ReadString('\n') // an error ends the line
 	if line = strings.TrimRight(line, "\r\n"); line == "" {

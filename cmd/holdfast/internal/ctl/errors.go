@@ -19,7 +19,7 @@ func fail(what, where string, cause error, advice string) error {
 // it has one, the key.
 func failRequest(what string, c *client.Client, err error) error {
 	var (
-		refusal     *client.StoreError
+		rejection   *client.StoreError
 		unknown     *client.UnknownOutcomeError
 		unreachable *client.UnreachableError
 		protocol    *client.ProtocolError
@@ -29,14 +29,14 @@ func failRequest(what string, c *client.Client, err error) error {
 		return failText(what)
 	case errors.As(err, &unknown):
 		return fail(what, unknown.Endpoint, err, `check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
-	case client.WantsCertificate(err):
+	case client.IsCertificateRejected(err):
 		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify a trusted client certificate with --cert-file and --key-file")
 	case client.IsUntrusted(err):
 		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
 	case errors.As(err, &unreachable):
 		return fail(what, unreachable.Endpoints(), err, "check that the node is running and that --endpoints is its client URL")
-	case errors.As(err, &refusal):
-		return fail(what, refusal.Endpoint, err, advice(refusal))
+	case errors.As(err, &rejection):
+		return fail(what, rejection.Endpoint, err, advice(rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return fail(what, protocol.Endpoint, err, "set --username to a user with the root role, and check the password")
 	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
@@ -53,8 +53,8 @@ func failText(what string) error {
 }
 
 // advice says what to do about an error of the store, by its etcd v2 error code.
-func advice(refusal *client.StoreError) string {
-	switch refusal.Code {
+func advice(rejection *client.StoreError) string {
+	switch rejection.Code {
 	case 100:
 		return `list the existing keys with "holdfast ls"`
 	case 101:
@@ -76,10 +76,10 @@ func advice(refusal *client.StoreError) string {
 	case 401:
 		return "only recent events are retained, so read the key again and watch from the returned index"
 	}
-	if refusal.Status == http.StatusUnauthorized {
+	if rejection.Status == http.StatusUnauthorized {
 		return `set --username to a user with the root role; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
 	}
-	if refusal.Status/100 == 5 {
+	if rejection.Status/100 == 5 {
 		return `try again, and check for a leader with "holdfast status"`
 	}
 	return "check the arguments"

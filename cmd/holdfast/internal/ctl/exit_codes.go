@@ -45,7 +45,7 @@ func exitCode(err error) int {
 	if _, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
 		return exitUnknown
 	}
-	if client.WantsCertificate(err) || client.IsUntrusted(err) {
+	if client.IsCertificateRejected(err) || client.IsUntrusted(err) {
 		return exitDenied
 	}
 	if _, ok := errors.AsType[*client.UnreachableError](err); ok {

@@ -25,9 +25,7 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 	if err != nil {
 		return nil, program.Usage(cmd, "--endpoints: %v", err)
 	}
-	if cmd.IsSet("timeout") {
-		c.SlowTimeout = cmd.Duration("timeout")
-	}
+	c.SlowTimeout = timeoutOr(cmd, c.SlowTimeout)
 	if err := useTLS(cmd, c); err != nil {
 		return nil, err
 	}
@@ -69,4 +67,24 @@ func quorumFlag() cli.Flag {
 		Name: "quorum", Aliases: []string{"q"}, Local: true,
 		Usage: "perform a linearizable read, which is never stale",
 	}
+}
+
+// withClient returns an action that calls do with a client for the global flags.
+func withClient(do func(context.Context, *cli.Command, *client.Client) error) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		c, err := newClient(cmd)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return do(ctx, cmd, c)
+	}
+}
+
+// timeoutOr returns the value of --timeout if it is set, and otherwise the default of a slow command.
+func timeoutOr(cmd *cli.Command, fallback time.Duration) time.Duration {
+	if cmd.IsSet("timeout") {
+		return cmd.Duration("timeout")
+	}
+	return fallback
 }

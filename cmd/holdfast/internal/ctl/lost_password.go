@@ -52,8 +52,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
 	for range c.Endpoints() {
 		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)
-		var refusal *client.StoreError
-		if !errors.As(err, &refusal) || refusal.Status != http.StatusUnauthorized {
+		var rejection *client.StoreError
+		if !errors.As(err, &rejection) || rejection.Status != http.StatusUnauthorized {
 			if err != nil {
 				return failRequest(program.CommandName(cmd), c, err)
 			}

@@ -32,13 +32,13 @@ func memberChangeCommands() []*cli.Command {
 			"automatically once it has caught up.",
 	}, {
 		Name: "remove", Usage: "permanently remove a member and stop it",
-		ArgsUsage: "MEMBER", Action: memberRemove, Description: aboutMember,
+		ArgsUsage: "MEMBER", Action: changeMember("Removed member %s from cluster\n", (*client.Client).RemoveMember), Description: aboutMember,
 	}, {
 		Name: "update", Usage: "change a member's peer URL",
 		ArgsUsage: "MEMBER URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate, Description: aboutMember,
 	}, {
 		Name: "promote", Usage: "confirm that a learner was promoted (promotion is automatic)",
-		ArgsUsage: "MEMBER", Action: memberPromote, Description: aboutMember,
+		ArgsUsage: "MEMBER", Action: changeMember("Member %s promoted in cluster\n", (*client.Client).PromoteMember), Description: aboutMember,
 	}, {
 		Name: "transfer-leader", Usage: "transfer leadership (default: to the most up-to-date voter)",
 		ArgsUsage: "[MEMBER]", Action: transferLeader, Description: aboutMember,
@@ -75,8 +75,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 	added, raw, err := c.AddMember(ctx, urls)
-	if refusal := (*client.StoreError)(nil); errors.As(err, &refusal) && strings.Contains(refusal.Message, "peerURL exists") {
-		return fail("member add", refusal.Endpoint, err,
+	if rejection := (*client.StoreError)(nil); errors.As(err, &rejection) && strings.Contains(rejection.Message, "peerURL exists") {
+		return fail("member add", rejection.Endpoint, err,
 			`a member already uses this address; if its data is lost, remove it first with "holdfast member remove"`)
 	}
 	if err != nil {
@@ -111,14 +111,6 @@ HOLDFAST_INITIAL_CLUSTER_STATE="existing"
 `, name, added.ID, name, strings.Join(initial, ","), strings.Join(added.PeerURLs, ",")))
 }
 
-func memberRemove(ctx context.Context, cmd *cli.Command) error {
-	return changeMember(ctx, cmd, "Removed member %s from cluster\n", (*client.Client).RemoveMember)
-}
-
-func memberPromote(ctx context.Context, cmd *cli.Command) error {
-	return changeMember(ctx, cmd, "Member %s promoted in cluster\n", (*client.Client).PromoteMember)
-}
-
 func memberUpdate(ctx context.Context, cmd *cli.Command) error {
 	id, urls, err := memberArguments(cmd, "MEMBER")
 	if err != nil {
@@ -129,12 +121,14 @@ func memberUpdate(ctx context.Context, cmd *cli.Command) error {
 	})
 }
 
-func changeMember(ctx context.Context, cmd *cli.Command, done string, change func(*client.Client, context.Context, string) error) error {
-	args, err := program.Arguments(cmd, 1, 1, "MEMBER")
-	if err != nil {
-		return err
+func changeMember(done string, change func(*client.Client, context.Context, string) error) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		args, err := program.Arguments(cmd, 1, 1, "MEMBER")
+		if err != nil {
+			return err
+		}
+		return sendChange(ctx, cmd, args[0], done, change)
 	}
-	return sendChange(ctx, cmd, args[0], done, change)
 }
 
 // sendChange changes a member and prints done with its id.
@@ -168,7 +162,7 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	addresses := []string{agent.PeerAddress(text)}
 	if uid, err := strconv.ParseUint(text, 10, 32); err == nil && uid > 0 {
 		var s clusterStatus
-		answer, err := c.Get(ctx, "/api/v1/status", nil)
+		answer, err := c.Get(ctx, statusPath, nil)
 		if err == nil {
 			err = json.Unmarshal(answer.Body, &s)
 		}
@@ -224,8 +218,8 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	}
 	leader := before
 	if before.ID != target {
-		_, err := c.Agent(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
-		if _, ok := errors.AsType[*client.AgentError](err); ok {
+		_, err := c.Consul(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
+		if _, ok := errors.AsType[*client.APIError](err); ok {
 			return fail(what, c.Endpoints()[0], err, `the new leader must be a running voter; see "holdfast status"`)
 		} else if err != nil {
 			return failChange(cmd, c, err)
@@ -248,16 +242,16 @@ const leaderPollInterval = 50 * time.Millisecond
 
 // failChange is failRequest with the advice for a change of members.
 func failChange(cmd *cli.Command, c *client.Client, err error) error {
-	var refusal *client.StoreError
+	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError
 	const look = `check "holdfast member list" before retrying`
 	switch {
 	case errors.As(err, &unknown):
 		return fail(program.CommandName(cmd), unknown.Endpoint, err, look)
-	case errors.As(err, &refusal) && refusal.Status == http.StatusPreconditionFailed:
-		return fail(program.CommandName(cmd), refusal.Endpoint, err, "try again in a moment")
-	case errors.As(err, &refusal) && refusal.Status/100 == 4:
-		return fail(program.CommandName(cmd), refusal.Endpoint, err, look)
+	case errors.As(err, &rejection) && rejection.Status == http.StatusPreconditionFailed:
+		return fail(program.CommandName(cmd), rejection.Endpoint, err, "try again in a moment")
+	case errors.As(err, &rejection) && rejection.Status/100 == 4:
+		return fail(program.CommandName(cmd), rejection.Endpoint, err, look)
 	}
 	return failRequest(program.CommandName(cmd), c, err)
 }

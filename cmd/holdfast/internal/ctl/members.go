@@ -3,7 +3,6 @@ package ctl
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 
 	"github.com/urfave/cli/v3"
@@ -24,20 +22,12 @@ func memberCommand() *cli.Command {
 		Usage: "manage cluster members",
 		Commands: append([]*cli.Command{{
 			Name: "list", Aliases: []string{"ls"}, Usage: "list the members",
-			Action: memberList,
+			Action: withClient(memberList),
 		}}, memberChangeCommands()...),
 	}
 }
 
-func memberList(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	c, err := newClient(cmd)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	members, raw, err := c.Members(ctx)
 	if err != nil {
 		return failRequest("member list", c, err)
@@ -75,19 +65,11 @@ func clusterHealthCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "repeat every 10 seconds", Local: true},
 		},
-		Action: clusterHealth,
+		Action: withClient(clusterHealth),
 	}
 }
 
-func clusterHealth(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	c, err := newClient(cmd)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func clusterHealth(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	for {
@@ -134,24 +116,17 @@ func checkHealth(ctx context.Context, cmd *cli.Command, c *client.Client) (healt
 		Members []memberHealth `json:"members"`
 	}{Members: []memberHealth{}}
 	for _, m := range members {
-		health := askMember(ctx, c, m, &text)
+		health := checkMember(ctx, c, m, &text)
 		report.Healthy = report.Healthy || health.Healthy
 		report.Members = append(report.Members, health)
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		answer, err := json.Marshal(report)
-		if err != nil {
-			return false, fmt.Errorf("encode health: %w", err)
-		}
-		return report.Healthy, printRaw(cmd.Root().Writer, answer)
-	}
 	word := map[bool]string{true: "healthy", false: "unhealthy"}[report.Healthy]
 	fmt.Fprintf(&text, "cluster is %s\n", word)
-	return report.Healthy, write(cmd.Root().Writer, text.Bytes())
+	return report.Healthy, printEither(cmd, report, text.String())
 }
 
-// askMember asks a member on each of its client URLs until one answers.
-func askMember(ctx context.Context, c *client.Client, m client.Member, text *bytes.Buffer) memberHealth {
+// checkMember asks a member on each of its client URLs until one answers.
+func checkMember(ctx context.Context, c *client.Client, m client.Member, text *bytes.Buffer) memberHealth {
 	health := memberHealth{ID: m.ID, Name: m.Name}
 	if len(m.ClientURLs) == 0 {
 		health.Error = "no available published client urls"

@@ -54,14 +54,14 @@ func nodeCommands() []*cli.Command {
 	}}
 }
 
-// askAgent sends a request of Consul's API. what describes it in the error.
-func askAgent(ctx context.Context, cmd *cli.Command, what, method, path string, query url.Values) ([]byte, error) {
+// consulRequest sends a request of Consul's API. what describes it in the error.
+func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path string, query url.Values) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	body, err := c.Agent(ctx, method, path, query)
+	body, err := c.Consul(ctx, method, path, query)
 	if err != nil {
 		text := what + ": " + err.Error()
 		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
@@ -93,7 +93,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	var joined []string
 	var cause error
 	for _, addr := range addrs {
-		_, err := askAgent(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
+		_, err := consulRequest(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
@@ -124,14 +124,11 @@ type nodeInfo struct {
 var nodeStatus = []string{"none", "alive", "leaving", "left", "failed"}
 
 func listNodes(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	pattern, err := regexp.Compile("^(?:" + cmd.String("status") + ")$")
 	if err != nil {
 		return &program.PlainError{Text: "Failed to compile status regexp: " + err.Error(), Code: program.ExitFailed}
 	}
-	body, err := askAgent(ctx, cmd, "Error retrieving members", http.MethodGet, "/v1/agent/members", nil)
+	body, err := consulRequest(ctx, cmd, "Error retrieving members", http.MethodGet, "/v1/agent/members", nil)
 	if err != nil {
 		return err
 	}
@@ -151,10 +148,7 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	if len(nodes) == 0 {
 		return &program.PlainError{Text: "", Code: program.ExitUsage}
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, entries)
-	}
-	return printNodes(cmd, nodes)
+	return printEither(cmd, entries, describeNodes(cmd, nodes))
 }
 
 func statusOf(n *nodeInfo) string {
@@ -164,7 +158,7 @@ func statusOf(n *nodeInfo) string {
 	return nodeStatus[n.Status]
 }
 
-func printNodes(cmd *cli.Command, nodes []nodeInfo) error {
+func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	if cmd.Bool("detailed") {
@@ -189,17 +183,12 @@ func printNodes(cmd *cli.Command, nodes []nodeInfo) error {
 		build, _, _ := strings.Cut(n.Tags["build"], ":")
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\n", kind, build, n.ProtocolCur, n.Tags["dc"])
 	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	return write(cmd.Root().Writer, []byte(text.String()))
+	_ = table.Flush() // a builder never fails
+	return text.String()
 }
 
 func info(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	body, err := askAgent(ctx, cmd, "Error querying agent", http.MethodGet, "/v1/agent/self", nil)
+	body, err := consulRequest(ctx, cmd, "Error querying agent", http.MethodGet, "/v1/agent/self", nil)
 	if err != nil {
 		return err
 	}
@@ -220,13 +209,10 @@ func info(ctx context.Context, cmd *cli.Command) error {
 }
 
 func leave(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	if err := requireOneEndpoint(cmd); err != nil {
 		return err
 	}
-	if _, err := askAgent(ctx, cmd, "Error leaving", http.MethodPut, "/v1/agent/leave", nil); err != nil {
+	if _, err := consulRequest(ctx, cmd, "Error leaving", http.MethodPut, "/v1/agent/leave", nil); err != nil {
 		return err
 	}
 	return write(cmd.Root().Writer, []byte("Graceful leave complete\n"))
@@ -252,14 +238,11 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 			return err
 		}
 	}
-	_, err := askAgent(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(name), query)
+	_, err := consulRequest(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(name), query)
 	return err
 }
 
 func keygen(_ context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	key := make([]byte, gossip.KeyBytes)
 	_, _ = rand.Read(key) // never fails
 	text := base64.StdEncoding.EncodeToString(key)

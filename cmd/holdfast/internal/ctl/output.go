@@ -108,3 +108,11 @@ func outputFormat(cmd *cli.Command) string {
 	}
 	return cmd.String("output")
 }
+
+// printResponse prints the JSON response of the server with --json, and otherwise text.
+func printResponse(cmd *cli.Command, raw []byte, text string) error {
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printRaw(cmd.Root().Writer, raw)
+	}
+	return write(cmd.Root().Writer, []byte(text))
+}

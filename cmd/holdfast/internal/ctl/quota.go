@@ -55,10 +55,7 @@ func describeQuota(q etcdv2.Quota) string {
 }
 
 func quotaGet(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, "/v2/quota", nil) })
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Response, error) { return c.Get(ctx, "/v2/quota", nil) })
 }
 
 func quotaSet(ctx context.Context, cmd *cli.Command) error {
@@ -70,7 +67,7 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return program.Usage(cmd, "%q: %v; %s", text, err, agent.QuotaAdvice)
 	}
-	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Answer, error) {
+	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Response, error) {
 		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)
 	})
 }
@@ -83,7 +80,7 @@ func du(ctx context.Context, cmd *cli.Command) error {
 	if limit < 1 || limit > etcdv2.MaxUsageEntries {
 		return program.Usage(cmd, "--limit must be between 1 and %d", etcdv2.MaxUsageEntries)
 	}
-	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Answer, error) {
+	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Response, error) {
 		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})
 	})
 }
@@ -117,7 +114,7 @@ func describeUsage(u etcdv2.Usage) string {
 }
 
 // requestReport sends a request, and prints its JSON response as it is or as describe formats it.
-func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Answer, error)) error {
+func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Response, error)) error {
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
@@ -131,5 +128,5 @@ func requestReport[T any](cmd *cli.Command, describe func(T) string, request fun
 	if json.Unmarshal(response.Body, &report) != nil {
 		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"), "specify the client address of a member with --endpoints")
 	}
-	return printAccess(cmd, response.Body, describe(report))
+	return printResponse(cmd, response.Body, describe(report))
 }

@@ -13,7 +13,6 @@ import (
 
 	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 
@@ -41,9 +40,6 @@ func recoverCommand() *cli.Command {
 }
 
 func recoverMember(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}

@@ -87,10 +87,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return failRestore(c, err)
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, meta)
-	}
-	return write(cmd.Root().Writer, []byte("Restored snapshot\n"))
+	return printEither(cmd, meta, "Restored snapshot\n")
 }
 
 // restoreOffline creates a cluster of one from the snapshot in the named file.
@@ -118,10 +115,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err := cluster.Restore(dir, state); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, meta)
-	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "Restored snapshot into %s as a new single-member cluster.\n"+
+	return printEither(cmd, meta, fmt.Sprintf("Restored snapshot into %s as a new single-member cluster.\n"+
 		"Start the node with its usual configuration and this data directory.\n"+
 		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
 }
@@ -164,12 +158,12 @@ func describeContents(c *kernel.Contents) string {
 }
 
 func failRestore(c *client.Client, err error) error {
-	var refusal *client.StoreError
+	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError
 	var unreachable *client.UnreachableError
 	switch {
-	case errors.As(err, &refusal):
-		return fail("snapshot restore", refusal.Endpoint, codedError{errors.New(refusal.Message), exitCode(err)}, "see docs/backup.md")
+	case errors.As(err, &rejection):
+		return fail("snapshot restore", rejection.Endpoint, codedError{errors.New(rejection.Message), exitCode(err)}, "see docs/backup.md")
 	case errors.As(err, &unknown):
 		return fail("snapshot restore", unknown.Endpoint, err, "check the store's contents, and restore again if they do not match the snapshot")
 	case errors.As(err, &unreachable):

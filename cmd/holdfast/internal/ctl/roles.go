@@ -31,8 +31,8 @@ func roleCommand() *cli.Command {
 			{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("grant")},
-			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: rights(), Action: roleRights("revoke")},
+			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: rights(), Action: rolePermissions("grant")},
+			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: rights(), Action: rolePermissions("revoke")},
 		},
 	}
 }
@@ -65,7 +65,7 @@ func canonicalPattern(text string) string {
 	return clean
 }
 
-func roleRights(change string) cli.ActionFunc {
+func rolePermissions(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		name, err := nameArgument(cmd, "ROLE")
 		if err != nil {
@@ -82,7 +82,7 @@ func roleRights(change string) cli.ActionFunc {
 		if read && write || both == (read || write) {
 			return program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
 		}
-		var rights client.Rights
+		var rights client.Permissions
 		if read || both {
 			rights.KV.Read = []string{pattern}
 		}
@@ -99,7 +99,7 @@ func roleGet(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	var r client.Role
-	raw, err := askAccess(ctx, cmd, http.MethodGet, "roles/"+name, nil, &r)
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "roles/"+name, nil, &r)
 	if err != nil {
 		return err
 	}
@@ -111,15 +111,12 @@ func roleGet(ctx context.Context, cmd *cli.Command) error {
 	for _, pattern := range r.Permissions.KV.Write {
 		text += "\t" + pattern + "\n"
 	}
-	return printAccess(cmd, raw, text)
+	return printResponse(cmd, raw, text)
 }
 
 func roleList(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	var list struct{ Roles []client.Role }
-	raw, err := askAccess(ctx, cmd, http.MethodGet, "roles", nil, &list)
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "roles", nil, &list)
 	if err != nil {
 		return err
 	}
@@ -127,5 +124,5 @@ func roleList(ctx context.Context, cmd *cli.Command) error {
 	for _, r := range list.Roles {
 		text += r.Name + "\n"
 	}
-	return printAccess(cmd, raw, text)
+	return printResponse(cmd, raw, text)
 }

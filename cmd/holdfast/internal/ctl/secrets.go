@@ -43,16 +43,16 @@ func secretsCommand() *cli.Command {
 	}
 }
 
-// askSecrets sends a request about secrets to the first endpoint that responds. what is the command.
-func askSecrets(ctx context.Context, cmd *cli.Command, what, method, path string, body any) ([]byte, error) {
+// secretsRequest sends a request about secrets to the first endpoint that responds. what is the command.
+func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path string, body any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	answer, err := c.Antfly(ctx, method, "/secrets"+path, body)
-	var refusal *client.SentenceError
-	if errors.As(err, &refusal) {
+	var rejection *client.APIError
+	if errors.As(err, &rejection) {
 		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
 	}
 	if err != nil {
@@ -62,10 +62,7 @@ func askSecrets(ctx context.Context, cmd *cli.Command, what, method, path string
 }
 
 func listSecrets(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	answer, err := askSecrets(ctx, cmd, "secrets list", http.MethodGet, "", nil)
+	answer, err := secretsRequest(ctx, cmd, "secrets list", http.MethodGet, "", nil)
 	if err != nil {
 		return err
 	}
@@ -127,7 +124,7 @@ func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name stri
 	if name == "." || name == ".." { // no path can end with them
 		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
 	}
-	_, err := askSecrets(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
+	_, err := secretsRequest(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
 	return err
 }
 
@@ -179,10 +176,7 @@ func deleteSecret(ctx context.Context, cmd *cli.Command) error {
 }
 
 func rotateSecrets(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	answer, err := askSecrets(ctx, cmd, "secrets rotate", http.MethodPost, "/rotate", nil)
+	answer, err := secretsRequest(ctx, cmd, "secrets rotate", http.MethodPost, "/rotate", nil)
 	if err != nil {
 		return err
 	}

@@ -93,13 +93,13 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 // failSave returns the error for a snapshot that did not begin. A member without a leader
 // answers with an error after some time, which may be longer than the timeout of the command.
 func failSave(c *client.Client, err error, stale bool) error {
-	var refusal *client.StoreError
+	var rejection *client.StoreError
 	var unreachable *client.UnreachableError
 	switch {
-	case errors.As(err, &refusal) && stale:
-		return fail("snapshot save", refusal.Endpoint, err, "try again, or specify another member with --endpoints")
-	case errors.As(err, &refusal):
-		return fail("snapshot save", refusal.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
+	case errors.As(err, &rejection) && stale:
+		return fail("snapshot save", rejection.Endpoint, err, "try again, or specify another member with --endpoints")
+	case errors.As(err, &rejection):
+		return fail("snapshot save", rejection.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
 	case errors.As(err, &unreachable) && !stale:
 		return fail("snapshot save", unreachable.Endpoints(), err, "check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
 	}

@@ -62,9 +62,6 @@ func snapshotList(ctx context.Context, cmd *cli.Command) error {
 		entries = append(entries, e)
 		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, entries)
-	}
 	_ = w.Flush() // a buffer accepts everything
-	return write(cmd.Root().Writer, text.Bytes())
+	return printEither(cmd, entries, text.String())
 }

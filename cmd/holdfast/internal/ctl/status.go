@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 
 	"github.com/urfave/cli/v3"
@@ -23,7 +22,7 @@ var errNotServing = errors.New("the cluster cannot serve reads and writes")
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Category: cmdline.CategoryCluster, Action: status,
+		Name: "status", Category: cmdline.CategoryCluster, Action: withClient(status),
 		Usage: "show the cluster's health and members",
 		Description: "The cluster's health is one of:\n" +
 			"  healthy    there is a leader, and every voter has all committed entries\n" +
@@ -64,21 +63,11 @@ type clusterStatus struct {
 	} `json:"members"`
 }
 
-func status(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
-	c, err := newClient(cmd)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	warnOfExpiry(cmd)
-	var answer client.Answer
-	timeout := defaultWaitTimeout
-	if cmd.IsSet("timeout") {
-		timeout = cmd.Duration("timeout")
-	}
+	var answer client.Response
+	var err error
+	timeout := timeoutOr(cmd, defaultWaitTimeout)
 	if cmd.Bool("wait") {
 		answer, err = awaitConfirmed(ctx, c, timeout)
 	} else {
@@ -91,12 +80,7 @@ func status(ctx context.Context, cmd *cli.Command) error {
 	if err := json.Unmarshal(answer.Body, &s); err != nil || s.Health == "" {
 		return fail("status", answer.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
 	}
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		err = printRaw(cmd.Root().Writer, answer.Body)
-	} else {
-		err = printStatus(cmd, &s)
-	}
-	switch {
+	switch err := printResponse(cmd, answer.Body, describeStatus(&s)); {
 	case err != nil:
 		return err
 	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
@@ -112,7 +96,7 @@ const statusPath = "/api/v1/status"
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
 // awaitConfirmed requests a fresh status until it confirms all members. After the timeout it returns the last result.
-func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Answer, lastErr error) {
+func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for first := true; ; first = false {
@@ -123,7 +107,7 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 		var s clusterStatus
 		var protocol *client.ProtocolError
 		if err == nil && (json.Unmarshal(answer.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
-			client.WantsCertificate(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
+			client.IsCertificateRejected(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
 			return answer, err
 		}
 		last, lastErr = answer, err
@@ -135,7 +119,7 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 	}
 }
 
-func printStatus(cmd *cli.Command, s *clusterStatus) error {
+func describeStatus(s *clusterStatus) string {
 	var text bytes.Buffer
 	fmt.Fprintln(&text, s.Health)
 	for _, cause := range s.Causes {
@@ -154,12 +138,10 @@ func printStatus(cmd *cli.Command, s *clusterStatus) error {
 			}
 			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
 		}
-		if err := table.Flush(); err != nil {
-			return err
-		}
+		_ = table.Flush() // a buffer never fails
 	}
 	if notice := s.GuestAccess.notice(); notice != "" {
 		text.WriteString("\n" + notice)
 	}
-	return write(cmd.Root().Writer, text.Bytes())
+	return text.String()
 }

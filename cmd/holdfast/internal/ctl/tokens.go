@@ -35,27 +35,21 @@ func tokenCommand() *cli.Command {
 }
 
 func tokenCreate(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	ttl := cmd.Uint64("ttl")
 	if cmd.IsSet("ttl") && ttl == 0 {
 		return program.Usage(cmd, "--ttl must be at least 1s")
 	}
 	var created client.Token
-	raw, err := askAccess(ctx, cmd, http.MethodPost, "tokens", map[string]any{"role": cmd.String("role"), "ttl": ttl}, &created)
+	raw, err := accessRequest(ctx, cmd, http.MethodPost, "tokens", map[string]any{"role": cmd.String("role"), "ttl": ttl}, &created)
 	if err != nil {
 		return err
 	}
-	return printAccess(cmd, raw, created.Token+"\n")
+	return printResponse(cmd, raw, created.Token+"\n")
 }
 
 func tokenList(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	var list struct{ Tokens []client.Token }
-	raw, err := askAccess(ctx, cmd, http.MethodGet, "tokens", nil, &list)
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "tokens", nil, &list)
 	if err != nil {
 		return err
 	}
@@ -72,7 +66,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", t.ID, t.Role, expires)
 	}
 	_ = table.Flush() // a builder takes everything
-	return printAccess(cmd, raw, text.String())
+	return printResponse(cmd, raw, text.String())
 }
 
 func tokenRevoke(ctx context.Context, cmd *cli.Command) error {

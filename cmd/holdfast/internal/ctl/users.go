@@ -45,8 +45,8 @@ func userCommand() *cli.Command {
 	}
 }
 
-// askAccess sends a request below /v2/auth.
-func askAccess(ctx context.Context, cmd *cli.Command, method, path string, request, result any) ([]byte, error) {
+// accessRequest sends a request below /v2/auth.
+func accessRequest(ctx context.Context, cmd *cli.Command, method, path string, request, result any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func askAccess(ctx context.Context, cmd *cli.Command, method, path string, reque
 
 // changeAccess sends a change and prints done.
 func changeAccess(ctx context.Context, cmd *cli.Command, method, path string, request any, done string) error {
-	if _, err := askAccess(ctx, cmd, method, path, request, nil); err != nil {
+	if _, err := accessRequest(ctx, cmd, method, path, request, nil); err != nil {
 		return err
 	}
 	return write(cmd.Root().Writer, []byte(done+"\n"))
@@ -112,12 +112,12 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 // mustNotExist returns an error if there is something at a path: the request that creates a user would change the
 // password of an existing one.
 func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) error {
-	_, err := askAccess(ctx, cmd, http.MethodGet, path, nil, nil)
-	var refusal *client.StoreError
+	_, err := accessRequest(ctx, cmd, http.MethodGet, path, nil, nil)
+	var rejection *client.StoreError
 	switch {
 	case err == nil:
 		return fail(program.CommandName(cmd), "name", codedError{errors.New(what + " already exists"), exitCondition}, "choose another name")
-	case errors.As(err, &refusal) && refusal.Status == http.StatusNotFound:
+	case errors.As(err, &rejection) && rejection.Status == http.StatusNotFound:
 		return nil
 	}
 	return err
@@ -131,7 +131,7 @@ func userPassword(ctx context.Context, cmd *cli.Command) error {
 	if dir := cmd.String("data-dir"); dir != "" {
 		return replaceLostPassword(ctx, cmd, name, dir)
 	}
-	if _, err := askAccess(ctx, cmd, http.MethodGet, "users/"+name, nil, nil); err != nil {
+	if _, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, nil); err != nil {
 		return err
 	}
 	password, err := newPassword(cmd)
@@ -169,7 +169,7 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	var u client.User
-	raw, err := askAccess(ctx, cmd, http.MethodGet, "users/"+name, nil, &u)
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, &u)
 	if err != nil {
 		return err
 	}
@@ -178,15 +178,12 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 		names[i] = r.Name
 	}
 	// etcdctl prints a further space for each role.
-	return printAccess(cmd, raw, fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
+	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
 }
 
 func userList(ctx context.Context, cmd *cli.Command) error {
-	if _, err := program.Arguments(cmd, 0, 0); err != nil {
-		return err
-	}
 	var list struct{ Users []client.User }
-	raw, err := askAccess(ctx, cmd, http.MethodGet, "users", nil, &list)
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "users", nil, &list)
 	if err != nil {
 		return err
 	}
@@ -194,12 +191,5 @@ func userList(ctx context.Context, cmd *cli.Command) error {
 	for _, u := range list.Users {
 		text += u.Name + "\n"
 	}
-	return printAccess(cmd, raw, text)
-}
-
-func printAccess(cmd *cli.Command, raw []byte, text string) error {
-	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printRaw(cmd.Root().Writer, raw)
-	}
-	return write(cmd.Root().Writer, []byte(text))
+	return printResponse(cmd, raw, text)
 }

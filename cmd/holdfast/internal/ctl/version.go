@@ -17,9 +17,6 @@ func versionCommand() *cli.Command {
 		Name: "version", Category: cmdline.CategoryLocal,
 		Usage: "print the version",
 		Action: func(_ context.Context, cmd *cli.Command) error {
-			if _, err := program.Arguments(cmd, 0, 0); err != nil {
-				return err
-			}
 			if outputFormat(cmd) != cmdline.FormatJSON {
 				return program.PrintVersion(cmd.Root().Writer, "holdfast")
 			}

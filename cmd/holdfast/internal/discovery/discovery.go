@@ -100,7 +100,7 @@ func (s *Service) decode(nodes []client.Node) ([]cluster.InitialMember, error) {
 
 // read reads the size of the cluster and the members that have registered.
 func (s *Service) read(ctx context.Context) (r registered, err error) {
-	size, err := s.insist(ctx, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, s.path("_config", "size"), nil) })
+	size, err := s.insist(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path("_config", "size"), nil) })
 	var refused *client.StoreError
 	if errors.As(err, &refused) && refused.Code == 100 {
 		return r, s.errorf("size key not found: the token has not been initialized; run: curl -X PUT %s -d value=3", s.url.JoinPath("_config", "size"))
@@ -111,7 +111,7 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 	if r.size, err = strconv.Atoi(size.Node.Value); err != nil || r.size < 1 {
 		return r, s.errorf("size key is bad: %.32q is not a valid cluster size; use a new token", size.Node.Value)
 	}
-	list, err := s.insist(ctx, func(c *client.Client) (client.Answer, error) { return c.Get(ctx, s.path(), nil) })
+	list, err := s.insist(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path(), nil) })
 	if err != nil {
 		return r, err
 	}
@@ -122,7 +122,7 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 }
 
 func (s *Service) register(ctx context.Context, id uint64) error {
-	_, err := s.insist(ctx, func(c *client.Client) (client.Answer, error) {
+	_, err := s.insist(ctx, func(c *client.Client) (client.Response, error) {
 		return c.Write(ctx, http.MethodPut, s.path(formatID(id)), url.Values{"prevExist": {"false"}}, url.Values{"value": {s.self.Name + "=" + s.self.PeerURL}})
 	})
 	var refused *client.StoreError
@@ -134,7 +134,7 @@ func (s *Service) register(ctx context.Context, id uint64) error {
 
 // awaitChange waits until something below the token changes after an index, for up to watchTime.
 func (s *Service) awaitChange(ctx context.Context, index uint64) {
-	c := client.At(s.url, watchTime)
+	c := client.ForURL(s.url, watchTime)
 	defer c.Close()
 	_, err := c.Get(ctx, s.path(), url.Values{"wait": {"true"}, "recursive": {"true"}, "waitIndex": {strconv.FormatUint(index+1, 10)}})
 	if err != nil || index == 0 { // without an index the answer may be an old event
@@ -143,8 +143,8 @@ func (s *Service) awaitChange(ctx context.Context, index uint64) {
 }
 
 // insist repeats a request until the service answers.
-func (s *Service) insist(ctx context.Context, request func(*client.Client) (client.Answer, error)) (result client.Result, err error) {
-	c := client.At(s.url, requestTimeout)
+func (s *Service) insist(ctx context.Context, request func(*client.Client) (client.Response, error)) (result client.Result, err error) {
+	c := client.ForURL(s.url, requestTimeout)
 	defer c.Close()
 	for wait := minPause; ; wait = min(2*wait, maxPause) {
 		answer, err := request(c)
