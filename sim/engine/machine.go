@@ -69,14 +69,14 @@ const killGraceNanos = 100_000_000
 
 // ended handles the end of a process.
 func (m *Machine) ended(p *Process) {
-	m.proc = nil
 	e := p.exit()
 	if e.Killed {
 		p.step(opKill, uint64(m.Incarnation), 0, 0, nil)
-		p.die()
+		p.die() // while the machine still has the process, so that a power cut drops its sockets without closing them
 	} else {
 		p.step(opExit, uint64(e.Code), 0, 0, nil)
 	}
+	m.proc = nil
 	p.sockets.abortAll()
 	p.hooks.Exited(e)
 }

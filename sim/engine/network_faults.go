@@ -120,8 +120,7 @@ func (n *Network) DelayConns(a, b int, nanos int64) int {
 
 // powerOff removes a machine from the network without notice to its peers. Its sockets and its
 // unsent data are gone. Until powerOn nothing that is sent to it is answered, SYNs included. Its
-// process must be killed before its next turn. It is also possible to call powerOff when the
-// process ends, instead of closing its sockets.
+// process must be killed before its next turn.
 func (n *Network) powerOff(m int) {
 	n.off[m] = true
 	if p := n.w.machines[m].proc; p != nil {

@@ -449,3 +449,16 @@ func TestShutdown(t *testing.T) {
 	w.pass(time.Second)
 	assert.Empty(t, b.in.queue, "the end of the stream is sent once")
 }
+
+// A power cut does not close connections, even if the process makes no host call before it dies.
+func TestPowerCutOfAnIdleProcess(t *testing.T) {
+	w := newWires(t, 2)
+	a, _ := w.connect(w.listen(1), 0)
+	m, p := w.machines[1], w.machines[1].proc
+	p.coroutine.stop()
+	p.coroutine = newCoroutine(func() { p.done = true })
+	m.KillAfter(1000, func() { m.PowerCut(func(uint64) uint64 { return 0 }) })
+	w.pass(time.Second)
+	require.Nil(t, m.Process())
+	assert.Empty(t, w.read(a))
+}
