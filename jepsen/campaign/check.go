@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/jepsen"
 )
 
@@ -51,25 +53,33 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 	return nil
 }
 
-// probe checks that a node serves a write, a quorum read, and a watch of a future change.
+// probe checks that a node serves writes and quorum reads, and that watches deliver past and future events.
 func (r *runner) probe(ctx context.Context, n *node) error {
 	key := "/probe/" + n.name
 	written := r.do(ctx, n, r.write(key))
 	if err := failure(&written); err != nil {
 		return err
 	}
-	watched := make(chan jepsen.Operation)
-	go func() {
-		watched <- r.do(ctx, n, jepsen.Operation{Op: jepsen.Watch, Key: key, WaitIndex: written.ModifiedIndex + 1})
-	}()
-	read, rewritten := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key}), r.do(ctx, n, r.write(key))
-	if watch := <-watched; len(watch.Events) == 0 {
-		return fmt.Errorf("a watch via %s received no event: %s", n.name, cmp.Or(rewritten.Error, watch.Error))
+	var watches errgroup.Group
+	expect := func(kind jepsen.Kind, from uint64, events int) {
+		watches.Go(func() error {
+			s := r.session(n)
+			defer s.close()
+			s.client.WatchTimeout = time.Second
+			if o := s.do(ctx, jepsen.Operation{Op: kind, Key: key, WaitIndex: from}); len(o.Events) < events {
+				return fmt.Errorf("a %s via %s received %d of %d events: %s", kind, n.name, len(o.Events), events, o.Error)
+			}
+			return nil
+		})
 	}
-	return failure(&read)
+	if expect(jepsen.Watch, written.ModifiedIndex+1, 1); r.cfg.holdfast() { // an etcd stream that starts in the past is unreliable
+		expect(jepsen.Stream, written.ModifiedIndex, 2)
+	}
+	read, rewritten := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key}), r.do(ctx, n, r.write(key))
+	return errors.Join(failure(&read), failure(&rewritten), watches.Wait())
 }
 
-// compareHashes compares the members' history hashes at one log index, and their state hashes at one store index.
+// compareHashes compares the members' history hashes and state hashes at one log index.
 func (r *runner) compareHashes(ctx context.Context) error {
 	type hashes struct {
 		Index   uint64 `json:"index"`

@@ -82,14 +82,14 @@ func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) erro
 	if err := cmp.Or(os.RemoveAll(intact), os.Rename(n.dataDir, intact)); err != nil {
 		return err
 	}
-	disk, err := newRemains(intact, plan.Record, rng)
+	disk, err := newCrashedDisk(intact, plan.Record, rng)
 	if err != nil {
 		return err
 	}
 	if err := disk.build(n.dataDir); err != nil {
 		return fmt.Errorf("reconstruct the disk of %s: %w", n.name, err)
 	}
-	in.logf("power-cut: unsynced data of %s: %v", n.name, disk.done)
+	in.logf("power-cut: unsynced data of %s: %v", n.name, disk.counts)
 	return in.verifyLog(ctx, n)
 }
 

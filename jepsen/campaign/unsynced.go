@@ -17,38 +17,38 @@ import (
 // sector is the unit that a disk writes completely or not at all.
 const sector = 512
 
-// style is what happens to the unsynced bytes of a file.
-type style string
+// damageMode is what happens to the unsynced bytes of a file.
+type damageMode string
 
-// The styles. In all of them a sector with synced bytes keeps those.
+// The modes. In all of them a sector with synced bytes keeps those.
 const (
-	lost      style = "lost"      // all are lost
-	kept      style = "kept"      // all are kept
-	cut       style = "cut"       // those from a random byte on are lost
-	zeros     style = "zeros"     // the length is kept, their sectors are zeros
-	scattered style = "scattered" // the length is kept, and any of their sectors
-	garbage   style = "garbage"   // the same, but with random bytes in place of the lost sectors
+	lost      damageMode = "lost"      // all are lost
+	kept      damageMode = "kept"      // all are kept
+	cut       damageMode = "cut"       // those from a random byte on are lost
+	zeros     damageMode = "zeros"     // the length is kept, their sectors are zeros
+	scattered damageMode = "scattered" // the length is kept, and any of their sectors
+	garbage   damageMode = "garbage"   // the same, but with random bytes in place of the lost sectors
 )
 
-var styles = []style{lost, kept, cut, zeros, scattered, garbage}
+var damageModes = []damageMode{lost, kept, cut, zeros, scattered, garbage}
 
-// remains has the files of a killed daemon, and what of them was durable.
-type remains struct {
+// crashedDisk has the files of a killed daemon, and what of them was durable.
+type crashedDisk struct {
 	root   string
 	record *faults.Record
 	rng    *rand.Rand
 	paths  map[uint64]string // of everything in the directory now
-	// done counts by name what happened to files and directory entries.
-	done map[string]int
-	// style is the style of all files, or drawn for each if empty. entries is the probability that
+	// counts records by name what happened to files and directory entries.
+	counts map[string]int
+	// damageMode is the mode of all files, or drawn for each if empty. entries is the probability that
 	// an unsynced change of a directory is lost.
-	style   style
-	entries float64
+	damageMode damageMode
+	entries    float64
 }
 
-// newRemains reads a directory and the record of its syncs.
-func newRemains(root, record string, rng *rand.Rand) (*remains, error) {
-	r := &remains{root: root, rng: rng, paths: map[uint64]string{}, done: map[string]int{}}
+// newCrashedDisk reads a directory and the record of its syncs.
+func newCrashedDisk(root, record string, rng *rand.Rand) (*crashedDisk, error) {
+	r := &crashedDisk{root: root, rng: rng, paths: map[uint64]string{}, counts: map[string]int{}}
 	var err error
 	if r.record, err = faults.ReadRecord(record); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func newRemains(root, record string, rng *rand.Rand) (*remains, error) {
 	// Half of the power cuts treat all files alike. This tests what one file says about another,
 	// such as the hint about the log.
 	if rng.IntN(2) == 0 {
-		r.style = styles[rng.IntN(len(styles))]
+		r.damageMode = damageModes[rng.IntN(len(damageModes))]
 	}
 	r.entries = []float64{0, 0.5, 1}[rng.IntN(3)]
 	return r, nil
@@ -77,16 +77,16 @@ func newRemains(root, record string, rng *rand.Rand) (*remains, error) {
 
 // build creates the directory as the power cut left it. The directory itself exists, because it had
 // been synced before the daemon got it.
-func (r *remains) build(to string) error {
+func (r *crashedDisk) build(to string) error {
 	info, err := os.Stat(r.root)
 	if err != nil {
 		return err
 	}
-	return r.make(faults.Inode(info), to)
+	return r.buildInode(faults.Inode(info), to)
 }
 
-// make creates what the power cut left of an inode.
-func (r *remains) make(inode uint64, to string) error {
+// buildInode creates what the power cut left of an inode.
+func (r *crashedDisk) buildInode(inode uint64, to string) error {
 	path, there := r.paths[inode]
 	old, isDir := r.record.Directories[inode]
 	if there && !isDir {
@@ -97,7 +97,7 @@ func (r *remains) make(inode uint64, to string) error {
 		isDir = info.IsDir()
 	}
 	if !isDir {
-		return r.makeFile(inode, to)
+		return r.buildFile(inode, to)
 	}
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (r *remains) make(inode uint64, to string) error {
 	}
 	left := r.survivors(old, now)
 	for _, name := range slices.Sorted(maps.Keys(left)) {
-		if err := r.make(left[name], filepath.Join(to, name)); err != nil {
+		if err := r.buildInode(left[name], filepath.Join(to, name)); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func entriesOf(dir string) (map[string]uint64, error) {
 }
 
 // survivors draws the entries of a directory. Each unsynced change is lost or kept.
-func (r *remains) survivors(old, now map[string]uint64) map[string]uint64 {
+func (r *crashedDisk) survivors(old, now map[string]uint64) map[string]uint64 {
 	all := maps.Clone(now)
 	maps.Copy(all, old)
 	left := map[string]uint64{}
@@ -147,7 +147,7 @@ func (r *remains) survivors(old, now map[string]uint64) map[string]uint64 {
 				what = lossOf(before, child)
 				child = before
 			}
-			r.done[what]++
+			r.counts[what]++
 		}
 		if child != 0 {
 			left[name] = child
@@ -167,8 +167,8 @@ func lossOf(before, now uint64) string {
 	return "replaced entry reappeared"
 }
 
-// makeFile creates what is left of a file, whatever its name is.
-func (r *remains) makeFile(inode uint64, to string) error {
+// buildFile creates what is left of a file, whatever its name is.
+func (r *crashedDisk) buildFile(inode uint64, to string) error {
 	old := r.record.Files[inode]
 	now := old
 	if path, there := r.paths[inode]; there {
@@ -177,19 +177,19 @@ func (r *remains) makeFile(inode uint64, to string) error {
 			return err
 		}
 	}
-	return os.WriteFile(to, r.mix(old, now), 0o600)
+	return os.WriteFile(to, r.damagedContent(old, now), 0o600)
 }
 
-// mix draws the content of a file that was old at the last sync and is now.
-func (r *remains) mix(old, now []byte) []byte {
+// damagedContent draws the content of a file that was old at the last sync and is now.
+func (r *crashedDisk) damagedContent(old, now []byte) []byte {
 	if string(old) == string(now) {
 		return old
 	}
-	s := r.style
+	s := r.damageMode
 	if s == "" {
-		s = styles[r.rng.IntN(len(styles))]
+		s = damageModes[r.rng.IntN(len(damageModes))]
 	}
-	r.done[string(s)]++
+	r.counts[string(s)]++
 	length := len(now)
 	switch {
 	case s == lost:

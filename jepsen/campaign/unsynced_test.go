@@ -18,7 +18,7 @@ import (
 
 // Sectors without writes since their last sync do not change, and a file that was only appended to
 // keeps all synced bytes. Otherwise a correct daemon would fail.
-func TestMixKeepsWhatWasSynced(t *testing.T) {
+func TestDamageKeepsWhatWasSynced(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old := rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "synced")
 		now := append([]byte{}, old...)
@@ -28,8 +28,8 @@ func TestMixKeepsWhatWasSynced(t *testing.T) {
 		}
 		shortest := len(now)
 		now = append(now, rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "since")...)
-		r := &remains{rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), done: map[string]int{}}
-		got := r.mix(old, now)
+		r := &crashedDisk{rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), counts: map[string]int{}}
+		got := r.damagedContent(old, now)
 		require.GreaterOrEqual(t, len(got), min(len(old), len(now)))
 		require.LessOrEqual(t, len(got), max(len(old), len(now)))
 		untouched := shortest / sector * sector
@@ -40,8 +40,8 @@ func TestMixKeepsWhatWasSynced(t *testing.T) {
 	})
 }
 
-// Each style has the right effect on bytes that were appended since the last sync.
-func TestStyles(t *testing.T) {
+// Each damageMode has the right effect on bytes that were appended since the last sync.
+func TestDamageModes(t *testing.T) {
 	old := make([]byte, 100)
 	for i := range old {
 		old[i] = 'o'
@@ -50,12 +50,12 @@ func TestStyles(t *testing.T) {
 	for range 4 * sector {
 		now = append(now, 'n')
 	}
-	seen := map[style]map[string]bool{}
-	for _, s := range styles {
+	seen := map[damageMode]map[string]bool{}
+	for _, s := range damageModes {
 		seen[s] = map[string]bool{}
 		for seed := range uint64(200) {
-			r := &remains{rng: rand.New(rand.NewPCG(seed, 0)), done: map[string]int{}, style: s}
-			got := r.mix(old, now)
+			r := &crashedDisk{rng: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}, damageMode: s}
+			got := r.damagedContent(old, now)
 			seen[s]["whole"] = seen[s]["whole"] || string(got) == string(now)
 			seen[s]["nothing"] = seen[s]["nothing"] || string(got) == string(old)
 			seen[s]["short"] = seen[s]["short"] || len(got) > len(old) && len(got) < len(now)
@@ -70,7 +70,7 @@ func TestStyles(t *testing.T) {
 	assert.True(t, seen[cut]["short"])
 	assert.False(t, seen[cut]["late without early"])
 	assert.Equal(t, map[string]bool{"whole": false, "nothing": false, "short": false, "late without early": false}, seen[zeros])
-	for _, s := range []style{scattered, garbage} {
+	for _, s := range []damageMode{scattered, garbage} {
 		assert.True(t, seen[s]["late without early"], s)
 		assert.False(t, seen[s]["short"], s)
 	}
@@ -92,7 +92,7 @@ func TestBuild(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(root, "made"), nil, 0o600))
 
 	build := func(seed uint64) map[string]string {
-		r, err := newRemains(root, record, rand.New(rand.NewPCG(seed, 0)))
+		r, err := newCrashedDisk(root, record, rand.New(rand.NewPCG(seed, 0)))
 		require.NoError(t, err)
 		to := filepath.Join(t.TempDir(), "left")
 		require.NoError(t, r.build(to))

@@ -23,8 +23,8 @@ const (
 	dirKeys = 1000
 	// batchKeys is the number of keys that are applied at once.
 	batchKeys = 1000
-	// mostChanges is the highest number of keys of a table that are changed, deleted and added.
-	mostChanges = 50
+	// maxChanges is the highest number of keys of a table that are changed, deleted and added.
+	maxChanges = 50
 )
 
 func keyName(table, key int) string {
@@ -57,7 +57,7 @@ func (r *run) makeBackup(dir string) error {
 			batch = batch[:0]
 		}
 	}
-	b := &backup.Backups{Locations: backup.Locations{Dirs: []string{dir}}, Logf: r.say}
+	b := &backup.Backups{Locations: backup.Locations{Dirs: []string{dir}}, Logf: r.logf}
 	_, err := b.Create(r.ctx, "", backup.Request{BackupID: "made", Location: "file://" + dir}, func(context.Context) (*kernel.View, error) { return s.View(), nil })
 	return err
 }
@@ -69,7 +69,7 @@ func (r *run) change(m *process.Member) error {
 	keys := r.Keys / tables
 	for table := range tables {
 		wg.Go(func() {
-			for i := range min(mostChanges, keys/20) {
+			for i := range min(maxChanges, keys/20) {
 				for _, c := range []struct {
 					method string
 					key    int
@@ -98,14 +98,14 @@ func (r *run) send(m *process.Member, method, key, value string) error {
 	} else {
 		request.URL.RawQuery = "recursive=true"
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err == nil && answer.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s %s: status %d: %.200s", method, key, answer.StatusCode, text)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode/100 != 2 {
+		err = fmt.Errorf("%s %s: status %d: %.200s", method, key, response.StatusCode, text)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (r *run) saveOnFullDisk() error {
 	if !strings.Contains(err.Error(), "shard-1-t00-full.tar.zst: write") || !strings.Contains(err.Error(), "file too large") {
 		return fmt.Errorf("the error does not mention the disk: %w", err)
 	}
-	r.say("the full disk: %s", err)
+	r.logf("the full disk: %s", err)
 	if err := checkFiles(p); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (r *run) untilHit(moment string, step func() error) (err error) {
 		if err = step(); !errors.Is(err, errMissed) {
 			break
 		}
-		r.say("%s: %v", moment, err)
+		r.logf("%s: %v", moment, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", moment, err)
@@ -98,7 +98,7 @@ func (r *run) pick() (leader, follower *process.Member, err error) {
 // kill kills a member and prints when.
 func (r *run) kill(m *process.Member, role, moment string) error {
 	r.Kills++
-	r.say("killed %s, %s, %s", m.Name, role, moment)
+	r.logf("killed %s, %s, %s", m.Name, role, moment)
 	return m.Kill()
 }
 
@@ -117,7 +117,7 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 	saved := r.save(worker, id, p)
 	select {
 	case err = <-killed:
-	case <-time.After(readyTime):
+	case <-time.After(readyTimeout):
 		err = errors.Join(errors.New("the backup did not get there"), saved)
 	}
 	if err != nil {
@@ -258,12 +258,12 @@ func await(restoring context.Context, m *process.Member, reached func([]backup.T
 
 // restoreProgress asks a member for the last restore.
 func restoreProgress(m *process.Member) (p *backup.RestoreProgress, err error) {
-	answer, err := http.Get(m.ClientURL + "/api/v1/restore")
+	response, err := http.Get(m.ClientURL + "/api/v1/restore")
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	content, err := io.ReadAll(answer.Body)
+	defer response.Body.Close()
+	content, err := io.ReadAll(response.Body)
 	if err == nil {
 		err = json.Unmarshal(content, &p)
 	}

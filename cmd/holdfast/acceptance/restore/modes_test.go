@@ -26,7 +26,7 @@ func (r *run) restoreInEachMode() error {
 			want state
 		}{
 			{"overwrite all tables" + from, func() error { return r.restore(m, "old", p.location(), backup.Overwrite) }, r.old},
-			{"fail_if_exists: all tables exist", func() error { return r.refused(m, p) }, r.old},
+			{"fail_if_exists: all tables exist", func() error { return r.expectRejected(m, p) }, r.old},
 			{fmt.Sprintf("skip_if_exists, %d tables are missing,%s", skipped, from), func() error { return r.restoreMissing(m, p, skipped, backup.SkipIfExists) }, r.mixed()},
 			{"fail_if_exists, all tables are missing," + from, func() error { return r.restoreMissing(m, p, tables, backup.FailIfExists) }, r.changed},
 		} {
@@ -48,7 +48,7 @@ func (r *run) mixed() state {
 	return s
 }
 
-func (r *run) refused(m *process.Member, p place) error {
+func (r *run) expectRejected(m *process.Member, p place) error {
 	err := r.restore(m, "changed", p.location(), backup.FailIfExists)
 	if err == nil {
 		return errors.New("it was restored")

@@ -18,10 +18,10 @@ import (
 
 const (
 	tables = 20
-	// readTime limits the listing of a table.
-	readTime = 30 * time.Second
-	// readEach is the pause of the reader, which would take a whole processor without it.
-	readEach = 50 * time.Millisecond
+	// readTimeout limits the listing of a table.
+	readTimeout = 30 * time.Second
+	// readInterval is the pause of the reader, which would take a whole processor without it.
+	readInterval = 50 * time.Millisecond
 	// missing is the state of a table that does not exist.
 	missing = "missing"
 )
@@ -33,29 +33,29 @@ type state [tables]string
 
 // readTable returns the hash of all nodes of a table, with their values and indices.
 func readTable(ctx context.Context, m *process.Member, table int) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, m.ClientURL+"/v2/keys/"+tableName(table)+"?recursive=true&sorted=true", nil)
 	if err != nil {
 		return "", err
 	}
 	r.Close = true // a killed member leaves no dead connection behind
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
-	_, err = io.Copy(sum, answer.Body)
-	if err = errors.Join(err, answer.Body.Close()); err != nil {
+	_, err = io.Copy(sum, response.Body)
+	if err = errors.Join(err, response.Body.Close()); err != nil {
 		return "", err
 	}
-	switch answer.StatusCode {
+	switch response.StatusCode {
 	case http.StatusOK:
 		return hex.EncodeToString(sum.Sum(nil)), nil
 	case http.StatusNotFound:
 		return missing, nil
 	}
-	return "", fmt.Errorf("list table %s of %s: status %d", tableName(table), m.Name, answer.StatusCode)
+	return "", fmt.Errorf("list table %s of %s: status %d", tableName(table), m.Name, response.StatusCode)
 }
 
 func readState(ctx context.Context, m *process.Member) (s state, err error) {
@@ -94,7 +94,7 @@ func (r *reader) run(ctx context.Context) {
 		r.poll(ctx, i)
 		select {
 		case <-ctx.Done():
-		case <-time.After(readEach):
+		case <-time.After(readInterval):
 		}
 	}
 }

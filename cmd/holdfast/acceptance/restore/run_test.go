@@ -44,9 +44,9 @@ type Report struct {
 }
 
 const (
-	// readyTime limits the time until members are ready, and agree.
-	readyTime = time.Minute
-	pollEach  = 20 * time.Millisecond
+	// readyTimeout limits the time until members are ready, and agree.
+	readyTimeout = time.Minute
+	pollInterval = 20 * time.Millisecond
 )
 
 type run struct {
@@ -82,7 +82,7 @@ func (r *run) run() (err error) {
 	r.places = []place{&directory{filepath.Join(dir, "may")}, &bucketPath{r.service, "may"}}
 	program := r.Program
 	program.Env = r.service.env()
-	starting, cancel := context.WithTimeout(r.ctx, readyTime)
+	starting, cancel := context.WithTimeout(r.ctx, readyTimeout)
 	defer cancel()
 	if r.cluster, err = process.StartCluster(starting, program, r.Dir, 3, "--backup-dirs", dir); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (r *run) run() (err error) {
 	return r.cluster.StopAll()
 }
 
-func (r *run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
+func (r *run) logf(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
 // step runs a step, and prints how long it took, and the most memory that each member had before and meanwhile.
 func (r *run) step(what string, do func() error) error {
@@ -134,7 +134,7 @@ func (r *run) step(what string, do func() error) error {
 	for i, now := range r.memory() {
 		memory = append(memory, fmt.Sprintf("%d-%d", before[i].now>>20, now.peak>>20))
 	}
-	r.say("%-62s %7.2f s, memory %s MiB", what, took.Seconds(), strings.Join(memory, ", "))
+	r.logf("%-62s %7.2f s, memory %s MiB", what, took.Seconds(), strings.Join(memory, ", "))
 	return nil
 }
 
@@ -223,7 +223,7 @@ func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 
 // expect waits until a member has a state.
 func (r *run) expect(m *process.Member, want state) error {
-	for deadline := time.Now().Add(readyTime); ; {
+	for deadline := time.Now().Add(readyTimeout); ; {
 		got, err := readState(r.ctx, m)
 		if err == nil && got == want {
 			return nil
@@ -243,12 +243,12 @@ func (r *run) expect(m *process.Member, want state) error {
 func (r *run) pause() {
 	select {
 	case <-r.ctx.Done():
-	case <-time.After(pollEach):
+	case <-time.After(pollInterval):
 	}
 }
 
 func (r *run) start(m *process.Member) error {
-	ctx, cancel := context.WithTimeout(r.ctx, readyTime)
+	ctx, cancel := context.WithTimeout(r.ctx, readyTimeout)
 	defer cancel()
 	if err := m.Start(); err != nil {
 		return err

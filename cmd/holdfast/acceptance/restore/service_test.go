@@ -18,10 +18,10 @@ import (
 
 const (
 	bucket = "backups"
-	// One request of errorEach gets status 500. One of cutEach is carried out, and its answer is cut off.
-	errorEach = 23
-	cutEach   = 31
-	// cutAfter is how much of an answer arrives before it is cut off.
+	// One request of errorPeriod gets status 500. One of cutPeriod is carried out, and its response is cut off.
+	errorPeriod = 23
+	cutPeriod   = 31
+	// cutAfter is how much of a response arrives before it is cut off.
 	cutAfter = 100_000
 )
 
@@ -36,11 +36,11 @@ type service struct {
 	mu       sync.Mutex
 	requests int
 	stalls   map[string]bool // methods of which a request was held
-	strikes  []strike
+	hooks    []hook
 }
 
-// strike is called before the first request with a method and a part of its path is carried out.
-type strike struct {
+// hook is called before the first request with a method and a part of its path is carried out.
+type hook struct {
 	method, path string
 	do           func()
 }
@@ -55,7 +55,7 @@ func startService(stall time.Duration) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)} // it logs cut answers
+	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)} // it logs cut responses
 	go func() { _ = s.server.Serve(listener) }()                                                                         // it ends with Close
 	return s, nil
 }
@@ -69,7 +69,7 @@ func (s *service) env() []string {
 func (s *service) on(method, path string, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.strikes = append(s.strikes, strike{method, path, do})
+	s.hooks = append(s.hooks, hook{method, path, do})
 }
 
 // draw decides what happens to a request.
@@ -77,9 +77,9 @@ func (s *service) draw(r *http.Request) (number int, stalls bool, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests++
-	for i, x := range s.strikes {
+	for i, x := range s.hooks {
 		if x.method == r.Method && strings.Contains(r.URL.Path, x.path) {
-			s.strikes = append(s.strikes[:i], s.strikes[i+1:]...)
+			s.hooks = append(s.hooks[:i], s.hooks[i+1:]...)
 			return s.requests, false, x.do
 		}
 	}
@@ -104,10 +104,10 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-time.After(s.stall):
 		}
 		panic(http.ErrAbortHandler)
-	case number%errorEach == 0:
+	case number%errorPeriod == 0:
 		w.WriteHeader(http.StatusInternalServerError)
 		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code></Error>") // the client may be gone
-	case number%cutEach == 0:
+	case number%cutPeriod == 0:
 		s.next.ServeHTTP(&cutOff{w, cutAfter}, r)
 		panic(http.ErrAbortHandler)
 	default:
@@ -115,7 +115,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// cutOff drops the rest of an answer.
+// cutOff drops the rest of a response.
 type cutOff struct {
 	http.ResponseWriter
 	left int

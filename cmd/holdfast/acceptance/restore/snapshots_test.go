@@ -48,7 +48,7 @@ func (r *run) snapshotRequest(method string, m *process.Member, archive []byte) 
 
 // eventually retries f, for example during an election.
 func (r *run) eventually(f func() error) error {
-	for deadline := time.Now().Add(readyTime); ; r.pause() {
+	for deadline := time.Now().Add(readyTimeout); ; r.pause() {
 		if err := f(); err == nil || time.Now().After(deadline) {
 			return err
 		}
@@ -152,7 +152,7 @@ func (r *run) restoreCorrupted(good []byte) error {
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range r.Corrupted {
-		bad, how := altered(good, other, rng)
+		bad, how := corrupt(good, other, rng)
 		if len(bad) == len(good) && bytes.Equal(gunzip(bad), gunzip(good)) {
 			continue // another encoding of the same content
 		}
@@ -182,7 +182,7 @@ func gunzip(compressed []byte) []byte {
 }
 
 func (r *run) restoreElsewhere() error {
-	ctx, cancel := context.WithTimeout(r.ctx, readyTime)
+	ctx, cancel := context.WithTimeout(r.ctx, readyTimeout)
 	defer cancel()
 	dir := filepath.Join(r.Dir, "elsewhere")
 	archive, err := r.snapshotRequest(http.MethodGet, r.cluster.Members[0], nil)
@@ -205,7 +205,7 @@ func (r *run) restoreAfterLoss(archive []byte) error {
 	for _, m := range r.cluster.Members {
 		err = errors.Join(err, os.RemoveAll(m.DataDir), m.Start())
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, readyTime)
+	ctx, cancel := context.WithTimeout(r.ctx, readyTimeout)
 	defer cancel()
 	for _, m := range r.cluster.Members {
 		err = errors.Join(err, m.WaitReady(ctx))
@@ -216,8 +216,8 @@ func (r *run) restoreAfterLoss(archive []byte) error {
 	return r.eventually(func() error { return r.send(r.cluster.Members[0], http.MethodPut, "/after", "restore") })
 }
 
-// altered returns a damaged copy of an archive, and what was done to it.
-func altered(good, other []byte, rng *rand.Rand) (bad []byte, how string) {
+// corrupt returns a damaged copy of an archive, and what was done to it.
+func corrupt(good, other []byte, rng *rand.Rand) (bad []byte, how string) {
 	at := rng.IntN(len(good))
 	switch rng.IntN(6) {
 	case 0:
