@@ -100,7 +100,7 @@ func (b *batcher) submit(p proposal) error {
 	b.bytes += len(p.command)
 	b.mu.Unlock()
 	if wake {
-		b.signal()
+		wait.Signal(b.wake)
 	}
 	return nil
 }
@@ -131,10 +131,6 @@ func (b *batcher) checkOpen() error {
 // waiting counts the commands that are in no entry yet. mu is held.
 func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
-func (b *batcher) signal() {
-	wait.Signal(b.wake)
-}
-
 // onSynced is called after each sync of this member's log.
 func (b *batcher) onSynced() {
 	b.mu.Lock()
@@ -143,7 +139,7 @@ func (b *batcher) onSynced() {
 		b.overlapAt = time.Now().Add(min(time.Since(b.inflight[n-1].sealedAt), maxOverlapDelay))
 	}
 	b.mu.Unlock()
-	b.signal()
+	wait.Signal(b.wake)
 }
 
 // setLeadership sets the leadership under which batches are sealed. With nil, all waiting
@@ -153,7 +149,7 @@ func (b *batcher) setLeadership(l *leadership) {
 	refused := b.replaceLeadership(l)
 	b.mu.Unlock()
 	failAll(refused, ErrNoLeader)
-	b.signal()
+	wait.Signal(b.wake)
 }
 
 // endLeadership ends a leadership, unless another has replaced it.
@@ -207,7 +203,7 @@ func (b *batcher) close() {
 	refused := b.takeAll()
 	b.mu.Unlock()
 	failAll(refused, ErrStopped)
-	b.signal()
+	wait.Signal(b.wake)
 }
 
 // takeAll empties the queue. Commands whose condition is being evaluated are not in it and

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // inflightEntry is an entry that was given to raft and is not yet applied.
@@ -35,13 +36,13 @@ func (b *batcher) run() {
 		b.evaluateConditions()
 		// Goroutines that can run now may add commands to this batch.
 		runtime.Gosched()
-		l, batch, wait := b.nextBatch()
+		l, batch, delay := b.nextBatch()
 		if l != nil {
 			b.propose(l, batch)
 			continue
 		}
-		if wait > 0 {
-			overlap.Reset(wait)
+		if delay > 0 {
+			overlap.Reset(delay)
 		}
 		select {
 		case <-b.wake:
@@ -73,12 +74,12 @@ func (b *batcher) overlapDelay() time.Duration {
 }
 
 // nextBatch takes a batch from the queue if one may be sealed now. Otherwise the leadership is nil,
-// and wait is the overlapDelay.
-func (b *batcher) nextBatch() (l *leadership, batch []proposal, wait time.Duration) {
+// and delay is the overlapDelay.
+func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if wait := b.overlapDelay(); wait > 0 {
-		return nil, nil, wait
+	if delay := b.overlapDelay(); delay > 0 {
+		return nil, nil, delay
 	}
 	if len(b.queue) == 0 || !b.raftIsFree() {
 		return nil, nil, 0
@@ -136,7 +137,7 @@ func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
 	if e == nil {
 		return
 	}
-	b.signal()
+	wait.Signal(b.wake)
 	b.counters.commitTime.observeDuration(time.Since(e.sealedAt))
 	for i, p := range e.proposals {
 		p.done(ProposeResult{Result: done.results[i], LogIndex: done.index, Term: done.term}, nil)
@@ -174,7 +175,7 @@ func (b *batcher) awaitOutcomes() {
 		if failed == nil {
 			continue
 		}
-		b.signal()
+		wait.Signal(b.wake)
 		if err == nil {
 			err = ErrUnknown // the entry is in the log, but there is no result
 		} else {

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/wait"
 	"holdfast/node/members"
 )
 
@@ -22,16 +21,14 @@ type changeQueue struct {
 	reconciler *members.Reconciler
 
 	mu      sync.Mutex
-	waiting []proposal
+	waiting chan proposal
 	closed  bool
-	wake    chan struct{}
 }
 
-// maxMemberChanges limits the changes of members that wait.
+// maxMemberChanges limits the queued membership changes.
 const maxMemberChanges = 16
 
-// submit gives a proposal to the batcher. In a cluster that is set up, a change of members waits for
-// its turn before.
+// submit passes a proposal to the batcher. Once the cluster is set up, a membership change is queued instead.
 func (c *changeQueue) submit(p proposal) error {
 	if !kernel.ChangesMembers(p.command) || c.state.view().ClusterVersion == "" {
 		return c.batcher.submit(p)
@@ -41,36 +38,24 @@ func (c *changeQueue) submit(p proposal) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case c.closed:
+	if c.closed {
 		return ErrStopped
-	case len(c.waiting) >= maxMemberChanges:
+	}
+	select {
+	case c.waiting <- p:
+		return nil
+	default:
 		return ErrBusy
 	}
-	c.waiting = append(c.waiting, p)
-	wait.Signal(c.wake)
-	return nil
-}
-
-// next takes the oldest waiting change.
-func (c *changeQueue) next() (p proposal, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.waiting) == 0 {
-		return p, false
-	}
-	p = c.waiting[0]
-	c.waiting = c.waiting[1:]
-	return p, true
 }
 
 func (c *changeQueue) close() {
 	c.mu.Lock()
 	c.closed = true
-	refused := c.waiting
-	c.waiting = nil
 	c.mu.Unlock()
-	failAll(refused, ErrStopped)
+	for len(c.waiting) > 0 {
+		(<-c.waiting).done(ProposeResult{}, ErrStopped)
+	}
 }
 
 // run makes membership changes while this member is the leader, until ctx is done. On a follower it calls onFollower
@@ -83,10 +68,8 @@ func (c *changeQueue) run(ctx context.Context, onFollower func(leaderless int) b
 	for leaderless := 0; ; {
 		tick.Reset(c.reconciler.Interval(settled))
 		select {
-		case <-c.wake:
-			for p, ok := c.next(); ok; p, ok = c.next() {
-				c.execute(p)
-			}
+		case p := <-c.waiting:
+			c.execute(p)
 			settled = false
 		case <-tick.C:
 			if c.raft.Load().State() == raft.Leader {

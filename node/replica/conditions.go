@@ -225,7 +225,7 @@ func (b *batcher) refuseChunk(list []proposal, index kernel.LogIndex) {
 	}
 	if len(succeeding) > 0 {
 		b.appendTo(&b.queue, succeeding)
-		b.signal()
+		wait.Signal(b.wake)
 	}
 }
 

@@ -99,24 +99,12 @@ func (c Config) complete() (Config, error) {
 			return c, fmt.Errorf("replica: config: %s is required", missing.field)
 		}
 	}
-	if c.ElectionTimeout <= 0 {
-		c.ElectionTimeout = DefaultElectionTimeout
-	}
-	if c.HeartbeatInterval <= 0 {
-		c.HeartbeatInterval = DefaultHeartbeatInterval
-	}
-	if c.Tick <= 0 {
-		c.Tick = DefaultTick
-	}
-	if c.SnapshotBytes == 0 {
-		c.SnapshotBytes = DefaultSnapshotBytes
-	}
-	if c.TrailingBytes == 0 {
-		c.TrailingBytes = DefaultTrailingBytes
-	}
-	if c.SnapshotCheck <= 0 {
-		c.SnapshotCheck = DefaultSnapshotCheck
-	}
+	c.ElectionTimeout = cmp.Or(max(c.ElectionTimeout, 0), DefaultElectionTimeout)
+	c.HeartbeatInterval = cmp.Or(max(c.HeartbeatInterval, 0), DefaultHeartbeatInterval)
+	c.Tick = cmp.Or(max(c.Tick, 0), DefaultTick)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
+	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
+	c.SnapshotCheck = cmp.Or(max(c.SnapshotCheck, 0), DefaultSnapshotCheck)
 	if c.SaveLineage == nil {
 		c.SaveLineage = func(kernel.Lineage) error { return nil }
 	}

@@ -51,7 +51,7 @@ func (w *frameWriter) tryWrite(f frame) bool {
 		w.buf = appendFrame(w.buf, f)
 	}
 	w.mu.Unlock()
-	w.signal()
+	wait.Signal(w.wake)
 	return !full
 }
 
@@ -62,16 +62,12 @@ func (w *frameWriter) unsentBytes() uint64 {
 	return uint64(len(w.buf))
 }
 
-func (w *frameWriter) signal() {
-	wait.Signal(w.wake)
-}
-
 func (w *frameWriter) close() {
 	w.mu.Lock()
 	w.closed = true
 	w.buf = nil
 	w.mu.Unlock()
-	w.signal()
+	wait.Signal(w.wake)
 }
 
 func (w *frameWriter) run() {

@@ -24,8 +24,7 @@ type Mover struct {
 	state     *state
 	roster    *members.Roster
 	addresses *members.AddressBook
-	leading   func() bool
-	submit    func(proposal) error
+	changes   *changeQueue
 	propose   func(context.Context, kernel.Command) (ProposeResult, error)
 }
 
@@ -39,7 +38,7 @@ var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Na
 // Announce tells the leader that this member has new peer URLs. The leader cannot reach it at its old address, so
 // this member sends the request to all others. The error is the leader's, if it responds.
 func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
-	if m.leading() {
+	if m.changes.batcher.isLeading() {
 		return moveOutcome(m.propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
 	}
 	err := ErrNoLeader
@@ -74,15 +73,10 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 		m.addresses.NoteAnnounced(q.Member, addrs[0])
 	}
 	at := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
-	if m.leading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
+	if m.changes.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
 		return none, ErrStillThere
 	}
-	w := newWaiter()
-	if err := m.submit(proposal{command: command, done: w.done}); err != nil {
-		w.release()
-		return none, err
-	}
-	return none, moveOutcome(w.wait(ctx, m.cfg.RequestTimeout()))
+	return none, moveOutcome(m.changes.propose(ctx, command, m.cfg.RequestTimeout()))
 }
 
 // reclaimAddress tells the cluster where this member is, if that has it elsewhere. No leader can reach it

@@ -71,7 +71,7 @@ func TestBatcherWithoutAReplica(t *testing.T) {
 		})
 		var wg sync.WaitGroup
 		wg.Go(b.run)
-		w := newWaiter()
+		w := waiters.Get().(*waiter)
 		require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}), ErrNoLeader)
 		fake := &fakeRaft{entries: make(chan []byte, 1), err: c.err}
 		b.setLeadership(&leadership{raft: fake, sealedAt: time.Now()})

@@ -65,56 +65,38 @@ func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult,
 	}
 }
 
-// propose gives a command to this member's batcher. On a follower the batcher returns ErrNoLeader at
-// once. Then the command is sent to the leader.
+// propose submits a command to this member's batcher or, on a follower, forwards it to the leader. It retries until the
+// request timeout, as long as the command certainly was not proposed.
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
-	began := time.Now()
-	w := newWaiter()
-	err := r.changes.submit(proposal{command: command, done: w.done})
-	if err == nil {
-		var result ProposeResult
-		if result, err = w.wait(ctx, r.cfg.RequestTimeout()); !errors.Is(err, ErrNoLeader) {
-			return result, err
-		}
-	} else {
-		w.release()
-	}
+	began, timeout := time.Now(), r.cfg.RequestTimeout()
+	result, err := r.changes.propose(ctx, command, timeout)
 	if !errors.Is(err, ErrNoLeader) {
-		return ProposeResult{}, err
+		return result, err // the leader's path allocates no context
 	}
-	return r.proposeToLeader(ctx, command, r.cfg.RequestTimeout()-time.Since(began))
-}
-
-// proposeToLeader proposes to the current leader. It tries again, until the timeout, as long as the
-// command certainly was not proposed.
-func (r *Replica) proposeToLeader(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithDeadline(ctx, began.Add(timeout))
 	defer cancel()
 	for {
 		changed := r.leader.nextChange()
-		result, err := r.proposeOnce(ctx, command)
+		if result, err = r.changes.propose(ctx, command, timeout); errors.Is(err, ErrNoLeader) {
+			result, err = r.forwarder.propose(ctx, command)
+		}
 		if !errors.Is(err, ErrNoLeader) {
 			return result, err
 		}
-		if waitErr := r.awaitLeader(ctx, changed); waitErr != nil {
-			return ProposeResult{}, waitErr
+		if err := r.awaitLeader(ctx, changed); err != nil {
+			return ProposeResult{}, err
 		}
 	}
 }
 
-// proposeOnce proposes once, to the leader that this member knows. It tries its own batcher first,
-// since this member may have become the leader meanwhile.
-func (r *Replica) proposeOnce(ctx context.Context, command []byte) (ProposeResult, error) {
-	w := newWaiter()
-	err := r.changes.submit(proposal{command: command, done: w.done})
-	if err == nil {
-		return w.wait(ctx, r.cfg.RequestTimeout())
+// propose submits a command without forwarding it, and waits for its outcome.
+func (c *changeQueue) propose(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error) {
+	w := waiters.Get().(*waiter)
+	if err := c.submit(proposal{command: command, done: w.done}); err != nil {
+		waiters.Put(w)
+		return ProposeResult{}, err
 	}
-	w.release()
-	if errors.Is(err, ErrNoLeader) {
-		return r.forwarder.propose(ctx, command)
-	}
-	return ProposeResult{}, err
+	return w.wait(ctx, timeout)
 }
 
 // waiter waits for the outcome of one proposal. Waiters are reused, so that a write allocates no
@@ -137,11 +119,6 @@ var waiters = sync.Pool{New: func() any {
 	return w
 }}
 
-func newWaiter() *waiter { return waiters.Get().(*waiter) }
-
-// release returns a waiter to the pool. No outcome may be pending for it.
-func (w *waiter) release() { waiters.Put(w) }
-
 // wait returns the outcome, or ErrUnknown after the timeout or the end of ctx. In that case the
 // outcome may still arrive, so the waiter is not reused.
 func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult, error) {
@@ -149,7 +126,7 @@ func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult
 	select {
 	case o := <-w.outcome:
 		w.timer.Stop()
-		w.release()
+		waiters.Put(w)
 		return o.result, o.err
 	case <-ctx.Done():
 		w.timer.Stop()

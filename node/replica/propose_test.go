@@ -15,10 +15,10 @@ import (
 // gets it.
 func TestLateOutcomeReachesNobody(t *testing.T) {
 	for range 100 {
-		w := newWaiter()
+		w := waiters.Get().(*waiter)
 		_, err := w.wait(context.Background(), time.Nanosecond)
 		require.ErrorIs(t, err, ErrUnknown)
-		next := newWaiter()
+		next := waiters.Get().(*waiter)
 		require.NotSame(t, w, next)
 		w.done(ProposeResult{LogIndex: 7}, nil)
 		next.done(ProposeResult{LogIndex: 8}, nil)
@@ -32,7 +32,7 @@ func TestLateOutcomeReachesNobody(t *testing.T) {
 func TestWaitEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_, err := newWaiter().wait(ctx, time.Hour)
+	_, err := waiters.Get().(*waiter).wait(ctx, time.Hour)
 	require.ErrorIs(t, err, ErrUnknown)
 	require.ErrorIs(t, err, context.Canceled)
 }

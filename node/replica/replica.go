@@ -184,7 +184,7 @@ func (r *Replica) connectMembership() {
 // connectBackgroundWork creates the parts that depend on the request paths.
 func (r *Replica) connectBackgroundWork() {
 	cfg := &r.cfg
-	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.batcher.isLeading, r.changes.submit, r.Propose}
+	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.changes, r.Propose}
 	r.restores = &restoreSupervisor{cfg, r.state, r.batcher, r.roster, r.leader, make(chan struct{}, 1)}
 	r.sessions = &sessionManager{cfg: cfg, state: r.state, batcher: r.batcher, restores: r.restores, ended: make(chan struct{}, 1)}
 	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
@@ -244,7 +244,7 @@ func (r *Replica) connectRequestPaths() {
 		notifyReached:   r.cfg.notifyReached,
 	})
 	r.changes = &changeQueue{
-		state: r.state, raft: &r.raft, batcher: r.batcher, wake: make(chan struct{}, 1),
+		state: r.state, raft: &r.raft, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
 		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.Log),
 	}
 	r.forwarder = newForwarder(forwarderEnv{

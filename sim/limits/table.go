@@ -55,7 +55,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("node/logs", uncompared, "quiet", "maxFaults", "maxLineBytes", "maxWhatBytes"),
 	fixed("node/replica", format, "maxFrameBytes"),
 	fixed("node/replica", kind, "smallBytes"),
-	fixed("node/replica", absent, "maxMemberChanges", "takeOverTimeouts"),
+	fixed("node/replica", absent, "takeOverTimeouts"),
 	fixed("node/cluster", format, "maxIdentityBytes", "kernel.BuildFeatureLevel"),
 	fixed("node/cluster", absent, "aloneTicks", "quietRejections", "maxNodeTextBytes", "maxContacts", "kernel.MaxMembers"),
 	fixed("transport/peer", absent, "maxCalls"),
