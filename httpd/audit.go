@@ -94,7 +94,7 @@ func (a *audit) add(line auditLine) {
 		return
 	}
 	if err := a.write(&line); err != nil {
-		a.log.Fault("audit log", err)
+		a.log.WarnRecurring("audit log", err)
 	}
 }
 

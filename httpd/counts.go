@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // Methods are the method labels of the request counters. The last label covers all other methods and requests that
@@ -72,7 +72,7 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 	method := methodNumber(ctx.Method())
 	s.latency[method].Observe(took)
 	if took >= node.SlowThreshold && r.Route != nil && r.Route.Read == node.PerKey {
-		s.log.Trouble("slow request", fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
+		s.log.InfoRecurring("slow request", fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
 			Methods[method], r.Route.Path, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // After a restart, a member must reapply every entry that it may have served before. Until then, it proxies client
 // requests to other members. Those responses are confirmed by the leader, so they are never older than anything this
-// member returned earlier. Before relaying one, the member calls AllowProxiedAnswer, which ensures that later local
+// member returned earlier. Before relaying one, the member calls AllowProxiedResponse, which ensures that later local
 // reads are at least as recent.
 
 // MustProxy reports whether the request's member has not caught up, so that another member should serve the request.
@@ -84,7 +84,7 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 	for {
 		resp, err := f.client().Do(limited, otherClientURLs(m), out)
 		if err == nil {
-			if err = m.CatchUp().AllowProxiedAnswer(limited); err == nil {
+			if err = m.CatchUp().AllowProxiedResponse(limited); err == nil {
 				return resp, nil
 			}
 			_ = resp.Body.Close()

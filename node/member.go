@@ -143,9 +143,9 @@ func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServe
 type CatchUp interface {
 	// NeedsProxy reports whether the member has not caught up yet.
 	NeedsProxy() bool
-	// AllowProxiedAnswer must succeed before a client receives another member's response. It ensures that later local reads
+	// AllowProxiedResponse must succeed before a client receives another member's response. It ensures that later local reads
 	// are not older than that response.
-	AllowProxiedAnswer(ctx context.Context) error
+	AllowProxiedResponse(ctx context.Context) error
 }
 
 // CatchUp returns the member's support for proxying.

@@ -177,7 +177,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && (!w.tookPart(m) || m.printed(cluster.ErrUnsure)) && e.Exited && e.Code == 1: // it got no answer in time
+	case m.membership.joins > 0 && (!w.tookPart(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1: // it got no answer in time
 		fallthrough
 	case m.isForeign() && e.Exited && e.Code == 1: // a member has told it that its log is missing
 		m.cond.downUntil = w.Now() + restartPause

@@ -47,8 +47,8 @@ func IsRefused(err error) bool {
 // IsSettingsError reports whether a Dial has failed although a node runs at the address, because the two have
 // different settings for TLS, or different secrets.
 func IsSettingsError(err error) bool {
-	for _, refusal := range refusals {
-		if errors.Is(err, refusal) {
+	for _, rejection := range rejections {
+		if errors.Is(err, rejection) {
 			return true
 		}
 	}

@@ -54,9 +54,9 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 		raft := mux.Listener(ProtoRaft)
 		self := ClusterIdentity{7, lineageA, 3}
 		mux.SetIdentity(self)
-		var refusals []error
-		mux.OnRefusal(func(_ net.Addr, cause error) {
-			refusals = append(refusals, cause)
+		var rejections []error
+		mux.OnReject(func(_ net.Addr, cause error) {
+			rejections = append(rejections, cause)
 			mux.Identity() // must not deadlock
 		})
 
@@ -76,7 +76,7 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 		require.Equal(t, ClusterIdentity{7, lineageB, 3}, peer)
 		synctest.Wait()
 		require.Equal(t, MuxStats{Accepted: 2, ClosedForeign: 1}, mux.Stats())
-		require.Len(t, refusals, 1)
+		require.Len(t, rejections, 1)
 	})
 }
 
@@ -87,7 +87,7 @@ func TestIncompatiblePeer(t *testing.T) {
 		defer mux.Close()
 		mux.Listener(ProtoRaft)
 		reported := make(chan error, 1)
-		mux.OnRefusal(func(_ net.Addr, err error) { reported <- err })
+		mux.OnReject(func(_ net.Addr, err error) { reported <- err })
 		old := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
 		old[5] = 2
 		c := dialRaw(t, m, old...)

@@ -20,7 +20,7 @@ type Mux struct {
 	mu        sync.Mutex
 	closed    bool
 	identity  ClusterIdentity
-	refusal   func(peer net.Addr, cause error)
+	rejection func(peer net.Addr, cause error)
 	listeners [protoEnd]*muxListener
 	pending   fair.Shares[*pendingConn]
 	stats     MuxStats
@@ -43,7 +43,7 @@ type MuxStats struct {
 // self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
-		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), identity: self, refusal: func(net.Addr, error) {},
+		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), identity: self, rejection: func(net.Addr, error) {},
 	}
 	for _, l := range m.ls {
 		m.wg.Go(func() { m.acceptLoop(l) })
@@ -86,12 +86,12 @@ func (m *Mux) SetIdentity(self ClusterIdentity) {
 	m.identity = self
 }
 
-// OnRefusal sets the function that is called for each connection that was refused because its peer
+// OnReject sets the function that is called for each connection that was refused because its peer
 // belongs to another cluster. Close waits until it returns.
-func (m *Mux) OnRefusal(f func(peer net.Addr, cause error)) {
+func (m *Mux) OnReject(f func(peer net.Addr, cause error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.refusal = f
+	m.rejection = f
 }
 
 // Peer returns the identity that the peer of an accepted connection has sent.
@@ -226,17 +226,17 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 
 	m.mu.Lock()
 	evicted := !m.pending.Remove(e.share)
-	passed, refusal := false, m.refusal
+	passed, rejection := false, m.rejection
 	switch {
 	case evicted || m.closed:
 	case errors.Is(err, ErrForeign):
 		m.stats.ClosedForeign++
 		// Called after the lock is released: the function may wait for a goroutine that calls
 		// Identity.
-		defer func() { refusal(c.RemoteAddr(), err) }()
+		defer func() { rejection(c.RemoteAddr(), err) }()
 	case errors.Is(err, errPeerVersion):
 		m.stats.ClosedBadPreamble++
-		defer func() { refusal(c.RemoteAddr(), err) }()
+		defer func() { rejection(c.RemoteAddr(), err) }()
 	case err != nil:
 		var ne net.Error
 		if errors.As(err, &ne) && ne.Timeout() {
@@ -264,13 +264,13 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	}
 	p, err := readPreamble(c)
 	if errors.Is(err, errPeerVersion) {
-		answerLast(c, appendPreamble(nil, refused, ClusterIdentity{})) // so that the peer can report both versions
+		sendFinalResponse(c, appendPreamble(nil, refused, ClusterIdentity{})) // so that the peer can report both versions
 	}
 	if err != nil {
 		return p, err
 	}
 	if IsAgent(c) && p.proto != ProtoGossip && p.proto != ProtoNode {
-		answerLast(c, appendPreamble(nil, onlyMembers, ClusterIdentity{}))
+		sendFinalResponse(c, appendPreamble(nil, onlyMembers, ClusterIdentity{}))
 		return p, ErrAgentCertificate
 	}
 	self := m.Identity()

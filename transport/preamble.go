@@ -63,18 +63,18 @@ const (
 )
 
 // refusals are the answers to who has not said yet to which cluster it belongs.
-var refusals = map[Proto]error{
+var rejections = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
 	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, passedOn: ErrPassedOn,
 	onlyMembers: ErrAgentCertificate,
 }
 
-// refusalOf returns the error for a refusal that begins with head, of at least five bytes. For all else it returns nil.
-func refusalOf(head []byte) error {
+// rejectionOf returns the error for a refusal that begins with head, of at least five bytes. For all else it returns nil.
+func rejectionOf(head []byte) error {
 	if string(head[:4]) != preambleMagic {
 		return nil
 	}
-	return refusals[Proto(head[4])]
+	return rejections[Proto(head[4])]
 }
 
 // appendPreamble appends the preamble for protocol p. With p set to served or another constant above it
@@ -127,7 +127,7 @@ func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self C
 			return ErrAgentCertificate
 		}
 		if _, err = c.Write(appendPreamble(nil, proto, self)); err == nil {
-			peer, err = readAnswer(c, self)
+			peer, err = readPreambleResponse(c, self)
 		}
 		return err
 	})
@@ -170,13 +170,13 @@ func dialAndShake(ctx context.Context, nw Network, addr string, handshake func(n
 	return c, nil
 }
 
-func readAnswer(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
+func readPreambleResponse(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
 	answer, err := readPreamble(c)
 	switch {
 	case err != nil:
 		return ClusterIdentity{}, err
-	case refusals[answer.proto] != nil:
-		return ClusterIdentity{}, refusals[answer.proto]
+	case rejections[answer.proto] != nil:
+		return ClusterIdentity{}, rejections[answer.proto]
 	case answer.proto != served && answer.proto != refused:
 		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", answer.proto, ErrPreamble)
 	case answer.proto == refused:

@@ -63,14 +63,14 @@ func proveAsDialer(c net.Conn, key []byte) error {
 	if _, err := c.Write(hello); err != nil {
 		return err
 	}
-	challenge, err := readSecretAnswer(c)
+	challenge, err := readSecretResponse(c)
 	if err != nil {
 		return err
 	}
 	if _, err := c.Write(proof(key, byDialer, hello, challenge)); err != nil {
 		return err
 	}
-	answer, err := readSecretAnswer(c)
+	answer, err := readSecretResponse(c)
 	if err == nil && !hmac.Equal(answer, proof(key, byListener, hello, challenge)) {
 		err = ErrOtherSecret
 	}
@@ -94,14 +94,14 @@ func isSecretMessage(head []byte) bool {
 	return string(head) == string(appendSecretMessage(nil, nil))
 }
 
-// readSecretAnswer reads the field of an answer. If the listener refuses this end, that is the error.
-func readSecretAnswer(r io.Reader) ([]byte, error) {
+// readSecretResponse reads the field of an answer. If the listener refuses this end, that is the error.
+func readSecretResponse(r io.Reader) ([]byte, error) {
 	answer := make([]byte, headBytes+secretBytes)
 	head, field := answer[:headBytes], answer[headBytes:]
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
 	}
-	if err := refusalOf(head); err != nil {
+	if err := rejectionOf(head); err != nil {
 		return nil, err
 	}
 	if !isSecretMessage(head) {

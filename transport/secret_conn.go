@@ -73,7 +73,7 @@ func (c *secretConn) admit() error {
 		return err
 	}
 	if head[0] == handshakeRecord {
-		answerLast(c.Conn, appendPreamble(nil, withoutTLS, ClusterIdentity{}))
+		sendFinalResponse(c.Conn, appendPreamble(nil, withoutTLS, ClusterIdentity{}))
 		return ErrPreamble // the peer says what is wrong, or tries again without TLS
 	}
 	key := slices.IndexFunc(c.cfg.Keys, isNone)
@@ -130,6 +130,6 @@ func (c *secretConn) refuse(answer Proto, cause error) error {
 	if c.cfg.Refused != nil {
 		c.cfg.Refused(c.RemoteAddr(), cause)
 	}
-	answerLast(c.Conn, appendPreamble(nil, answer, ClusterIdentity{}))
+	sendFinalResponse(c.Conn, appendPreamble(nil, answer, ClusterIdentity{}))
 	return cause
 }

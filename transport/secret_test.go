@@ -95,9 +95,9 @@ func TestSecretReplayed(t *testing.T) {
 
 	again := dialRaw(t, m, recorder.sent.Bytes()...)
 	defer again.Close()
-	_, err = readSecretAnswer(again)
+	_, err = readSecretResponse(again)
 	require.NoError(t, err, "the new nonce")
-	_, err = readSecretAnswer(again)
+	_, err = readSecretResponse(again)
 	require.ErrorIs(t, err, ErrOtherSecret)
 	require.ErrorIs(t, <-port.refused, ErrOtherSecret)
 

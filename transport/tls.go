@@ -82,7 +82,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	_ = c.Close() // err is the error to return
 	if header := (tls.RecordHeaderError{}); errors.As(err, &header) {
-		err = cmp.Or(refusalOf(header.RecordHeader[:]), err)
+		err = cmp.Or(rejectionOf(header.RecordHeader[:]), err)
 	}
 	if !n.cfg.Optional || ctx.Err() != nil {
 		return nil, fmt.Errorf("transport: dial %s: TLS: %w", addr, err)

@@ -164,17 +164,17 @@ func (c *tlsConn) refuse(cause error) {
 		c.refused(c.RemoteAddr(), cause)
 	}
 	if answer != nil {
-		answerLast(c.out.Conn, answer)
+		sendFinalResponse(c.out.Conn, answer)
 	}
 }
 
-// lastAnswerTime limits the answer to a peer that is refused.
-const lastAnswerTime = time.Second
+// lastResponseTime limits the answer to a peer that is refused.
+const lastResponseTime = time.Second
 
-// answerLast tells a peer why it is refused, and waits until it closes the connection. Otherwise it could lose the
+// sendFinalResponse tells a peer why it is refused, and waits until it closes the connection. Otherwise it could lose the
 // answer.
-func answerLast(c net.Conn, answer []byte) {
-	if c.SetDeadline(time.Now().Add(lastAnswerTime)) != nil {
+func sendFinalResponse(c net.Conn, answer []byte) {
+	if c.SetDeadline(time.Now().Add(lastResponseTime)) != nil {
 		return
 	}
 	if _, err := c.Write(answer); err != nil {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"holdfast/node"
 )
 
 // perNanosecond converts nanoseconds into seconds.
@@ -23,7 +23,7 @@ var replicaFamilies = slices.Concat([]family{
 		},
 	},
 	counter("holdfast_replica_failed_conditions_total", "Number of conditional writes that the leader rejected without writing a log entry.",
-		func(s *scrape) uint64 { return s.member.RefusedUnlogged }),
+		func(s *scrape) uint64 { return s.member.RejectedUnlogged }),
 	histogram("holdfast_replica_batch_commands", "Number of commands per Raft log entry.", 1,
 		func(s *scrape) node.Histogram { return s.member.BatchCommands }),
 	histogram("holdfast_replica_batch_bytes", "Size of each Raft log entry.", 1,
@@ -64,5 +64,5 @@ var replicaFamilies = slices.Concat([]family{
 	boundedRefusing("holdfast_forward_server_connections", "", "Number of incoming connections for forwarded requests.",
 		func(s *scrape) node.Gauge { return s.member.ForwardConns }),
 	boundedRefusing("holdfast_forward_server_backlog", "bytes", "Size of the largest backlog of unsent responses on a forwarding connection.",
-		func(s *scrape) node.Gauge { return s.member.AnswerUnsent }),
+		func(s *scrape) node.Gauge { return s.member.ResponseUnsent }),
 )

@@ -220,7 +220,7 @@ func TestLastVotersAreKept(t *testing.T) {
 	put(t, a.Member(), "/x", "1")
 	b.end() // a crash, of which nobody knows yet
 	err := a.Leave(context.Background())
-	require.ErrorIs(t, err, ErrStays)
+	require.ErrorIs(t, err, ErrStillMember)
 	require.ErrorContains(t, err, "a quorum")
 	<-a.Done()
 	a.end()
@@ -229,7 +229,7 @@ func TestLastVotersAreKept(t *testing.T) {
 	require.NoError(t, b.Leave(context.Background()))
 	a.votes(1)
 	err = a.Leave(context.Background())
-	require.ErrorIs(t, err, ErrStays)
+	require.ErrorIs(t, err, ErrStillMember)
 	require.ErrorContains(t, err, "the only voter")
 	a.end()
 	a = c.start("a", nil)

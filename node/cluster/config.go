@@ -29,9 +29,9 @@ var (
 	ErrDamaged = errors.New("damaged")
 	// ErrBootstrapped says that the peers know this member although it has no log.
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
-	// ErrUnsure says that it cannot be decided yet whether this member ran before, because the
+	// ErrUnverified says that it cannot be decided yet whether this member ran before, because the
 	// peer's cluster has no leader.
-	ErrUnsure = errors.New("membership cannot be verified yet")
+	ErrUnverified = errors.New("membership cannot be verified yet")
 	// ErrOtherCluster says that a member of the initial cluster already belongs to another one.
 	ErrOtherCluster = errors.New("belongs to another cluster")
 	// ErrOtherMember says that the data directory belongs to another member of the same

@@ -10,8 +10,8 @@ import (
 
 // deadServers removes members that do not answer their leader for long.
 type deadServers struct {
-	silentSince map[uint64]time.Time // as this leader has noticed it
-	refused     map[uint64]string    // why a member could not be removed
+	unresponsiveSince map[uint64]time.Time // as this leader has noticed it
+	rejected          map[uint64]string    // why a member could not be removed
 }
 
 // SetDeadServerAfter changes Config.DeadServerAfter.
@@ -25,35 +25,35 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 		return
 	}
 	if m.replica.Status().LeaderID != m.id {
-		d.silentSince = nil // only a leader knows who answers
+		d.unresponsiveSince = nil // only a leader knows who answers
 		return
 	}
-	if d.silentSince == nil {
-		d.silentSince, d.refused = map[uint64]time.Time{}, map[uint64]string{}
+	if d.unresponsiveSince == nil {
+		d.unresponsiveSince, d.rejected = map[uint64]time.Time{}, map[uint64]string{}
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
 		if k.ID == m.id || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
-			delete(d.silentSince, k.ID)
-			delete(d.refused, k.ID)
+			delete(d.unresponsiveSince, k.ID)
+			delete(d.rejected, k.ID)
 			continue
 		}
-		since, known := d.silentSince[k.ID]
+		since, known := d.unresponsiveSince[k.ID]
 		if !known {
-			d.silentSince[k.ID] = time.Now()
+			d.unresponsiveSince[k.ID] = time.Now()
 			continue
 		}
 		if time.Since(since) < limit {
 			continue
 		}
 		if err := m.changeMembers(replica.Internal(ctx), &kernel.RemoveMember{ID: k.ID}); err != nil {
-			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.refused[k.ID] != reason {
-				d.refused[k.ID] = reason
+			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.rejected[k.ID] != reason {
+				d.rejected[k.ID] = reason
 				a.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
 			}
 			continue
 		}
-		delete(d.silentSince, k.ID)
+		delete(d.unresponsiveSince, k.ID)
 		a.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
 	}
 }

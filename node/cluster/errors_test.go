@@ -126,7 +126,7 @@ func TestWipedMemberWhenAllRestart(t *testing.T) {
 	first := c.start(1)
 	cfg := c.config(3)
 	cfg.BootstrapTimeout = 100 * time.Millisecond
-	require.ErrorIs(t, startError(t, cfg), ErrUnsure)
+	require.ErrorIs(t, startError(t, cfg), ErrUnverified)
 	second := c.start(2)
 	published(t, first, "n1", "n2", "n3")
 	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
@@ -324,11 +324,11 @@ func TestInterruptedFirstStart(t *testing.T) {
 // A request to a peer that accepts the connection and never answers ends with the context.
 func TestSilentPeer(t *testing.T) {
 	c := newTrio(t)
-	silent, err := c.memory.Host("n2").Listen("n2:2380")
+	unresponsive, err := c.memory.Host("n2").Listen("n2:2380")
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	_, err = replica.QueryClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.NoError(t, silent.Close())
+	require.NoError(t, unresponsive.Close())
 }

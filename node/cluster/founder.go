@@ -176,23 +176,23 @@ func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 			candidates[s.Member] = s.Acceptor
 		}
 	}
-	silent := 0
+	unresponsive := 0
 	for _, n := range gossiped {
 		switch {
 		case n.Status == Left || r.found[n.PeerAddr] != nil:
 		case n.Cluster != 0:
 			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists", n.PeerAddr)
 		case n.Expect != 0 && !names[n.Name]:
-			silent++
+			unresponsive++
 		}
 	}
-	switch silent = max(silent, r.down); {
+	switch unresponsive = max(unresponsive, r.down); {
 	case len(candidates)+1 < expect:
 		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
 	case r.unknown != nil:
 		return nil, r.unknown
-	case silent >= expect:
-		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'", silent, expect)
+	case unresponsive >= expect:
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'", unresponsive, expect)
 	}
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }

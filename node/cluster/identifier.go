@@ -135,7 +135,7 @@ func (d identifier) checkNotBootstrapped(ctx context.Context, id, cluster uint64
 					d.cfg.DataDir, id, ErrNotMember, without)
 			}
 			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is a new member: %w; start the other members first",
-				d.cfg.DataDir, id, uncertain, ErrUnsure)
+				d.cfg.DataDir, id, uncertain, ErrUnverified)
 		}
 		wait.Sleep(ctx, retryPause)
 		if err := ctx.Err(); err != nil {
@@ -150,7 +150,7 @@ func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error
 	deadline := time.Now().Add(d.cfg.BootstrapTimeout)
 	for {
 		id, err := d.queryExisting(ctx)
-		if !errors.Is(err, ErrUnsure) || time.Now().After(deadline) {
+		if !errors.Is(err, ErrUnverified) || time.Now().After(deadline) {
 			return id, err
 		}
 		wait.Sleep(ctx, retryPause)
@@ -185,7 +185,7 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
 			return id, d.errBootstrapped(t.Members[own].ID, addr)
 		case t.Freshness != replica.UpToDate:
-			cause = ErrUnsure
+			cause = ErrUnverified
 			failures = append(failures, addr+" has no leader")
 		case own >= 0:
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
@@ -197,7 +197,7 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 	if len(failures) == 0 {
 		failures = []string{"--initial-cluster lists no other members"}
 	}
-	if errors.Is(cause, ErrUnsure) {
+	if errors.Is(cause, ErrUnverified) {
 		advice = "start a majority of the other members first"
 	}
 	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)

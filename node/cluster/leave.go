@@ -16,8 +16,8 @@ import (
 
 // Errors of Leave and ForceLeave.
 var (
-	// ErrStays says that a member stops without leaving its cluster.
-	ErrStays = errors.New("this server is stopping but remains a member")
+	// ErrStillMember says that a member stops without leaving its cluster.
+	ErrStillMember = errors.New("this server is stopping but remains a member")
 	// ErrNoNode says that no node has a name.
 	ErrNoNode = errors.New("no node found")
 	// ErrAlive says that a node that is to be removed by force still answers.
@@ -49,7 +49,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 func (a *Agent) leave(ctx context.Context) error {
 	if m := a.Member(); m != nil {
 		if err := m.leave(ctx); err != nil {
-			return fmt.Errorf("%w: %w", ErrStays, err)
+			return fmt.Errorf("%w: %w", ErrStillMember, err)
 		}
 		a.logf("this server has left its cluster; it can rejoin after a restart")
 	} else {
@@ -107,9 +107,9 @@ func (m *Member) awaitRemoval(ctx context.Context) bool {
 
 // reasonOf returns the reason of a refused change of members without its number.
 func reasonOf(err error) error {
-	var refused *kernel.Error
-	if errors.As(err, &refused) && refused.Cause != "" {
-		return errors.New(refused.Cause)
+	var rejected *kernel.Error
+	if errors.As(err, &rejected) && rejected.Cause != "" {
+		return errors.New(rejected.Cause)
 	}
 	return err
 }

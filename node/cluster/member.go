@@ -247,7 +247,7 @@ func (m *Member) awaitFirstEntry(ctx context.Context) {
 			lastResponse = time.Now()
 		} else if time.Since(lastResponse) > m.cfg.BootstrapTimeout && ctx.Err() == nil && len(m.replica.Servers()) == 0 {
 			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
-				ErrUnsure, m.cfg.BootstrapTimeout))
+				ErrUnverified, m.cfg.BootstrapTimeout))
 			return
 		}
 	}

@@ -153,7 +153,7 @@ func TestReplaceAFollower(t *testing.T) {
 	first = start(t, c.config(1))
 	cfg := c.config(3)
 	cfg.BootstrapTimeout = 100 * time.Millisecond
-	require.ErrorIs(t, startError(t, cfg), ErrUnsure)
+	require.ErrorIs(t, startError(t, cfg), ErrUnverified)
 	start(t, c.config(2))
 	put(t, first.Member, "/c", "3")
 	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
@@ -166,8 +166,8 @@ func TestRemovedMemberAnswers(t *testing.T) {
 	c.join(first, 2)
 	third := c.join(first, 3)
 	write := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
-	refused := make(chan *kernel.Error, 1)
-	go func() { refused <- change(t, first, &kernel.RemoveMember{ID: 3}) }()
+	rejected := make(chan *kernel.Error, 1)
+	go func() { rejected <- change(t, first, &kernel.RemoveMember{ID: 3}) }()
 	for noticed := false; !noticed; {
 		select {
 		case err := <-c.fatal:
@@ -178,7 +178,7 @@ func TestRemovedMemberAnswers(t *testing.T) {
 		_, err := third.Replica().Propose(context.Background(), write)
 		require.NotErrorIs(t, err, replica.ErrUnknown)
 	}
-	require.Nil(t, <-refused)
+	require.Nil(t, <-rejected)
 	_, err := third.Replica().Local()
 	require.ErrorIs(t, err, replica.ErrStopped)
 	require.True(t, third.Replica().NeedsProxy(), "others can answer")
@@ -210,8 +210,8 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 	}
 	members[3].end(t)
 	eventually(t, "removed", func() bool {
-		refused := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
-		return refused == nil
+		rejected := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
+		return rejected == nil
 	})
 	voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
 	require.NoError(t, os.RemoveAll(c.data(3)))
@@ -266,7 +266,7 @@ func TestRemovedWithItsOnlyPeer(t *testing.T) {
 	cfg.BootstrapTimeout = 100 * time.Millisecond
 	start(t, cfg)
 	eventually(t, "the new member stops", func() bool { return len(c.fatal) > 0 })
-	require.ErrorIs(t, <-c.fatal, ErrUnsure)
+	require.ErrorIs(t, <-c.fatal, ErrUnverified)
 }
 
 // A new member tells the leader that it has started, although no configuration names that yet. Otherwise it would wait until
@@ -285,17 +285,17 @@ func TestUnsafeChanges(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
 	put(t, first.Member, "/a", "1")
-	refused := change(t, first, &kernel.RemoveMember{ID: first.ID()})
-	require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
-	require.Contains(t, refused.Cause, "only voter")
+	rejected := change(t, first, &kernel.RemoveMember{ID: first.ID()})
+	require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+	require.Contains(t, rejected.Cause, "only voter")
 	require.Equal(t, kernel.CodeKeyNotFound, change(t, first, &kernel.RemoveMember{ID: 77}).Code)
 
 	second, third := c.join(first, 2), c.join(first, 3)
 	urls := []string{"http://n4:2380", "https://n2:2380"}
 	for _, command := range []kernel.MemberChange{&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}}, &kernel.UpdateMember{ID: 3, PeerURLs: urls}} {
-		refused = change(t, second, command)
-		require.Equal(t, kernel.CodeMemberExists, refused.Code)
-		require.Equal(t, "http://n2:2380", refused.Cause, "one address, whatever the scheme")
+		rejected = change(t, second, command)
+		require.Equal(t, kernel.CodeMemberExists, rejected.Code)
+		require.Equal(t, "http://n2:2380", rejected.Cause, "one address, whatever the scheme")
 	}
 	failures := first.Replica().PeerStats()[1].Fail
 	third.end(t)
@@ -303,13 +303,13 @@ func TestUnsafeChanges(t *testing.T) {
 		return first.Replica().PeerStats()[1].Fail > failures
 	})
 	for _, m := range []*running{first, second} { // on the leader, and through a follower
-		refused = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}})
-		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
-		require.Contains(t, refused.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
-		require.Contains(t, refused.Cause, "3 at n3:2380")
-		refused = change(t, m, &kernel.RemoveMember{ID: 2})
-		require.Equal(t, kernel.CodeUnsafeChange, refused.Code)
-		require.Contains(t, refused.Cause, "1 of 2 voters")
+		rejected = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}})
+		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+		require.Contains(t, rejected.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
+		require.Contains(t, rejected.Cause, "3 at n3:2380")
+		rejected = change(t, m, &kernel.RemoveMember{ID: 2})
+		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+		require.Contains(t, rejected.Cause, "1 of 2 voters")
 	}
 	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 	require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))

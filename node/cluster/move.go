@@ -16,9 +16,9 @@ import (
 // movePause is the pause before a member that has moved tells the others again.
 const movePause = 500 * time.Millisecond
 
-// quietMoves is how often it tries before it logs why it is not heard. Usually the leader first has to
+// quietMoveAttempts is how often it tries before it logs why it is not heard. Usually the leader first has to
 // notice that the old address no longer answers.
-const quietMoves = 5
+const quietMoveAttempts = 5
 
 // hasMoved reports whether this member has restarted with another peer URL than the cluster knows, and
 // logs both. An address that other hosts cannot reach does not replace one that they can: then
@@ -44,7 +44,7 @@ func (m *Member) announceMove(ctx context.Context) {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		err := m.replica.Mover().Announce(queryCtx, []string{m.cfg.PeerURL})
 		cancel()
-		if err != nil && ctx.Err() == nil && tries >= quietMoves && err.Error() != reason {
+		if err != nil && ctx.Err() == nil && tries >= quietMoveAttempts && err.Error() != reason {
 			reason = err.Error()
 			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
 		}

@@ -78,9 +78,9 @@ func TestMoveAndLostDisk(t *testing.T) {
 	}
 	a.end()
 	b.end()
-	silent, err := c.memory.Host("a").Listen("a:2380")
+	unresponsive, err := c.memory.Host("a").Listen("a:2380")
 	require.NoError(t, err)
-	defer silent.Close()
+	defer unresponsive.Close()
 	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
 	c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
 	c.start("b", expecting(0, "d:2380")).votes(3)

@@ -89,7 +89,7 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 		}
 		r.named = append(r.named, groups[i]...)
 	}
-	silent := maps.Clone(r.failed)
+	unresponsive := maps.Clone(r.failed)
 	for reply := range p.statuses(ctx, slices.Concat(r.named, more)) {
 		switch {
 		case reply.Err != nil:
@@ -112,12 +112,12 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 			err, v6 := r.failed[addr], strings.HasPrefix(addr, "[")
 			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[") // if it is down, count one family
 			if err != nil && (families[v6] || len(families) == 0 && !twice) {
-				silent[addr] = err
+				unresponsive[addr] = err
 			}
 		}
 	}
-	for _, addr := range slices.Sorted(maps.Keys(silent)) {
-		switch err := silent[addr]; {
+	for _, addr := range slices.Sorted(maps.Keys(unresponsive)) {
+		switch err := unresponsive[addr]; {
 		case transport.IsRefused(err):
 			r.down++
 		case errors.Is(err, transport.ErrAgentCertificate):

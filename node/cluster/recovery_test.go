@@ -220,7 +220,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 // What cannot be recovered, or need not be, is refused with what to do, and stays as it is.
 func TestRecoveryRefused(t *testing.T) {
 	c, _ := newLost(t, func(*Config) {})
-	refused := func(dir string, cause error, advice string) {
+	rejected := func(dir string, cause error, advice string) {
 		t.Helper()
 		before := files(t, dir)
 		_, err := OpenRecovery(context.Background(), dir, c.memory.Host("shell"), io.Discard)
@@ -229,30 +229,30 @@ func TestRecoveryRefused(t *testing.T) {
 		require.NotContains(t, err.Error(), "\n")
 		require.Equal(t, before, files(t, dir))
 	}
-	refused(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
+	rejected(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
 
 	second := c.start(2)
-	refused(c.data(2), ErrInUse, "stop that process")
-	refused(c.data(1), ErrMajority, "start this member normally")
+	rejected(c.data(2), ErrInUse, "stop that process")
+	rejected(c.data(1), ErrMajority, "start this member normally")
 	second.end(t)
 
 	fresh := newTrio(t)
 	m := fresh.start(1)
 	eventually(t, "a log", func() bool { return m.identity.get().LogCreated })
 	m.end(t)
-	refused(fresh.data(1), ErrNoData, "recover a different member")
+	rejected(fresh.data(1), ErrNoData, "recover a different member")
 
 	recoverFrom(t, c, 1)
 	first := c.start(1)
-	refused(c.data(2), ErrOtherCluster, "stop that cluster first")
+	rejected(c.data(2), ErrOtherCluster, "stop that cluster first")
 	first.end(t)
-	refused(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
+	rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
 
 	id, err := readIdentity(filepath.Join(c.data(3), raftDir, idFile))
 	require.NoError(t, err)
 	id.Member = 7
 	require.NoError(t, saveIdentity(c.data(3), id))
-	refused(c.data(3), ErrNotMember, "recover a different member")
+	rejected(c.data(3), ErrNotMember, "recover a different member")
 	require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
-	refused(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
+	rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
 }

@@ -99,7 +99,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 						leaderless[s.Member] = true
 					}
 				} else if s.Lineage != (kernel.Lineage{}) && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
-					t.cfg.Log.Fault("ignoring server "+s.label(), errForeignServer)
+					t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
 				}
 			}
 		}

@@ -232,15 +232,15 @@ func (c *Checker) withoutLeader() Report {
 			others[reply.Index].State = MemberFailed
 		}
 	}
-	var silent []string
+	var unresponsive []string
 	for i := range h.Members {
 		if m := &h.Members[i]; m.Voter && m.State == MemberFailed {
-			silent = append(silent, m.Label())
+			unresponsive = append(unresponsive, m.Label())
 		}
 	}
 	cause := fmt.Sprintf("no leader for %s", span(time.Since(wait.Later(c.env.LeaderChanged(), c.env.Started))))
-	if voters := h.Voters(); len(silent) > 0 {
-		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s", voters/2+1, voters, strings.Join(silent, " and "))
+	if voters := h.Voters(); len(unresponsive) > 0 {
+		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s", voters/2+1, voters, strings.Join(unresponsive, " and "))
 	}
 	h.add(Unhealthy, "%s", cause)
 	for i, err := range failures {

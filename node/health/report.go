@@ -163,11 +163,11 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 
 // check sets the state of a member that has last answered, and was last caught up, so long ago. It returns
 // what is wrong, "" if nothing is.
-func (m *Member) check(silent, lag, electionTimeout time.Duration) string {
+func (m *Member) check(unresponsive, lag, electionTimeout time.Duration) string {
 	switch {
-	case silent >= 2*electionTimeout:
+	case unresponsive >= 2*electionTimeout:
 		m.State = MemberFailed
-		return fmt.Sprintf("%s has not responded for %s", m.Label(), span(silent))
+		return fmt.Sprintf("%s has not responded for %s", m.Label(), span(unresponsive))
 	case lag >= lagTime:
 		m.State = MemberLagging
 		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), span(lag))

@@ -11,9 +11,9 @@ import (
 func TestCheckMember(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	for _, tt := range []struct {
-		silent, lag time.Duration
-		state       MemberState
-		cause       string
+		unresponsive, lag time.Duration
+		state             MemberState
+		cause             string
 	}{
 		{0, 0, MemberAlive, ""},
 		{999 * time.Millisecond, lagTime - 1, MemberAlive, ""},
@@ -24,7 +24,7 @@ func TestCheckMember(t *testing.T) {
 		{0, 7 * time.Second, MemberLagging, "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
 	} {
 		m := Member{Name: "n3", Addr: "10.0.0.13:2380"}
-		require.Equal(t, tt.cause, m.check(tt.silent, tt.lag, timeout))
+		require.Equal(t, tt.cause, m.check(tt.unresponsive, tt.lag, timeout))
 		require.Equal(t, tt.state, m.State)
 	}
 }

@@ -20,8 +20,8 @@ type Options struct {
 // Logger is the log of one module. A nil *Logger discards everything. Its methods may be called from
 // any goroutine.
 type Logger struct {
-	out    hclog.Logger
-	faults *faults // of all modules
+	out      hclog.Logger
+	problems *problems // of all modules
 }
 
 // New returns a log.
@@ -30,7 +30,7 @@ func New(o Options) *Logger {
 		out: hclog.New(&hclog.LoggerOptions{
 			Level: o.Level, Output: lineWriter{o.Output}, JSONFormat: o.JSON, JSONEscapeDisabled: true, DisableTime: o.NoTime,
 		}),
-		faults: &faults{known: map[string]*fault{}, counts: map[source]int{}},
+		problems: &problems{known: map[string]*problem{}, counts: map[source]int{}},
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *Logger) Module(name string) *Logger {
 	if l == nil {
 		return nil
 	}
-	return &Logger{l.out.ResetNamed(name), l.faults}
+	return &Logger{l.out.ResetNamed(name), l.problems}
 }
 
 // Raw returns the log for packages that log to an hclog.Logger. What they log is not checked for repetitions.
@@ -81,43 +81,43 @@ func (l *Logger) Panic(what string, value any) {
 // The format must be a constant.
 func (l *Logger) Warnf(format string, args ...any) {
 	if l != nil {
-		l.faults.seen(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
+		l.problems.report(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
 	}
 }
 
-// Fault logs the warning "what: detail". It is the same fault as before if what is the same.
-func (l *Logger) Fault(what string, detail any) {
+// WarnRecurring logs the warning "what: detail". Repetitions with the same what are logged rarely.
+func (l *Logger) WarnRecurring(what string, detail any) {
 	if l != nil {
-		l.faults.seen(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
+		l.problems.report(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
-// Trouble is like Fault for what is normal if it is over soon, as while another member restarts. Only if
-// it lasts it is logged as a warning.
-func (l *Logger) Trouble(what string, detail any) {
+// InfoRecurring is like WarnRecurring for a problem that is normal while brief, such as a member that restarts. It is
+// logged as a warning only if it persists.
+func (l *Logger) InfoRecurring(what string, detail any) {
 	if l != nil {
-		l.faults.seen(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
+		l.problems.report(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
-// Over ends a fault. It does nothing if there is none. A fault that nobody ends is over when it was not
-// seen for some time; see EndQuiet.
-func (l *Logger) Over(what string) {
+// Resolve ends a problem. It does nothing if there is none. Otherwise a problem ends when it has not
+// occurred for some time: see ResolveIdle.
+func (l *Logger) Resolve(what string) {
 	if l != nil {
-		l.faults.over(l.out.Name(), what, "")
+		l.problems.resolve(l.out.Name(), what, "")
 	}
 }
 
-// Recovered is like Over, but logs "MESSAGE after DURATION" instead of repeating the text of the fault.
+// Recovered is like Resolve, but logs "MESSAGE after DURATION" instead of repeating the text of the problem.
 func (l *Logger) Recovered(what, message string) {
 	if l != nil {
-		l.faults.over(l.out.Name(), what, message)
+		l.problems.resolve(l.out.Name(), what, message)
 	}
 }
 
-// EndQuiet ends the faults that were not seen for some time. It should be called every few seconds.
-func (l *Logger) EndQuiet() {
+// ResolveIdle ends the problems that were not seen for some time. It should be called every few seconds.
+func (l *Logger) ResolveIdle() {
 	if l != nil {
-		l.faults.endQuiet()
+		l.problems.resolveIdle()
 	}
 }

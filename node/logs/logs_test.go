@@ -38,7 +38,7 @@ func TestLevel(t *testing.T) {
 	require.Equal(t, "[INFO]  m: two\n", out.String())
 }
 
-// A fault that is seen several times a second for an hour is logged when it begins, after ten seconds,
+// A problem that is seen several times a second for an hour is logged when it begins, after ten seconds,
 // then every ten minutes, and when it is over.
 func TestLastingFault(t *testing.T) {
 	lasts := func(log func(*Logger), end func(*Logger)) string {
@@ -47,7 +47,7 @@ func TestLastingFault(t *testing.T) {
 			l := New(Options{Output: &out, NoTime: true})
 			for began := time.Now(); time.Since(began) <= time.Hour; time.Sleep(250 * time.Millisecond) {
 				log(l)
-				l.EndQuiet()
+				l.ResolveIdle()
 			}
 			end(l)
 		})
@@ -59,51 +59,51 @@ func TestLastingFault(t *testing.T) {
 	}
 	exact := func(l *Logger) {
 		time.Sleep(time.Second)
-		l.Over("away")
-		l.Over("away")
+		l.Resolve("away")
+		l.Resolve("away")
 	}
 	silence := func(l *Logger) {
-		time.Sleep(quiet)
-		l.EndQuiet()
-		l.EndQuiet()
+		time.Sleep(idleTimeout)
+		l.ResolveIdle()
+		l.ResolveIdle()
 	}
 	require.Equal(t, "[WARN]  away: refused\n"+later+"[INFO]  resolved: away (14401 times in 1h0m1.3s)\n",
-		lasts(func(l *Logger) { l.Fault("away", errors.New("refused")) }, exact))
+		lasts(func(l *Logger) { l.WarnRecurring("away", errors.New("refused")) }, exact))
 	require.Equal(t, "[INFO]  away: refused\n"+later+"[INFO]  no longer occurring: away (14401 times in 1h0m0s)\n",
-		lasts(func(l *Logger) { l.Trouble("away", "refused") }, silence))
+		lasts(func(l *Logger) { l.InfoRecurring("away", "refused") }, silence))
 }
 
-// A warning about what happens once has no end. Trouble has, since its first line leaves it open whether it lasts.
+// A warning about what happens once has no end. InfoRecurring has, since its first line leaves it open whether it lasts.
 func TestSingleFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})
 		for range 2 {
 			l.Warnf("once")
-			time.Sleep(quiet)
-			l.EndQuiet()
+			time.Sleep(idleTimeout)
+			l.ResolveIdle()
 		}
 		require.Equal(t, "[WARN]  once\n[WARN]  once\n", out.String())
 		out.Reset()
-		l.Trouble("away", "refused")
-		time.Sleep(quiet)
-		l.EndQuiet()
+		l.InfoRecurring("away", "refused")
+		time.Sleep(idleTimeout)
+		l.ResolveIdle()
 		require.Equal(t, "[INFO]  away: refused\n[INFO]  no longer occurring: away (once)\n", out.String())
-		require.Empty(t, l.faults.known)
+		require.Empty(t, l.problems.known)
 	})
 }
 
-// Whoever causes ever new faults fills neither the memory nor the log.
+// Whoever causes ever new problems fills neither the memory nor the log.
 func TestManyFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})
-		for i := range 10 * maxFaults {
-			l.Fault(fmt.Sprintf("peer %d", i)+strings.Repeat(" ", 2*maxWhatBytes), "refused")
+		for i := range 10 * maxProblems {
+			l.WarnRecurring(fmt.Sprintf("peer %d", i)+strings.Repeat(" ", 2*maxWhatBytes), "refused")
 		}
-		require.Len(t, l.faults.known, maxFaults+1)
-		require.Equal(t, maxFaults+1, strings.Count(out.String(), "\n"))
-		for key := range l.faults.known {
+		require.Len(t, l.problems.known, maxProblems+1)
+		require.Equal(t, maxProblems+1, strings.Count(out.String(), "\n"))
+		for key := range l.problems.known {
 			require.LessOrEqual(t, len(key), maxWhatBytes+1)
 		}
 	})
@@ -114,14 +114,14 @@ func TestFloodLeavesOtherWarnings(t *testing.T) {
 	var out strings.Builder
 	l := New(Options{Output: &out, NoTime: true})
 	warnf := func(format string, args ...any) { l.Warnf(format, args...) }
-	for i := range 10 * maxFaults {
+	for i := range 10 * maxProblems {
 		warnf("client %d: %s", i, strings.Repeat("x", 4*maxLineBytes))
-		l.Fault(fmt.Sprint("peer ", i), "refused")
+		l.WarnRecurring(fmt.Sprint("peer ", i), "refused")
 	}
-	require.Less(t, out.Len(), 2*maxFaults*maxLineBytes)
+	require.Less(t, out.Len(), 2*maxProblems*maxLineBytes)
 	out.Reset()
 	warnf("disk %s", "full")
-	l.Fault("snapshot", "failed")
+	l.WarnRecurring("snapshot", "failed")
 	require.Equal(t, "[WARN]  disk full\n[WARN]  snapshot: failed\n", out.String())
 }
 
@@ -134,8 +134,8 @@ func TestInjection(t *testing.T) {
 		l.Infof("%s", hostile)
 		l.Errorf("%s", hostile)
 		l.Warnf("%s", hostile)
-		l.Fault(hostile+"!", hostile)
-		l.Over(hostile + "!")
+		l.WarnRecurring(hostile+"!", hostile)
+		l.Resolve(hostile + "!")
 		l.Raw().With("k", hostile).Error(hostile, hostile, hostile)
 		require.Equal(t, 6, strings.Count(out.String(), "\n"))
 		l.Panic("panic", hostile)
@@ -154,9 +154,9 @@ func TestNone(t *testing.T) {
 	l.SetLevel(hclog.Debug)
 	l.Infof("a")
 	l.Warnf("a")
-	l.Fault("a", "b")
-	l.Trouble("a", "b")
-	l.Over("a")
-	l.EndQuiet()
+	l.WarnRecurring("a", "b")
+	l.InfoRecurring("a", "b")
+	l.Resolve("a")
+	l.ResolveIdle()
 	l.Raw().Error("a")
 }

@@ -60,15 +60,15 @@ func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.Serv
 // missingQuorum is the quorum check of all membership changes. It returns "" if the voters that have responded are a
 // majority of size, and otherwise a reason that begins with the description of the change.
 func missingQuorum(change string, voters []raft.Server, size int, responded func(raft.ServerID) bool) string {
-	var silent []string
+	var unresponsive []string
 	for _, s := range voters {
 		if !responded(s.ID) {
-			silent = append(silent, fmt.Sprintf("%s at %s", s.ID, s.Address))
+			unresponsive = append(unresponsive, fmt.Sprintf("%s at %s", s.ID, s.Address))
 		}
 	}
-	if responding := len(voters) - len(silent); responding <= size/2 {
+	if responding := len(voters) - len(unresponsive); responding <= size/2 {
 		return fmt.Sprintf("%s only %d of %d voters would be reachable, which is not a quorum; first start or remove the unreachable members: %s",
-			change, responding, size, strings.Join(silent, ", "))
+			change, responding, size, strings.Join(unresponsive, ", "))
 	}
 	return ""
 }

@@ -70,7 +70,7 @@ func (r *Roster) Progress(id uint64) raftrpc.Progress { return r.Transport.Progr
 
 // Responsive reports whether a member has responded to this leader within two election timeouts.
 func (r *Roster) Responsive(id uint64) bool {
-	return id == r.Self.ID || time.Since(r.Progress(id).Answered) < 2*r.ElectionTimeout
+	return id == r.Self.ID || time.Since(r.Progress(id).Responded) < 2*r.ElectionTimeout
 }
 
 func (r *Roster) responsive(id raft.ServerID) bool { return r.Responsive(MemberID(id)) }
@@ -88,7 +88,7 @@ func (r *Roster) Contact(id uint64) Contact {
 		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
 	}
 	p := r.Progress(id)
-	return Contact{time.Since(p.Answered), p.Term, p.Match, r.Responsive(id)}
+	return Contact{time.Since(p.Responded), p.Term, p.Match, r.Responsive(id)}
 }
 
 // Poll makes this leader send heartbeats now. The result reports whether a server has accepted a request that was
@@ -98,7 +98,7 @@ func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
 	r.Transport.ForceHeartbeats(r.Transport.LastRequestNumber())
 	r.Raft().VerifyLeader() // only for its heartbeats
 	return func(id raft.ServerID) bool {
-		return id == ServerID(r.Self.ID) || !r.Transport.Progress(id).Answered.Before(since)
+		return id == ServerID(r.Self.ID) || !r.Transport.Progress(id).Responded.Before(since)
 	}
 }
 

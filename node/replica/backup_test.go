@@ -45,8 +45,8 @@ func TestBackupOfAnyMember(t *testing.T) {
 		require.Equal(t, copied.Index(), s.Index())
 		hashes, ok := r.HistoryHashAt(s.AppliedIndex())
 		require.True(t, !ok || hashes.Hash == s.HistoryHash(), "the state of that log index and no other")
-		node, refused := s.View().Get("/k")
-		require.Nil(t, refused)
+		node, rejected := s.View().Get("/k")
+		require.Nil(t, rejected)
 		require.Equal(t, string(rune('a'+i)), node.Value)
 	}
 }
@@ -61,8 +61,8 @@ func TestBackupWithoutALeader(t *testing.T) {
 	c.eventually("applied", func() bool {
 		copied, err := last.Backup(0)
 		require.NoError(t, err)
-		_, refused := restored(t, copied).View().Get("/last")
-		return refused == nil
+		_, rejected := restored(t, copied).View().Get("/last")
+		return rejected == nil
 	})
 	c.stop(1)
 	c.stop(2)
@@ -73,8 +73,8 @@ func TestBackupWithoutALeader(t *testing.T) {
 			return false
 		}
 		require.Positive(t, copied.LastContact)
-		_, refused := restored(t, copied).View().Get("/last")
-		require.Nil(t, refused)
+		_, rejected := restored(t, copied).View().Get("/last")
+		require.Nil(t, rejected)
 		return true
 	})
 
@@ -92,8 +92,8 @@ func TestBackupWithoutALeader(t *testing.T) {
 	require.Positive(t, copied.Committed)
 	s := restored(t, copied)
 	for _, key := range []string{"/k", "/last"} {
-		_, refused := s.View().Get(key)
-		require.Nil(t, refused)
+		_, rejected := s.View().Get(key)
+		require.Nil(t, rejected)
 	}
 }
 

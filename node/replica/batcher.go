@@ -81,7 +81,7 @@ func (b *batcher) submit(p proposal) error {
 	if err != nil {
 		b.mu.Unlock()
 		if errors.Is(err, ErrBusy) {
-			b.counters.queueRefused.Add(1)
+			b.counters.queueRejected.Add(1)
 		}
 		return err
 	}
@@ -146,29 +146,29 @@ func (b *batcher) onSynced() {
 // commands fail: none of them was proposed.
 func (b *batcher) setLeadership(l *leadership) {
 	b.mu.Lock()
-	refused := b.replaceLeadership(l)
+	rejected := b.replaceLeadership(l)
 	b.mu.Unlock()
-	failAll(refused, ErrNoLeader)
+	failAll(rejected, ErrNoLeader)
 	wait.Signal(b.wake)
 }
 
 // endLeadership ends a leadership, unless another has replaced it.
 func (b *batcher) endLeadership(l *leadership) {
 	b.mu.Lock()
-	var refused []proposal
+	var rejected []proposal
 	if b.leadership == l {
-		refused = b.replaceLeadership(nil)
+		rejected = b.replaceLeadership(nil)
 	}
 	b.mu.Unlock()
-	failAll(refused, ErrNoLeader)
+	failAll(rejected, ErrNoLeader)
 }
 
-func (b *batcher) replaceLeadership(l *leadership) (refused []proposal) {
+func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
 	b.leadership, b.syncing = l, false
 	if l == nil {
-		refused = b.takeAll()
+		rejected = b.takeAll()
 	}
-	return refused
+	return rejected
 }
 
 // hasInflight reports whether an entry is inflight.
@@ -200,9 +200,9 @@ func (b *batcher) close() {
 	b.closed = true
 	b.notifier.timer.Stop()
 	b.leadership = nil
-	refused := b.takeAll()
+	rejected := b.takeAll()
 	b.mu.Unlock()
-	failAll(refused, ErrStopped)
+	failAll(rejected, ErrStopped)
 	wait.Signal(b.wake)
 }
 

@@ -28,7 +28,7 @@ func (b *batcher) run() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(b.awaitOutcomes)
-	wg.Go(b.confirmRefusals)
+	wg.Go(b.confirmRejections)
 	defer close(b.proposed)
 	overlap := time.NewTimer(time.Hour) // until overlapAt
 	defer overlap.Stop()
@@ -180,7 +180,7 @@ func (b *batcher) awaitOutcomes() {
 			err = ErrUnknown // the entry is in the log, but there is no result
 		} else {
 			if errors.Is(err, raft.ErrLeadershipLost) {
-				b.notifyReached(ProbeDeposedWriting)
+				b.notifyReached(ProbeDeposedWithWrites)
 			}
 			err = outcome(err)
 		}

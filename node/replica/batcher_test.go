@@ -49,16 +49,16 @@ func TestWhenABatchIsSealed(t *testing.T) {
 // A small batch waits as long as the sync of the entry before it took, but no longer than
 // maxOverlapDelay.
 func TestFewWaitAsLongAsASync(t *testing.T) {
-	for _, c := range []struct{ took, least, most time.Duration }{
-		{took: maxOverlapDelay / 2, least: maxOverlapDelay / 2, most: maxOverlapDelay},
-		{took: time.Hour, least: maxOverlapDelay, most: maxOverlapDelay},
+	for _, c := range []struct{ took, minimum, most time.Duration }{
+		{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, most: maxOverlapDelay},
+		{took: time.Hour, minimum: maxOverlapDelay, most: maxOverlapDelay},
 	} {
 		b := newBatcher(batcherEnv{counters: new(counters)})
 		b.syncing, b.inflight = true, []*inflightEntry{{sealedAt: time.Now().Add(-c.took)}}
 		before := time.Now()
 		b.onSynced()
 		require.False(t, b.syncing)
-		require.False(t, b.overlapAt.Before(before.Add(c.least)))
+		require.False(t, b.overlapAt.Before(before.Add(c.minimum)))
 		require.False(t, b.overlapAt.After(time.Now().Add(c.most)))
 	}
 }
@@ -80,10 +80,10 @@ func TestFollowsAnEntryThatIsNotApplied(t *testing.T) {
 	r.state.mu.Lock() // nothing is applied from here on
 	apply := sync.OnceFunc(r.state.mu.Unlock)
 	defer apply()
-	answers := make(chan error, 2)
+	responses := make(chan error, 2)
 	propose := func() {
 		_, err := r.Propose(context.Background(), set("/k", "v"))
-		answers <- err
+		responses <- err
 	}
 	go propose()
 	c.eventually("sealed and synced", func() bool {
@@ -95,6 +95,6 @@ func TestFollowsAnEntryThatIsNotApplied(t *testing.T) {
 	go propose()
 	c.eventually("followed", inflight(2))
 	apply()
-	require.NoError(t, <-answers)
-	require.NoError(t, <-answers)
+	require.NoError(t, <-responses)
+	require.NoError(t, <-responses)
 }

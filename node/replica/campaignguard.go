@@ -91,7 +91,7 @@ func (c *campaignGuard) lastCommitted() members.LogPosition {
 	return known
 }
 
-var errLacksCommitted = errors.New("this member's log is missing committed entries")
+var errMissingCommitted = errors.New("this member's log is missing committed entries")
 
 // checkCampaign is called before this member asks for votes, with the end of its log. It returns an error if
 // committed entries are missing there.
@@ -103,7 +103,7 @@ func (c *campaignGuard) checkCampaign(index, term uint64) error {
 	if c.guard.checkAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {
 		return nil // the other members will refuse the vote, and both sides log the reason
 	}
-	c.cfg.Log.Fault("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
-		errLacksCommitted, index, at.Index))
-	return errLacksCommitted
+	c.cfg.Log.WarnRecurring("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
+		errMissingCommitted, index, at.Index))
+	return errMissingCommitted
 }

@@ -27,7 +27,7 @@ func TestMayStand(t *testing.T) {
 		if tt.may {
 			require.NoError(t, err, "%+v", tt)
 		} else {
-			require.ErrorIs(t, err, errLacksCommitted, "%+v", tt)
+			require.ErrorIs(t, err, errMissingCommitted, "%+v", tt)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (c *conditions) sortWaiting() {
 }
 
 // evaluateConditions evaluates the conditional commands that are not blocked. Those that would
-// succeed join the queue. The others go to confirmOrRefuse.
+// succeed join the queue. The others go to confirmOrReject.
 func (b *batcher) evaluateConditions() {
 	c := &b.conditions
 	b.mu.Lock()
@@ -117,7 +117,7 @@ func (b *batcher) evaluateConditions() {
 	b.state.evaluate(c)
 	b.appendTo(&b.queue, c.succeeding)
 	if len(c.failing) > 0 {
-		b.confirmOrRefuse(c.failing)
+		b.confirmOrReject(c.failing)
 	}
 	clear(c.ready)
 	clear(c.succeeding)
@@ -138,11 +138,11 @@ func (s *state) evaluate(c *conditions) {
 	}
 }
 
-// confirmOrRefuse refuses commands at once if this member is the only voter. Otherwise they wait in
+// confirmOrReject refuses commands at once if this member is the only voter. Otherwise they wait in
 // unconfirmed for a read index.
-func (b *batcher) confirmOrRefuse(list []proposal) {
+func (b *batcher) confirmOrReject(list []proposal) {
 	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
-		b.refuse(list, index)
+		b.reject(list, index)
 		return
 	}
 	b.appendTo(&b.conditions.unconfirmed, list)
@@ -181,19 +181,19 @@ func (b *batcher) uncount(list []proposal) {
 	b.mu.Unlock()
 }
 
-// refusalsPerLock is how many refusals are made under one lock of the state, and kept in memory
+// rejectionsPerLock is how many refusals are made under one lock of the state, and kept in memory
 // together. Each of them may contain two values.
-const refusalsPerLock = 16
+const rejectionsPerLock = 16
 
 // refuse answers commands with the error of their condition, once the state has applied their read
 // index. Those that would succeed by now join the queue.
-func (b *batcher) refuse(list []proposal, index kernel.LogIndex) {
-	for some := range slices.Chunk(list, refusalsPerLock) {
-		b.refuseChunk(some, index)
+func (b *batcher) reject(list []proposal, index kernel.LogIndex) {
+	for some := range slices.Chunk(list, rejectionsPerLock) {
+		b.rejectChunk(some, index)
 	}
 }
 
-func (b *batcher) refuseChunk(list []proposal, index kernel.LogIndex) {
+func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 	s := b.state
 	results := make([]ProposeResult, len(list))
 	s.mu.Lock()
@@ -220,7 +220,7 @@ func (b *batcher) refuseChunk(list []proposal, index kernel.LogIndex) {
 			continue
 		}
 		b.uncount(list[i : i+1])
-		b.counters.refusedUnlogged.Add(1)
+		b.counters.rejectedUnlogged.Add(1)
 		p.done(results[i], nil)
 	}
 	if len(succeeding) > 0 {
@@ -229,9 +229,9 @@ func (b *batcher) refuseChunk(list []proposal, index kernel.LogIndex) {
 	}
 }
 
-// confirmRefusals gets one read index for all unconfirmed commands at a time, until the replica
+// confirmRejections gets one read index for all unconfirmed commands at a time, until the replica
 // stops.
-func (b *batcher) confirmRefusals() {
+func (b *batcher) confirmRejections() {
 	for {
 		select {
 		case <-b.conditions.wakeUnconfirmed:
@@ -250,7 +250,7 @@ func (b *batcher) confirmRefusals() {
 			b.abandon(list, err)
 			continue
 		}
-		b.refuse(list, index)
+		b.reject(list, index)
 	}
 }
 
@@ -269,15 +269,15 @@ func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
 	return index, err
 }
 
-// countRefusal counts a command that the leader refused without an entry. Every member counts
+// countRejection counts a command that the leader refused without an entry. Every member counts
 // the commands that it applies, and clients expect to find a refused command in the statistics
 // of the member that they asked.
-func (s *state) countRefusal(command []byte, refused *kernel.Error) {
+func (s *state) countRejection(command []byte, rejected *kernel.Error) {
 	c, ok := kernel.DecodeConditional(command)
 	if !ok {
 		return
 	}
 	s.mu.Lock()
-	s.kernel.CountFailed(c, refused)
+	s.kernel.CountFailed(c, rejected)
 	s.mu.Unlock()
 }

@@ -68,7 +68,7 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 			c.settledQueue(lead)
 		}
 		require.Equal(t, end, lead.currentRaft().LastIndex(), "%d members", members)
-		require.EqualValues(t, members, lead.counters.refusedUnlogged.Load())
+		require.EqualValues(t, members, lead.counters.rejectedUnlogged.Load())
 		require.EqualValues(t, members, lead.swapsFailed())
 		result, err := lead.Propose(t.Context(), swap("/k", "3", second))
 		require.NoError(t, err)
@@ -225,7 +225,7 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 		p.decoded, _ = kernel.DecodeConditional(p.command)
 		p.done = func(_ ProposeResult, err error) { got = err }
 		r.batcher.bytes += len(p.command)
-		r.batcher.refuse([]proposal{p}, index)
+		r.batcher.reject([]proposal{p}, index)
 		require.ErrorIs(t, got, ErrNoLeader)
 	}
 	c.settledQueue(r)

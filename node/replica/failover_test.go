@@ -30,8 +30,8 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 	c.eventually("expired", func() bool {
 		v, err := next.Local()
 		require.NoError(t, err)
-		_, refused := v.Get("/t")
-		return refused != nil
+		_, rejected := v.Get("/t")
+		return rejected != nil
 	})
 }
 
@@ -45,10 +45,10 @@ func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 	require.NotZero(t, opened.Term)
 	b := r.batcher
 	b.mu.Lock()
-	refused := *b.leadership
+	rejected := *b.leadership
 	b.mu.Unlock()
-	refused.session.ArchiveRestores++ // entries with another session than that of the state do not move cluster time, either
-	b.setLeadership(&refused)
+	rejected.session.ArchiveRestores++ // entries with another session than that of the state do not move cluster time, either
+	b.setLeadership(&rejected)
 	r.sessions.reopen()
 	c.eventually("the session is that of the state again", func() bool { return b.session() == opened })
 	before := r.state.view().Clock.Now

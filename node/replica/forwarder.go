@@ -173,7 +173,7 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 		}
 		return ProposeResult{}, err
 	}
-	if err := got.refusal(); err != nil {
+	if err := got.rejection(); err != nil {
 		return ProposeResult{}, err
 	}
 	result, err := decodeResult(got.body)
@@ -189,7 +189,7 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, err)
 	}
 	if result.Unlogged {
-		f.state.countRefusal(command, result.Err)
+		f.state.countRejection(command, result.Err)
 	}
 	return result, nil
 }
@@ -202,7 +202,7 @@ func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	}
 	got, err := c.request(ctx, frameReadIndex, nil)
 	if err == nil {
-		err = got.refusal()
+		err = got.rejection()
 	}
 	if errors.Is(err, ErrUnknown) {
 		// A read changes nothing, so it may be repeated.
@@ -221,9 +221,9 @@ func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 }
 
 // refusal returns the error that the frame stands for, nil if it is an answer.
-func (f frame) refusal() error {
+func (f frame) rejection() error {
 	switch f.kind {
-	case frameRefused:
+	case frameRejected:
 		return fmt.Errorf("%w (%.200s)", ErrNoLeader, f.body)
 	case frameUnknown:
 		return fmt.Errorf("%w (%.200s)", ErrUnknown, f.body)
@@ -306,7 +306,7 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	}
 	if len(c.waiting) >= maxLeaderRequests {
 		c.mu.Unlock()
-		c.counters.forwardsRefused.Add(1)
+		c.counters.forwardsRejected.Add(1)
 		return frame{}, ErrBusy
 	}
 	c.lastID++
@@ -315,7 +315,7 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	c.mu.Unlock()
 	if !c.out.tryWrite(frame{kind, id, body}) { // to break the connection would leave the outcome of all others unknown
 		c.forget(id)
-		c.counters.forwardBytesRefused.Add(1)
+		c.counters.forwardBytesRejected.Add(1)
 		return frame{}, ErrBusy
 	}
 	c.counters.forwards.Add(1)

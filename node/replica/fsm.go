@@ -163,7 +163,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, s.broken
 	}
 	if s.kernel.Restoring().ID != "" {
-		f.cfg.notifyReached(ProbeSnapshotStaging)
+		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
 	}
 	return fsmSnapshot{s.kernel.Snapshot()}, nil
 }

@@ -90,7 +90,7 @@ func (m *sessionManager) openSession(rf *raftInstance) {
 	l := &leadership{raft: rf, session: m.nextSession(rf)}
 	l.sealedAt = time.Now()
 	if rf.LastIndex() > rf.CommitIndex()+1 { // raft's own first entry of the term is one
-		m.cfg.notifyReached(ProbeTailAtOpening)
+		m.cfg.notifyReached(ProbeUncommittedTail)
 	}
 	entry := kernel.AppendOpening(nil, l.session, l.sealedAt.UnixNano())
 	// No timeout: raft's main loop takes the entry in any role.

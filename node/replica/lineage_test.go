@@ -22,7 +22,7 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 		name                          string
 		covered, committed, from, end uint64 // of ten entries, from to end are to be deleted
 		kept                          uint64 // the last entry then
-		refused                       bool
+		rejected                      bool
 	}{
 		{"a suffix that nobody committed", 0, 6, 7, 10, 6, false},
 		{"a suffix with a committed entry", 0, 7, 7, 10, 10, true},
@@ -48,7 +48,7 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 			last, lastErr := r.log.LastIndex()
 			require.NoError(t, lastErr)
 			require.Equal(t, tt.kept, last)
-			if tt.refused {
+			if tt.rejected {
 				require.ErrorIs(t, err, ErrCommitted)
 				require.Equal(t, err, conflict)
 				return

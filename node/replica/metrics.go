@@ -20,10 +20,10 @@ import (
 // Outcome classifies the end of a client's proposal.
 type Outcome int
 
-// The outcomes. Only after OutcomeAnswered and OutcomeUnknown may something have been done.
+// The outcomes. Only after OutcomeApplied and OutcomeUnknown may something have been done.
 const (
-	// OutcomeAnswered: it was applied. A refusal by the state machine counts as an answer.
-	OutcomeAnswered Outcome = iota
+	// OutcomeApplied: it was applied. A refusal by the state machine counts as an answer.
+	OutcomeApplied Outcome = iota
 	// OutcomeUnknown: ErrUnknown.
 	OutcomeUnknown
 	// OutcomeBusy: ErrBusy.
@@ -47,7 +47,7 @@ func (o Outcome) String() string {
 func outcomeOf(err error) Outcome {
 	switch {
 	case err == nil:
-		return OutcomeAnswered
+		return OutcomeApplied
 	case errors.Is(err, ErrUnknown):
 		return OutcomeUnknown
 	case errors.Is(err, ErrNoLeader):
@@ -64,7 +64,7 @@ func outcomeOf(err error) Outcome {
 type Gauge struct {
 	// Now is the current size, Limit the largest.
 	Now, Limit uint64
-	// Refused counts what was refused because it was full.
+	// Refused counts what was rejected because it was full.
 	Refused uint64
 }
 
@@ -89,9 +89,9 @@ type Metrics struct {
 	// QueuedCommands and QueuedBytes wait for an entry, on a leader. Commands that were refused because of either
 	// limit are counted in QueuedCommands.
 	QueuedCommands, QueuedBytes Gauge
-	// RefusedUnlogged counts the conditional commands that this member refused,
+	// RejectedUnlogged counts the conditional commands that this member refused,
 	// as a leader, without an entry.
-	RefusedUnlogged uint64
+	RejectedUnlogged uint64
 	// InflightEntries were given to raft and are not yet applied.
 	InflightEntries Gauge
 	// BatchCommands and BatchBytes are the sizes of the entries that this member proposed as a
@@ -114,9 +114,9 @@ type Metrics struct {
 	// are queued for the leader. ForwardsSent counts all forwarded requests.
 	Forwards, ForwardUnsent Gauge
 	ForwardsSent            uint64
-	// ForwardConns are the connections from other members. AnswerUnsent are the queued bytes of
+	// ForwardConns are the connections from other members. ResponseUnsent are the queued bytes of
 	// answers on the connection that has most.
-	ForwardConns, AnswerUnsent Gauge
+	ForwardConns, ResponseUnsent Gauge
 
 	// Watchers are the waiting watchers. WatchersLagged counts how often one had to read the event
 	// history, because WatchQueueLimit events were queued for it, or because too many bytes of
@@ -144,9 +144,9 @@ type Metrics struct {
 // counters are the numbers of Metrics that are not kept elsewhere.
 type counters struct {
 	proposals                                                       [Outcomes]atomic.Uint64
-	queueRefused, readsRefused, forwardsRefused                     atomic.Uint64
-	forwards, forwardBytesRefused, refusedUnlogged                  atomic.Uint64
-	peerConnsRefused, answersBroken                                 atomic.Uint64
+	queueRejected, readsRejected, forwardsRejected                  atomic.Uint64
+	forwards, forwardBytesRejected, rejectedUnlogged                atomic.Uint64
+	peerConnsRejected, responseOverflows                            atomic.Uint64
 	readRounds, readRoundsFailed                                    atomic.Uint64
 	leaderChanges, snapshotsTaken, snapshotsInstalled, raftRestarts atomic.Uint64
 	batchCommands, batchBytes, commitTime, applyTime, syncTime      histogram
@@ -170,7 +170,7 @@ func (r *Replica) Metrics() Metrics {
 		BatchCommands: m.batchCommands.read(), BatchBytes: m.batchBytes.read(), CommitTime: m.commitTime.read(),
 		ApplyTime: m.applyTime.read(), SyncTime: m.syncTime.read(),
 		ReadRounds: m.readRounds.Load(), ReadRoundsFailed: m.readRoundsFailed.Load(),
-		ForwardsSent: m.forwards.Load(), RefusedUnlogged: m.refusedUnlogged.Load(),
+		ForwardsSent: m.forwards.Load(), RejectedUnlogged: m.rejectedUnlogged.Load(),
 		Log: r.log.Stats(), Transport: r.TransportStats(), Peers: r.cfg.Mux.Stats(),
 	}
 	for i := range out.Proposals {
@@ -195,18 +195,18 @@ func (r *Replica) Metrics() Metrics {
 func (r *Replica) queueMetrics(out *Metrics) {
 	m, b := r.counters, r.batcher
 	b.mu.Lock()
-	out.QueuedCommands = Gauge{uint64(b.waiting()), maxQueuedCommands, m.queueRefused.Load()}
+	out.QueuedCommands = Gauge{uint64(b.waiting()), maxQueuedCommands, m.queueRejected.Load()}
 	out.QueuedBytes = Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
 	out.InflightEntries = Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
-	out.WaitingReads = Gauge{r.readIndexer.waitingReads(), maxWaitingReads, m.readsRefused.Load()}
+	out.WaitingReads = Gauge{r.readIndexer.waitingReads(), maxWaitingReads, m.readsRejected.Load()}
 	out.ApplyWaiters = r.state.waiters.len()
 	waiting, unsent := r.forwarder.load()
-	out.Forwards = Gauge{waiting, maxLeaderRequests, m.forwardsRefused.Load()}
-	out.ForwardUnsent = Gauge{unsent, maxUnsentBytes, m.forwardBytesRefused.Load()}
-	conns, answers := r.peerServer.load()
-	out.ForwardConns = Gauge{conns, maxPeerConns, m.peerConnsRefused.Load()}
-	out.AnswerUnsent = Gauge{answers, maxUnsentBytes, m.answersBroken.Load()}
+	out.Forwards = Gauge{waiting, maxLeaderRequests, m.forwardsRejected.Load()}
+	out.ForwardUnsent = Gauge{unsent, maxUnsentBytes, m.forwardBytesRejected.Load()}
+	conns, responses := r.peerServer.load()
+	out.ForwardConns = Gauge{conns, maxPeerConns, m.peerConnsRejected.Load()}
+	out.ResponseUnsent = Gauge{responses, maxUnsentBytes, m.responseOverflows.Load()}
 	w := r.hub.Stats()
 	out.Watchers = Gauge{w.Watchers, watch.MaxWatchers, w.Rejected}
 	out.WatchersLagged, out.WatchQueueLimit = w.Lagged, watch.MaxQueuedEvents
@@ -232,7 +232,7 @@ const SlowThreshold = 100 * time.Millisecond
 func (r *Replica) observeSync(took time.Duration) {
 	r.counters.syncTime.observeDuration(took)
 	if took >= SlowThreshold {
-		r.cfg.Log.Trouble("slow fsync", fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
+		r.cfg.Log.InfoRecurring("slow fsync", fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
 	}
 }
 
@@ -247,7 +247,7 @@ func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, too
 			m.Name = table[i].Name
 		}
 	}
-	r.cfg.Log.Trouble("slow replication to "+m.Label(), fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
+	r.cfg.Log.InfoRecurring("slow replication to "+m.Label(), fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
 }
 
 // FollowerMetrics describes the replication from a leader to one other member.

@@ -32,7 +32,7 @@ func TestHistogramBuckets(t *testing.T) {
 
 func TestEndedAs(t *testing.T) {
 	for err, want := range map[error]Outcome{
-		nil: OutcomeAnswered, ErrUnknown: OutcomeUnknown, ErrBusy: OutcomeBusy, ErrNoLeader: OutcomeNoLeader,
+		nil: OutcomeApplied, ErrUnknown: OutcomeUnknown, ErrBusy: OutcomeBusy, ErrNoLeader: OutcomeNoLeader,
 		ErrNotReady: OutcomeNotReady, ErrStopped: OutcomeNotReady, ErrUnreadable: OutcomeUnreadable, context.Canceled: OutcomeUnreadable,
 		fmt.Errorf("%w (%w)", ErrUnknown, ErrStopped): OutcomeUnknown, fmt.Errorf("%w (%w)", ErrNoLeader, ErrBusy): OutcomeNoLeader,
 	} {
@@ -55,14 +55,14 @@ func TestRefusalsAreCounted(t *testing.T) {
 	b.queue, b.bytes = nil, maxQueuedBytes
 	require.ErrorIs(t, b.submit(proposal{command: make([]byte, smallBytes+1)}), ErrBusy)
 	require.NoError(t, b.submit(proposal{command: make([]byte, smallBytes)}), "large commands leave room for small ones")
-	require.EqualValues(t, 2, counts.queueRefused.Load())
+	require.EqualValues(t, 2, counts.queueRejected.Load())
 
 	reads := newReadIndexer(readIndexerEnv{counters: counts})
 	reads.next = &readRound{reads: maxWaitingReads}
 	require.EqualValues(t, maxWaitingReads, reads.waitingReads())
 	_, err := reads.joinRound(context.Background(), limit)
 	require.ErrorIs(t, err, ErrBusy)
-	require.EqualValues(t, 1, counts.readsRefused.Load())
+	require.EqualValues(t, 1, counts.readsRejected.Load())
 
 	c := &peerConn{counters: counts, waiting: map[uint64]chan frame{}}
 	for i := range uint64(maxLeaderRequests) {
@@ -70,7 +70,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 	}
 	_, err = c.request(context.Background(), framePropose, nil)
 	require.ErrorIs(t, err, ErrBusy)
-	require.EqualValues(t, 1, counts.forwardsRefused.Load())
+	require.EqualValues(t, 1, counts.forwardsRejected.Load())
 	require.Zero(t, counts.forwards.Load(), "it was not sent")
 }
 
@@ -88,7 +88,7 @@ func TestForwardsAreCounted(t *testing.T) {
 	require.NoError(t, err)
 	m, leader := follower.Metrics(), c.live[lead].Metrics()
 	require.EqualValues(t, 4, m.ForwardsSent-before.ForwardsSent)
-	require.EqualValues(t, 3, m.Proposals[OutcomeAnswered]-before.Proposals[OutcomeAnswered])
+	require.EqualValues(t, 3, m.Proposals[OutcomeApplied]-before.Proposals[OutcomeApplied])
 	require.Equal(t, before.BatchCommands, m.BatchCommands, "a follower seals nothing")
 	require.EqualValues(t, 3, leader.BatchCommands.Sum-leaderBefore.BatchCommands.Sum)
 	require.Equal(t, leaderBefore.Proposals, leader.Proposals, "they are the follower's clients'")
@@ -142,7 +142,7 @@ func onward(before, after Metrics) (err error) {
 		list := append([]uint64{
 			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed, m.ForwardsSent,
 			m.QueuedCommands.Refused, m.WaitingReads.Refused, m.Forwards.Refused, m.ForwardUnsent.Refused, m.ForwardConns.Refused,
-			m.AnswerUnsent.Refused, m.Watchers.Refused, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
+			m.ResponseUnsent.Refused, m.Watchers.Refused, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
 			m.Transport.ClosedTooMany, m.Peers.Accepted,
 		}, m.Proposals[:]...)
 		for _, h := range []Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {

@@ -104,7 +104,7 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 			return
 		}
 		if err := m.Announce(ctx, []string{own.String()}); err != nil {
-			m.cfg.Log.Fault(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
+			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
 			return
 		}
 		m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)

@@ -156,7 +156,7 @@ func (s stableStore) Set(key, value []byte) error {
 	}
 	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
 	if s.torn {
-		s.observer.Reached(ProbeVoteAfterTorn)
+		s.observer.Reached(ProbeVoteAfterTornRecord)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func TestVotesAreObserved(t *testing.T) {
 	seen.said, s.torn = nil, true
 	require.NoError(t, s.SetUint64(keyVoteTerm, 3))
 	require.NoError(t, s.Set(keyVoteCand, []byte("b:2380")))
-	assert.Equal(t, []string{"b:2380", "reached: " + string(ProbeVoteAfterTorn)}, seen.said)
+	assert.Equal(t, []string{"b:2380", "reached: " + string(ProbeVoteAfterTornRecord)}, seen.said)
 }
 
 // A member that cannot write its term and vote stops.

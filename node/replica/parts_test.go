@@ -100,7 +100,7 @@ func TestReadIndexerWithoutAReplica(t *testing.T) {
 	wg.Go(ri.run)
 	defer wg.Wait()
 	defer close(stop)
-	fake.onVerify = func() { go ri.appendAnswered("b", 5, 8) }
+	fake.onVerify = func() { go ri.onAppendResponse("b", 5, 8) }
 	index, err := ri.readIndex(t.Context())
 	require.NoError(t, err)
 	require.EqualValues(t, 42, index)
@@ -108,7 +108,7 @@ func TestReadIndexerWithoutAReplica(t *testing.T) {
 		fake.mu.Lock()
 		fake.term++
 		fake.mu.Unlock()
-		go ri.appendAnswered("c", 5, 9)
+		go ri.onAppendResponse("c", 5, 9)
 	}
 	_, err = ri.readIndex(t.Context())
 	require.ErrorIs(t, err, ErrNoLeader)

@@ -77,8 +77,8 @@ func (g *peerGuard) isMember(c net.Conn) bool {
 	return g.cfg.Mux.Peer(c).Cluster == g.cfg.Mux.Identity().Cluster
 }
 
-// logRefusedPeer logs that a peer was refused.
-func (g *peerGuard) logRefusedPeer(peer net.Addr, cause error) {
+// logRejectedPeer logs that a peer was refused.
+func (g *peerGuard) logRejectedPeer(peer net.Addr, cause error) {
 	logForeign(g.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
 }
 
@@ -86,7 +86,7 @@ func (g *peerGuard) logRefusedPeer(peer net.Addr, cause error) {
 // member's directory that runs at another address: the copy and the member could both vote in one term.
 func (g *peerGuard) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
 	if err := g.cfg.Mux.Check(c); err != nil {
-		g.logRefusedPeer(c.RemoteAddr(), err)
+		g.logRejectedPeer(c.RemoteAddr(), err)
 		return err
 	}
 	if class != raftrpc.ClassVote {

@@ -55,7 +55,7 @@ func (s *peerServer) accept() {
 		if s.closed || len(s.conns) >= maxPeerConns {
 			s.mu.Unlock()
 			_ = nc.Close()
-			s.counters.peerConnsRefused.Add(1)
+			s.counters.peerConnsRejected.Add(1)
 			continue
 		}
 		w := s.writer(nc)
@@ -72,7 +72,7 @@ func (s *peerServer) writer(nc net.Conn) *frameWriter {
 	return newFrameWriter(nc, func(err error) {
 		_ = nc.Close()
 		if errors.Is(err, ErrBusy) {
-			once.Do(func() { s.counters.answersBroken.Add(1) })
+			once.Do(func() { s.counters.responseOverflows.Add(1) })
 		}
 	})
 }
@@ -114,7 +114,7 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 			return
 		}
 		if !s.isMember(nc) {
-			w.write(frame{frameRefused, f.id, []byte("only members of this cluster may send this request")})
+			w.write(frame{frameRejected, f.id, []byte("only members of this cluster may send this request")})
 			continue
 		}
 		switch f.kind {
@@ -151,7 +151,7 @@ func (s *peerServer) handlePropose(w *frameWriter, f frame) {
 	}
 	done := func(result ProposeResult, err error) {
 		if err != nil {
-			w.write(refusalFrame(f.id, err))
+			w.write(errorFrame(f.id, err))
 			return
 		}
 		kind := byte(frameResult)
@@ -162,15 +162,15 @@ func (s *peerServer) handlePropose(w *frameWriter, f frame) {
 		w.notified.Store(uint64(result.LogIndex))
 	}
 	if err := s.submit(proposal{command: f.body, done: done}); err != nil {
-		w.write(refusalFrame(f.id, err))
+		w.write(errorFrame(f.id, err))
 	}
 }
 
-func refusalFrame(id uint64, err error) frame {
+func errorFrame(id uint64, err error) frame {
 	kind := byte(frameUnknown)
 	switch {
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrStopped):
-		kind = frameRefused
+		kind = frameRejected
 	case errors.Is(err, ErrBusy):
 		kind = frameBusy
 	}
@@ -183,7 +183,7 @@ func (s *peerServer) handleReadIndex(w *frameWriter, id uint64) {
 	defer cancel()
 	index, err := s.readIndex(ctx)
 	if err != nil {
-		w.write(refusalFrame(id, err))
+		w.write(errorFrame(id, err))
 		return
 	}
 	w.write(frame{frameIndex, id, appendIndex(nil, index, s.lastCommandTerm())})

@@ -21,7 +21,7 @@ const (
 	framePropose      = 1 // body: a command
 	frameReadIndex    = 2 // no body
 	frameResult       = 16
-	frameRefused      = 17 // body: why; nothing was done
+	frameRejected     = 17 // body: why; nothing was done
 	frameUnknown      = 18 // body: why; the outcome is unknown
 	frameBusy         = 19 // body: why; nothing was done, and an immediate retry would fail, too
 	frameIndex        = 20

@@ -97,7 +97,7 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	for _, kind := range []byte{framePropose, frameReadIndex} {
 		got, err := conn.request(t.Context(), kind, nil)
 		require.NoError(t, err)
-		require.ErrorContains(t, got.refusal(), "only members of this cluster", "kind %d", kind)
+		require.ErrorContains(t, got.rejection(), "only members of this cluster", "kind %d", kind)
 	}
 }
 

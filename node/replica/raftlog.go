@@ -28,7 +28,7 @@ func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
 func (l raftLog) Warn(text string, args ...any) {
 	switch text {
 	case "Election timeout reached, restarting election":
-		l.log.Trouble("cannot elect a leader", "a majority of voters is unreachable or not up to date")
+		l.log.InfoRecurring("cannot elect a leader", "a majority of voters is unreachable or not up to date")
 	case "failed to contact quorum of nodes, stepping down":
 		l.log.Warnf("stepping down as leader because a majority of voters is unreachable")
 	default:
@@ -46,14 +46,14 @@ func (l raftLog) Error(text string, args ...any) {
 		}
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
-	if err, ok := cause.(error); ok && (errors.Is(err, errLacksCommitted) || errors.Is(err, raft.ErrNotLeader)) {
+	if err, ok := cause.(error); ok && (errors.Is(err, errMissingCommitted) || errors.Is(err, raft.ErrNotLeader)) {
 		return // this member did not send the request: checkCampaign has logged why, or it was deposed
 	}
 	if addr, found := unreachablePeer(text, args); found {
-		l.log.Trouble(unreachableText(addr), cause)
+		l.log.InfoRecurring(unreachableText(addr), cause)
 		return
 	}
-	l.log.Fault(text, strings.TrimPrefix(detail.String(), " "))
+	l.log.WarnRecurring(text, strings.TrimPrefix(detail.String(), " "))
 }
 
 // unreachablePeer returns the address of the member that does not answer, if a line says that.

@@ -165,9 +165,9 @@ func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
 // Watchers returns the number of waiting watchers.
 func (r *Replica) Watchers() int { return r.hub.Len() }
 
-// AllowProxiedAnswer must be called before a client of this member gets another member's answer. After
+// AllowProxiedResponse must be called before a client of this member gets another member's answer. After
 // an error the client must not get it, since later answers might be older.
-func (r *Replica) AllowProxiedAnswer(ctx context.Context) error {
+func (r *Replica) AllowProxiedResponse(ctx context.Context) error {
 	r.proxied.mu.Lock()
 	serving := r.serving.Load()
 	if !serving {

@@ -74,7 +74,7 @@ type readRound struct {
 	term      uint64
 	after     uint64 // only AppendEntries with a higher number count
 	voters    []raft.ServerID
-	answers   map[raft.ServerID]bool
+	responses map[raft.ServerID]bool
 	quorum    int           // how many other voters must answer
 	confirmed chan struct{} // closed when they have
 }
@@ -106,12 +106,12 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	ri.mu.Lock()
 	round := ri.next
 	if round == nil {
-		round = &readRound{done: make(chan struct{}), confirmed: make(chan struct{}), answers: map[raft.ServerID]bool{}}
+		round = &readRound{done: make(chan struct{}), confirmed: make(chan struct{}), responses: map[raft.ServerID]bool{}}
 		ri.next = round
 	}
 	if round.reads >= maxWaitingReads {
 		ri.mu.Unlock()
-		ri.counters.readsRefused.Add(1)
+		ri.counters.readsRejected.Add(1)
 		return 0, ErrBusy
 	}
 	round.reads++
@@ -273,19 +273,19 @@ func (ri *readIndexer) awaitQuorum(round *readRound) error {
 	}
 }
 
-// appendAnswered is called for every AppendEntries request that a peer has answered with
+// onAppendResponse is called for every AppendEntries request that a peer has answered with
 // success and without a higher term. number is the request's.
-func (ri *readIndexer) appendAnswered(peer raft.ServerID, term, number uint64) {
+func (ri *readIndexer) onAppendResponse(peer raft.ServerID, term, number uint64) {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
 	round := ri.running
-	if round == nil || term != round.term || number <= round.after || round.answers[peer] {
+	if round == nil || term != round.term || number <= round.after || round.responses[peer] {
 		return
 	}
 	for _, v := range round.voters {
 		if v == peer {
-			round.answers[peer] = true
-			if len(round.answers) == round.quorum {
+			round.responses[peer] = true
+			if len(round.responses) == round.quorum {
 				close(round.confirmed)
 			}
 		}

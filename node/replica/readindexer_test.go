@@ -13,7 +13,7 @@ import (
 func round(after uint64, voters ...raft.ServerID) *readRound {
 	return &readRound{
 		term: 5, after: after, voters: voters, quorum: 1,
-		answers: map[raft.ServerID]bool{}, confirmed: make(chan struct{}),
+		responses: map[raft.ServerID]bool{}, confirmed: make(chan struct{}),
 	}
 }
 
@@ -44,7 +44,7 @@ func TestWhatConfirmsARound(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			r := round(7, "b", "c")
 			ri := &readIndexer{running: r}
-			ri.appendAnswered(row.peer, row.term, row.number)
+			ri.onAppendResponse(row.peer, row.term, row.number)
 			require.Equal(t, row.want, settled(r))
 		})
 	}
@@ -55,12 +55,12 @@ func TestAVoterCountsOnce(t *testing.T) {
 	r := round(7, "b", "c", "d", "e")
 	r.quorum = 2
 	ri := &readIndexer{running: r}
-	ri.appendAnswered("b", 5, 8)
-	ri.appendAnswered("b", 5, 9)
+	ri.onAppendResponse("b", 5, 8)
+	ri.onAppendResponse("b", 5, 9)
 	require.False(t, settled(r))
-	ri.appendAnswered("d", 5, 9)
+	ri.onAppendResponse("d", 5, 9)
 	require.True(t, settled(r))
-	ri.appendAnswered("e", 5, 9)
+	ri.onAppendResponse("e", 5, 9)
 }
 
 func TestQuorum(t *testing.T) {

@@ -215,8 +215,8 @@ func (r *Replica) startTransport() (err error) {
 		OnDisconnect:     r.exits.connectionEnded,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
-		OnFault: func(peer net.Addr, cause error) {
-			r.cfg.Log.Trouble("connection from "+hostOf(peer)+" closed", cause)
+		OnConnError: func(peer net.Addr, cause error) {
+			r.cfg.Log.InfoRecurring("connection from "+hostOf(peer)+" closed", cause)
 		},
 	})
 	if err != nil {
@@ -255,8 +255,8 @@ func (r *Replica) connectRequestPaths() {
 		dialTimeout: r.cfg.ElectionTimeout, // after that there may be another leader
 		onCommitted: r.notices.add, state: r.state, counters: r.counters, notifyReached: r.cfg.notifyReached,
 	})
-	r.transport.OnConfirmed(r.readIndexer.appendAnswered)
-	r.cfg.Mux.OnRefusal(r.logRefusedPeer)
+	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
+	r.cfg.Mux.OnReject(r.logRejectedPeer)
 	r.log.OnSync(func(last uint64) {
 		r.batcher.onSynced()
 		r.notices.onSynced(last)

@@ -167,8 +167,8 @@ func TestExpiry(t *testing.T) {
 		c.eventually("expired", func() bool {
 			v, err := r.Local()
 			require.NoError(t, err)
-			_, refused := v.Get("/t")
-			return refused != nil
+			_, rejected := v.Get("/t")
+			return rejected != nil
 		})
 		require.GreaterOrEqual(t, time.Since(called), time.Second)
 	}
@@ -211,9 +211,9 @@ func TestHeartbeatInterval(t *testing.T) {
 // The larger the newest snapshot is, the longer the log after it may be, up to a limit. This also
 // holds after a restart.
 func TestSnapshotsBySize(t *testing.T) {
-	const least = 16 << 10
+	const minimum = 16 << 10
 	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes, cfg.SnapshotCheck = least, time.Hour
+		cfg.SnapshotBytes, cfg.SnapshotCheck = minimum, time.Hour
 	})
 	r := c.live[0]
 	due := func() [2]uint64 {
@@ -221,26 +221,26 @@ func TestSnapshotsBySize(t *testing.T) {
 		require.Equal(t, bytes, r.Metrics().LogSinceSnapshot.Limit)
 		return [2]uint64{bytes, entries}
 	}
-	require.Equal(t, [2]uint64{least, DefaultSnapshotEntries}, due())
-	c.put(r, "/a", strings.Repeat("x", 3*least))
+	require.Equal(t, [2]uint64{minimum, DefaultSnapshotEntries}, due())
+	c.put(r, "/a", strings.Repeat("x", 3*minimum))
 	r.snapshotter.snapshotIfDue(r.newestSnapshotIndex())
 	size := r.newestSnapshotEnd().size
-	require.Greater(t, size, uint64(3*least))
-	require.Equal(t, [2]uint64{size, size / least * DefaultSnapshotEntries}, due())
+	require.Greater(t, size, uint64(3*minimum))
+	require.Equal(t, [2]uint64{size, size / minimum * DefaultSnapshotEntries}, due())
 
 	first := r.newestSnapshotIndex()
-	c.put(r, "/b", strings.Repeat("x", 2*least))
+	c.put(r, "/b", strings.Repeat("x", 2*minimum))
 	r.snapshotter.snapshotIfDue(first)
 	require.Equal(t, first, r.newestSnapshotIndex(), "less than was written for the last")
-	c.put(r, "/b", strings.Repeat("x", 10*least))
+	c.put(r, "/b", strings.Repeat("x", 10*minimum))
 	r.snapshotter.snapshotIfDue(first)
 	require.Greater(t, r.newestSnapshotIndex(), first)
-	require.Equal(t, [2]uint64{maxLogFactor * least, maxLogFactor * DefaultSnapshotEntries}, due())
+	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
 	c.stop(0)
 	c.start(0)
 	r = c.live[0]
 	r.SetSnapshotEntries(7)
-	require.Equal(t, [2]uint64{maxLogFactor * least, 7}, due(), "what was set is in force")
+	require.Equal(t, [2]uint64{maxLogFactor * minimum, 7}, due(), "what was set is in force")
 	r.SetSnapshotEntries(0)
-	require.Equal(t, [2]uint64{maxLogFactor * least, maxLogFactor * DefaultSnapshotEntries}, due())
+	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
 }

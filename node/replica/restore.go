@@ -45,8 +45,8 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 		}
 		err = s.Swap(w)
 	}
-	var refusal *kernel.Error
-	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &refusal) {
+	var rejection *kernel.Error
+	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
 		// The leader would give the restore up, but later. Until then there can be no other one.
 		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.RequestTimeout())
 		defer cancel()
@@ -106,16 +106,16 @@ func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
 // stepError returns the error for the result of a step. The state machine knows only the last restore, and the
 // last job. So if an earlier try of a swap, or of the beginning of a job, was carried out, and another one has
 // followed, the next try is refused.
-func stepError(c kernel.Command, refusal *kernel.Error, unknown bool) error {
+func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
 	_, isCommit := c.(*kernel.CommitRestore)
 	_, isJobStep := c.(*kernel.AdvanceJob)
 	switch {
-	case refusal == nil:
+	case rejection == nil:
 		return nil
-	case unknown && (isCommit && refusal.Code == kernel.CodeRestoreEnded || isJobStep && refusal.Code == kernel.CodeRestoreRunning):
+	case unknown && (isCommit && rejection.Code == kernel.CodeRestoreEnded || isJobStep && rejection.Code == kernel.CodeRestoreRunning):
 		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
 	}
-	return refusal
+	return rejection
 }
 
 // OwnRestoreJob returns a channel that gets a token when this member has become the one that carries out a

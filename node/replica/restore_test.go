@@ -71,8 +71,8 @@ func TestRestoreWhileTheLeaderStops(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, c.live[lead])
 	has := func(path string) bool {
-		_, refused := follower.state.view().Get(path)
-		return refused == nil
+		_, rejected := follower.state.view().Get(path)
+		return rejected == nil
 	}
 	require.False(t, has("/later"))
 	require.True(t, has("/large/3"))

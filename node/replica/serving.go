@@ -114,7 +114,7 @@ func (g *servingGate) noteConflict(err error) {
 	}
 	g.conflict.Store(&logConflict{err, since})
 	g.serving.Store(false)
-	g.logger.Fault("not ready", err)
+	g.logger.WarnRecurring("not ready", err)
 }
 
 // proxiedResponses counts the answers that other members have given to clients of this one before it

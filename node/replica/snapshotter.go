@@ -41,10 +41,10 @@ const maxLogFactor = 8
 // bytes and in entries. It grows with the size of the snapshot. Otherwise a large state would be
 // written again after few changes.
 func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
-	least := s.cfg.SnapshotBytes
-	bytes = max(least, min(s.stores.newestSnapshotEnd().size, maxLogFactor*least))
+	minimum := s.cfg.SnapshotBytes
+	bytes = max(minimum, min(s.stores.newestSnapshotEnd().size, maxLogFactor*minimum))
 	if entries = s.entries.Load(); entries == 0 {
-		entries = DefaultSnapshotEntries * (bytes / least)
+		entries = DefaultSnapshotEntries * (bytes / minimum)
 	}
 	return bytes, entries
 }
@@ -60,7 +60,7 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 		return
 	}
 	if end-last < entries && s.batcher.hasInflight() {
-		s.cfg.notifyReached(ProbeBytesBesideBatch)
+		s.cfg.notifyReached(ProbeSnapshotDuringBatch)
 	}
 	rf := s.raft.Load()
 	keep := end - min(end, s.stores.log.OldestWithin(s.cfg.TrailingBytes)-1)
@@ -76,6 +76,6 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 		s.counters.snapshotsTaken.Add(1)
 		s.cfg.Log.Recovered(failed, "snapshots are succeeding again")
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown):
-		s.cfg.Log.Fault(failed, err)
+		s.cfg.Log.WarnRecurring(failed, err)
 	}
 }

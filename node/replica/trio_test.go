@@ -154,9 +154,9 @@ func (c *trio) propose(r *Replica, command kernel.Command) ProposeResult {
 }
 
 func value(v View, path string) string {
-	n, refused := v.Get(path)
-	if refused != nil {
-		return "refused: " + refused.Error()
+	n, rejected := v.Get(path)
+	if rejected != nil {
+		return "refused: " + rejected.Error()
 	}
 	return n.Value
 }

@@ -37,9 +37,9 @@ func TestWatchEnds(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, err = r.Watch("/b", false, false, 1, nil)
-	var refused *kernel.Error
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, kernel.CodeEventCleared, refused.Code)
+	var rejected *kernel.Error
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, kernel.CodeEventCleared, rejected.Code)
 
 	w, err = r.Watch("/a", false, false, 0, nil)
 	require.NoError(t, err)

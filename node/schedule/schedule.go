@@ -115,7 +115,7 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.saveErr.Store(nil)
 		} else if ctx.Err() == nil {
 			s.saveErr.Store(&err)
-			s.cfg.Log.Fault("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
+			s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
 			s.pause(min(s.cfg.Interval, maxRetryPause))
 		}
 	}

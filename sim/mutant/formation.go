@@ -10,8 +10,8 @@ var formation = []Mutant{
 		Known: "Holdfast",
 		Edits: []patch.Edit{{
 			File: "node/cluster/founder.go",
-			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case silent >= expect:",
-			New:  "	case silent < 0:",
+			Old:  "	case r.unknown != nil:\n		return nil, r.unknown\n	case unresponsive >= expect:",
+			New:  "	case unresponsive < 0:",
 		}},
 	},
 	{

@@ -69,12 +69,12 @@ var reads = []Mutant{
 		Edits: []patch.Edit{{
 			File: "node/replica/conditions.go",
 			Old: `	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
-		b.refuse(list, index)
+		b.reject(list, index)
 		return
 	}
 `,
 			New: `	if b.isLeading() {
-		b.refuse(list, 0)
+		b.reject(list, 0)
 		return
 	}
 `,

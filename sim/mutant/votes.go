@@ -1,6 +1,8 @@
 package mutant
 
-import "holdfast/sim/patch"
+import (
+	"holdfast/sim/patch"
+)
 
 var votes = []Mutant{
 	{
@@ -79,9 +81,9 @@ var votes = []Mutant{
 		(*fast)(raft.RPC{Command: rpc.command, RespChan: answered})
 		select {
 		case r := <-answered:
-			return t.answer(rc, f, r.Response, r.Error)
+			return t.respond(rc, f, r.Response, r.Error)
 		case <-it.ctx.Done():
-			return t.answerError(rc, f, ErrNoRaft)
+			return t.respondError(rc, f, ErrNoRaft)
 		}
 	}
 	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)

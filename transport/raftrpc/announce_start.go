@@ -48,7 +48,7 @@ func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	t.mu.Lock()
 	t.monitor.cancelDials(peer, time.Now())
 	t.mu.Unlock()
-	t.onPeerAnswer(peer)
+	t.onPeerResponse(peer)
 }
 
 // abandonRequests closes the connections of the inflight AppendEntries and InstallSnapshot requests

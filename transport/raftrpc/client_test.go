@@ -111,15 +111,15 @@ func TestAnswersArePaired(t *testing.T) {
 		answer []byte
 		want   error
 	}{
-		{"right", rawFrame(kindAppend|answerBit, 1, yes), nil},
-		{"another call", rawFrame(kindAppend|answerBit, 2, yes), ErrFrame},
-		{"another kind", rawFrame(kindVote|answerBit, 1, yes), ErrFrame},
+		{"right", rawFrame(kindAppend|responseBit, 1, yes), nil},
+		{"another call", rawFrame(kindAppend|responseBit, 2, yes), ErrFrame},
+		{"another kind", rawFrame(kindVote|responseBit, 1, yes), ErrFrame},
 		{"a request", rawFrame(kindAppend, 1, yes), ErrFrame},
-		{"trailing byte", rawFrame(kindAppend|answerBit, 1, append(yes, 0)), ErrFrame},
-		{"cut short", rawFrame(kindAppend|answerBit, 1, yes)[:20], io.ErrUnexpectedEOF},
+		{"trailing byte", rawFrame(kindAppend|responseBit, 1, append(yes, 0)), ErrFrame},
+		{"cut short", rawFrame(kindAppend|responseBit, 1, yes)[:20], io.ErrUnexpectedEOF},
 		{"nothing", nil, io.ErrUnexpectedEOF},
-		{"flipped bit", flip(rawFrame(kindAppend|answerBit, 1, yes), headerBytes+1), ErrFrame},
-		{"too long", append([]byte{frameVersion, byte(kindAppend | answerBit), 0, 0, 1, 0, 0, 0, 255, 255, 255, 255}, 0, 0, 0, 0), ErrFrame},
+		{"flipped bit", flip(rawFrame(kindAppend|responseBit, 1, yes), headerBytes+1), ErrFrame},
+		{"too long", append([]byte{frameVersion, byte(kindAppend | responseBit), 0, 0, 1, 0, 0, 0, 255, 255, 255, 255}, 0, 0, 0, 0), ErrFrame},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -81,9 +81,9 @@ type Config struct {
 	// OnAppend is called with the round-trip time of each AppendEntries that a peer has responded to, except
 	// heartbeats. It is called from any goroutine and must return quickly. It may be nil.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
-	// OnFault is called with the address and the cause when an inbound connection was closed because of
+	// OnConnError is called with the address and the cause when an inbound connection was closed because of
 	// a peer's fault. It must not block. By default nothing is called.
-	OnFault func(peer net.Addr, cause error)
+	OnConnError func(peer net.Addr, cause error)
 
 	// HeartbeatTimeout limits a heartbeat, dialling included. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
@@ -96,9 +96,9 @@ type Config struct {
 	// InstallProgressTimeout limits each chunk of a snapshot, for sender and receiver. Default:
 	// [DefaultInstallProgressTimeout].
 	InstallProgressTimeout time.Duration
-	// InstallAnswerTimeout limits the wait for the answer after the last chunk. A second is added
+	// InstallResponseTimeout limits the wait for the answer after the last chunk. A second is added
 	// per MiB. Default: [DefaultInstallAnswerTimeout].
-	InstallAnswerTimeout time.Duration
+	InstallResponseTimeout time.Duration
 	// IdleTimeout is the time after which an inbound connection without a request is closed. An
 	// outbound connection is not reused after half of it. Default: [DefaultIdleTimeout].
 	IdleTimeout time.Duration
@@ -142,8 +142,8 @@ func (c Config) complete() (Config, error) {
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }
 	}
-	if c.OnFault == nil {
-		c.OnFault = func(net.Addr, error) {}
+	if c.OnConnError == nil {
+		c.OnConnError = func(net.Addr, error) {}
 	}
 	for _, d := range []struct {
 		field *time.Duration
@@ -153,7 +153,7 @@ func (c Config) complete() (Config, error) {
 		{&c.VoteTimeout, DefaultVoteTimeout},
 		{&c.AppendTimeout, DefaultAppendTimeout},
 		{&c.InstallProgressTimeout, DefaultInstallProgressTimeout},
-		{&c.InstallAnswerTimeout, DefaultInstallAnswerTimeout},
+		{&c.InstallResponseTimeout, DefaultInstallAnswerTimeout},
 		{&c.IdleTimeout, DefaultIdleTimeout},
 	} {
 		if *d.field <= 0 {

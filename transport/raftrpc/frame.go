@@ -27,10 +27,10 @@ const (
 	kindTimeoutNow kind = 5
 	kindChunk      kind = 6
 
-	// answerBit is added to the kind of a request in its answer.
-	answerBit kind = 0x80
+	// responseBit is added to the kind of a request in its answer.
+	responseBit kind = 0x80
 	// kindError is the answer to a request that ended with an error.
-	kindError = answerBit
+	kindError = responseBit
 )
 
 // maxPayload returns the largest payload of a kind, and false if the kind is unknown.
@@ -43,8 +43,8 @@ func (k kind) maxPayload() (int, bool) {
 	case kindChunk:
 		return chunkBytes, true
 	case kindVote, kindPreVote, kindTimeoutNow, kindError,
-		kindAppend | answerBit, kindVote | answerBit, kindPreVote | answerBit,
-		kindInstall | answerBit, kindTimeoutNow | answerBit:
+		kindAppend | responseBit, kindVote | responseBit, kindPreVote | responseBit,
+		kindInstall | responseBit, kindTimeoutNow | responseBit:
 		return maxSmallBytes, true
 	}
 	return 0, false

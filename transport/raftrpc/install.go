@@ -50,11 +50,11 @@ func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAdd
 	if err := it.t.sendBody(rc, data, args.Size); err != nil {
 		return err
 	}
-	wait := it.t.cfg.InstallAnswerTimeout + time.Duration(args.Size/bytesPerSecond)*time.Second
+	wait := it.t.cfg.InstallResponseTimeout + time.Duration(args.Size/bytesPerSecond)*time.Second
 	if err := rc.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
-	payload, err := rc.readAnswer(kindInstall)
+	payload, err := rc.readPreambleResponse(kindInstall)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 		if errors.Is(err, refused) {
 			// Either nobody needs the body, or raft is still reading it and must be stopped.
 			// Closing the connection does both, so do not wait for the rest of the body first.
-			return errors.Join(err, t.answerError(rc, f, err))
+			return errors.Join(err, t.respondError(rc, f, err))
 		}
 	}
 	// The sender reads the answer only after it has sent the whole body. Normally raft has read all
@@ -140,7 +140,7 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 		t.countReadError(discardErr)
 		return discardErr
 	}
-	if err := t.answer(rc, f, resp, err); err != nil {
+	if err := t.respond(rc, f, resp, err); err != nil {
 		return err
 	}
 	return errCloseConn
@@ -173,13 +173,13 @@ func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, bo
 		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
 	}
 	it.endTurn() // reading the body may take long, and the applied index never goes back
-	return it.answerStale(req, body, timeout)
+	return it.respondToStale(req, body, timeout)
 }
 
-// answerStale answers the install of an old snapshot. It asks raft with an AppendEntries without
+// respondToStale answers the install of an old snapshot. It asks raft with an AppendEntries without
 // entries, of the same term and leader. An answer of success without asking raft could confirm a
 // leader whose term is over.
-func (it *instanceTransport) answerStale(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
+func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return nil, err

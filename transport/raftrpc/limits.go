@@ -56,8 +56,8 @@ const (
 	// members: a leader that forgets who answers takes a safe change of members for an unsafe one.
 	MaxProgress = 256
 
-	// answerTimeout limits the writing of an answer.
-	answerTimeout = 10 * time.Second
+	// responseTimeout limits the writing of an answer.
+	responseTimeout = 10 * time.Second
 	// dialTimeout limits the opening of a connection, within the timeout of the RPC.
 	dialTimeout = 3 * time.Second
 	// maxRaftWait is the longest time that an RPC waits for raft to receive it.

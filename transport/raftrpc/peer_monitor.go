@@ -93,7 +93,7 @@ func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusab
 		}
 		i := slices.Index(t.monitor.appends, rc)
 		if i < 0 {
-			return false // onPeerAnswer closed it, perhaps after its answer
+			return false // onPeerResponse closed it, perhaps after its answer
 		}
 		t.monitor.appends = slices.Delete(t.monitor.appends, i, i+1)
 	case ClassHeartbeat:
@@ -105,7 +105,7 @@ func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusab
 // onHeartbeatDone is called when a heartbeat to a peer has ended, with its error.
 func (t *Transport) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
 	if err == nil {
-		t.onPeerAnswer(peer)
+		t.onPeerResponse(peer)
 		return
 	}
 	t.mu.Lock()
@@ -115,10 +115,10 @@ func (t *Transport) onHeartbeatDone(peer raft.ServerID, now time.Time, err error
 	t.setPeerStatus(peer, p)
 }
 
-// onPeerAnswer is called when a peer has answered a heartbeat or announced its start. If the peer was
+// onPeerResponse is called when a peer has answered a heartbeat or announced its start. If the peer was
 // unresponsive until now, requests from before that time are closed. raft sends them again, which
 // does no harm if the peer was merely slow.
-func (t *Transport) onPeerAnswer(peer raft.ServerID) {
+func (t *Transport) onPeerResponse(peer raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.monitor.retryDelayed(peer)

@@ -14,9 +14,9 @@ type Progress struct {
 	Addr raft.ServerAddress
 	// Match is the last log index that the follower has acknowledged in that term.
 	Match uint64
-	// Answered is when the last request began that the follower has accepted. It is zero if a request
+	// Responded is when the last request began that the follower has accepted. It is zero if a request
 	// has failed since.
-	Answered time.Time
+	Responded time.Time
 	// Heard is the same, whether or not a request has failed since. CaughtUp is when the last request began
 	// with which the follower has everything that was committed then.
 	Heard, CaughtUp time.Time
@@ -57,8 +57,8 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 		*last = Progress{Term: r.Term, Addr: addr}
 	}
 	last.Match = max(last.Match, matchIndex(r)) // 0 for a heartbeat
-	if began.After(last.Answered) {
-		last.Answered = began
+	if began.After(last.Responded) {
+		last.Responded = began
 	}
 	if began.After(last.Heard) {
 		last.Heard = began
@@ -73,6 +73,6 @@ func (p *progressTable) fail(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if last := p.peers[id]; last != nil {
-		last.Answered = time.Time{}
+		last.Responded = time.Time{}
 	}
 }

@@ -35,7 +35,7 @@ func TestProgressTimes(t *testing.T) {
 	}
 	send(1, 7, 8)
 	send(2, 8, 20) // it has 9 of 20
-	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Answered: at(2), Heard: at(2), CaughtUp: at(1)}, *table.peers["f"])
+	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Heard: at(2), CaughtUp: at(1)}, *table.peers["f"])
 	table.record("f", "f:1", heartbeat(2), at(3))
 	require.Equal(t, at(1), table.peers["f"].CaughtUp)
 	table.fail("f")
@@ -49,7 +49,7 @@ func TestProgressOfAMovedPeer(t *testing.T) {
 	var table progressTable
 	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0))
 	table.record("f", "f:2", heartbeat(2), time.Unix(2, 0))
-	require.Equal(t, Progress{Term: 2, Addr: "f:2", Answered: time.Unix(2, 0), Heard: time.Unix(2, 0)}, *table.peers["f"])
+	require.Equal(t, Progress{Term: 2, Addr: "f:2", Responded: time.Unix(2, 0), Heard: time.Unix(2, 0)}, *table.peers["f"])
 	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0)) // an answer that was on its way
 	require.Equal(t, raft.ServerAddress("f:1"), table.peers["f"].Addr)
 }

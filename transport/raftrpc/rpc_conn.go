@@ -61,15 +61,15 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	return frame{h, payload}, checkSum(raw, h, payload)
 }
 
-// readAnswer reads the answer to the last request, which was of kind k, and returns its payload.
+// readPreambleResponse reads the answer to the last request, which was of kind k, and returns its payload.
 // The caller sets the deadline. After any error but ErrRemote the connection must be closed.
-func (rc *rpcConn) readAnswer(k kind) ([]byte, error) {
+func (rc *rpcConn) readPreambleResponse(k kind) ([]byte, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
 	if err != nil {
 		return nil, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
-	if h.request != rc.lastRequest || h.kind != k|answerBit && h.kind != kindError {
+	if h.request != rc.lastRequest || h.kind != k|responseBit && h.kind != kindError {
 		return nil, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}
 	// Answers are small, so no memory needs to be reserved.

@@ -53,7 +53,7 @@ func (t *Transport) serve(c net.Conn) {
 			continue
 		}
 		if !errors.Is(err, io.EOF) && t.ctx.Err() == nil {
-			t.cfg.OnFault(c.RemoteAddr(), err)
+			t.cfg.OnConnError(c.RemoteAddr(), err)
 		}
 		if rc.leader != "" && t.ctx.Err() == nil {
 			t.cfg.OnDisconnect(rc.leader)
@@ -94,18 +94,18 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 	t.counters.received(rpc.class, f.bytes())
 	peer, started := startedPeer(rpc.command)
 	if toAny := started && rpc.to.target == ""; !toAny && rpc.to.target != t.cfg.LocalID {
-		return t.answerError(rc, f, t.wrongServer(rpc.to))
+		return t.respondError(rc, f, t.wrongServer(rpc.to))
 	}
 	if err := t.cfg.Admit(rc.conn, rpc.class, rpc.command.(raft.WithRPCHeader).GetRPCHeader()); err != nil {
 		return t.reject(rc, f, err)
 	}
 	if started {
 		t.onPeerStarted(peer)
-		return t.answer(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
+		return t.respond(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
 	}
 	it := t.current.Load()
 	if it == nil {
-		return t.answerError(rc, f, ErrNoRaft)
+		return t.respondError(rc, f, ErrNoRaft)
 	}
 	if r, ok := rpc.command.(*raft.RequestVoteRequest); ok {
 		// raft stores a vote by address, and would grant it again to another server that has taken the address.
@@ -120,7 +120,7 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		}
 	}
 	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
-	return t.answer(rc, f, resp, err)
+	return t.respond(rc, f, resp, err)
 }
 
 // readRequest reads one frame. The header may take IdleTimeout, the rest a time that depends on its
@@ -251,7 +251,7 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, t
 // peer may be admitted on a new one.
 func (t *Transport) reject(rc *rpcConn, f frame, cause error) error {
 	t.counters.add(&t.counters.RejectedNotAdmitted)
-	if err := t.answerError(rc, f, cause); err != nil {
+	if err := t.respondError(rc, f, cause); err != nil {
 		return err
 	}
 	return errCloseConn
@@ -262,12 +262,12 @@ func (t *Transport) wrongServer(to envelope) error {
 	return fmt.Errorf("%w: target ID is %s, local ID is %s", ErrWrongServer, to.target, t.cfg.LocalID)
 }
 
-// answer sends raft's answer, or its error.
-func (t *Transport) answer(rc *rpcConn, f frame, resp any, err error) error {
+// respond sends raft's answer, or its error.
+func (t *Transport) respond(rc *rpcConn, f frame, resp any, err error) error {
 	if err != nil {
-		return t.answerError(rc, f, err)
+		return t.respondError(rc, f, err)
 	}
-	b := startFrame(nil, f.kind|answerBit, f.request)
+	b := startFrame(nil, f.kind|responseBit, f.request)
 	switch r := resp.(type) {
 	case *raft.AppendEntriesResponse:
 		b = appendAppendResponse(b, r)
@@ -280,12 +280,12 @@ func (t *Transport) answer(rc *rpcConn, f frame, resp any, err error) error {
 	case *raft.TimeoutNowResponse:
 		b = appendTimeoutNowResponse(b, r)
 	default:
-		return t.answerError(rc, f, fmt.Errorf("unexpected response type %T from raft", resp))
+		return t.respondError(rc, f, fmt.Errorf("unexpected response type %T from raft", resp))
 	}
 	return t.send(rc, b)
 }
 
-func (t *Transport) answerError(rc *rpcConn, f frame, err error) error {
+func (t *Transport) respondError(rc *rpcConn, f frame, err error) error {
 	text := err.Error()
 	text = text[:min(len(text), maxErrorBytes)]
 	return t.send(rc, append(startFrame(nil, kindError, f.request), text...))
@@ -295,7 +295,7 @@ func (t *Transport) send(rc *rpcConn, b []byte) error {
 	if err := finishFrame(b, 0); err != nil {
 		return err
 	}
-	if err := rc.conn.SetWriteDeadline(time.Now().Add(answerTimeout)); err != nil {
+	if err := rc.conn.SetWriteDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return err
 	}
 	if _, err := rc.conn.Write(b); err != nil {

@@ -46,7 +46,7 @@ func TestHostileBytes(t *testing.T) {
 		{"kind 0", with(1, 0), Faults{ClosedBadFrame: 1}},
 		{"unknown kind", with(1, 99), Faults{ClosedBadFrame: 1}},
 		{"reserved", with(2, 1), Faults{ClosedBadFrame: 1}},
-		{"an answer", rawFrame(kindAppend|answerBit, 1, beat), Faults{ClosedBadFrame: 1}},
+		{"an answer", rawFrame(kindAppend|responseBit, 1, beat), Faults{ClosedBadFrame: 1}},
 		{"an error", rawFrame(kindError, 1, nil), Faults{ClosedBadFrame: 1}},
 		{"a chunk of no snapshot", rawFrame(kindChunk, 1, beat), Faults{ClosedBadFrame: 1}},
 		{"checksum", with(len(good)-1, 99), Faults{ClosedBadFrame: 1}},
@@ -180,7 +180,7 @@ func TestOneInflightRequestPerConnection(t *testing.T) {
 		require.Equal(t, 1, handled)
 		require.EqualValues(t, 1, p.called.Stats().Traffic[ClassHeartbeat].ReceivedRequests)
 		close(free)
-		answer := make([]byte, 100*len(rawFrame(kindAppend|answerBit, 1, appendAppendResponse(nil, &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: 1, Success: true}))))
+		answer := make([]byte, 100*len(rawFrame(kindAppend|responseBit, 1, appendAppendResponse(nil, &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: 1, Success: true}))))
 		_, err = io.ReadFull(c, answer)
 		require.NoError(t, err)
 		require.Equal(t, 100, handled)
@@ -213,7 +213,7 @@ func TestFaultsAreReported(t *testing.T) {
 		var causes []error
 		p := newPair(t, func(c *Config) {
 			if c.LocalID == "s2" {
-				c.OnFault = func(_ net.Addr, cause error) { causes = append(causes, cause) }
+				c.OnConnError = func(_ net.Addr, cause error) { causes = append(causes, cause) }
 			}
 		}, agree)
 		for range 2 {

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v3"
+
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
-
-	"github.com/urfave/cli/v3"
 )
 
 // Values of --peer-tls.
@@ -133,7 +133,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 	network = transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
 		Plain: func(addr string, cause error) {
-			log.Trouble(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
+			log.InfoRecurring(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
 		Refused: refusedPeer(log),
 	})

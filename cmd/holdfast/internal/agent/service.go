@@ -9,14 +9,14 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/dustin/go-humanize"
+
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/health"
 	"holdfast/node/logs"
-
-	"github.com/coreos/go-systemd/v22/daemon"
-	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -88,7 +88,7 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 
 // look tells the service manager what has changed.
 func (s *service) look(tick *time.Ticker) {
-	s.log.EndQuiet()
+	s.log.ResolveIdle()
 	for _, warning := range s.node.Warnings() { // this also loads changed TLS files
 		s.log.Warnf("%s", warning)
 	}
@@ -134,9 +134,9 @@ func (s *service) logUsage(u kernel.Usage) {
 		}
 	}
 	if 100*u.Size/u.Quota >= health.QuotaWarnPercent {
-		s.log.Fault("quota: the store is nearly full", fmt.Sprintf(`%s of %s used; run "holdfast du" to find the largest keys`, formatSize(u.Size), formatSize(u.Quota)))
+		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf(`%s of %s used; run "holdfast du" to find the largest keys`, formatSize(u.Size), formatSize(u.Quota)))
 	} else {
-		s.log.Over("quota: the store is nearly full")
+		s.log.Resolve("quota: the store is nearly full")
 	}
 }
 
@@ -186,7 +186,7 @@ func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 
 func (s *service) tell(lines ...string) {
 	if _, err := daemon.SdNotify(false, strings.Join(lines, "\n")); err != nil {
-		s.log.Fault("cannot notify the service manager", err)
+		s.log.WarnRecurring("cannot notify the service manager", err)
 	}
 }
 

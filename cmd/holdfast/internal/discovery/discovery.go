@@ -164,7 +164,7 @@ func (s *Service) insist(ctx context.Context, request func(*client.Client) (clie
 		case errors.As(err, &foreign) && foreign.Status/100 != 5:
 			return result, s.errorf("bad discovery endpoint: %w; check the URL", err)
 		}
-		s.log.Fault(s.url.String(), fmt.Sprintf("%v; retrying in %v", err, wait))
+		s.log.WarnRecurring(s.url.String(), fmt.Sprintf("%v; retrying in %v", err, wait))
 		pause(ctx, wait)
 	}
 }

@@ -10,29 +10,29 @@ import (
 )
 
 const (
-	// lasting is how long a fault is there until it is logged for the second time.
-	lasting = 10 * time.Second
+	// firstRepeatAfter is how long a problem lasts before it is logged a second time.
+	firstRepeatAfter = 10 * time.Second
 	// repeatAfter is the pause between two later lines about it.
 	repeatAfter = 10 * time.Minute
-	// quiet is how long a fault was not seen when it is over.
-	quiet = 30 * time.Second
-	// maxFaults limits the faults of one source that are remembered. Further ones are counted together.
-	maxFaults = 64
-	// maxLineBytes limits the text that is logged for a fault. Untrusted input can be part of it.
+	// idleTimeout is how long a problem must be absent to count as resolved.
+	idleTimeout = 30 * time.Second
+	// maxProblems limits the problems of one source that are remembered. Further ones are counted together.
+	maxProblems = 64
+	// maxLineBytes limits the text that is logged for a problem. Untrusted input can be part of it.
 	maxLineBytes = 4096
-	// maxWhatBytes limits the text by which a fault is remembered.
+	// maxWhatBytes limits the text by which a problem is remembered.
 	maxWhatBytes = 512
 )
 
-// faults are those that are there.
-type faults struct {
+// problems tracks the ongoing problems, so that each is logged rarely.
+type problems struct {
 	mu     sync.Mutex
-	known  map[string]*fault // by module and what
-	counts map[source]int    // of known
+	known  map[string]*problem // by module and what
+	counts map[source]int      // of known
 }
 
-// source is the statement that reports a fault. Untrusted input can vary the text of a fault but not its source, so
-// it cannot crowd out the faults of other sources. The format distinguishes the callers of a wrapper.
+// source is the statement that reports a problem. Untrusted input can vary the text of a problem but not its source, so
+// it cannot crowd out the problems of other sources. The format distinguishes the callers of a wrapper.
 type source struct {
 	pc     uintptr
 	format string
@@ -45,7 +45,7 @@ func caller(format string) source {
 	return source{pc[0], format}
 }
 
-type fault struct {
+type problem struct {
 	out               hclog.Logger
 	source            source
 	first             hclog.Level // of its first line
@@ -54,8 +54,8 @@ type fault struct {
 	began, last, next time.Time // next is when it is logged again
 }
 
-// seen logs a fault if it is new, or if it was not logged for long.
-func (s *faults) seen(out hclog.Logger, from source, first hclog.Level, what, detail string) {
+// report logs a problem if it is new, or if it was not logged for long.
+func (s *problems) report(out hclog.Logger, from source, first hclog.Level, what, detail string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -64,12 +64,12 @@ func (s *faults) seen(out hclog.Logger, from source, first hclog.Level, what, de
 	remembered := what[:min(len(what), maxWhatBytes)]
 	key := out.Name() + "\n" + remembered
 	f := s.known[key]
-	if f == nil && s.counts[from] >= maxFaults {
+	if f == nil && s.counts[from] >= maxProblems {
 		key, remembered = fmt.Sprint(from), "further messages like: "+remembered
 		f = s.known[key]
 	}
 	if f == nil {
-		s.known[key] = &fault{out, from, first, remembered, 1, now, now, now.Add(lasting)}
+		s.known[key] = &problem{out, from, first, remembered, 1, now, now, now.Add(firstRepeatAfter)}
 		s.counts[from]++
 		out.Log(first, line)
 		return
@@ -83,8 +83,8 @@ func (s *faults) seen(out hclog.Logger, from source, first hclog.Level, what, de
 	out.Warn(line + f.until(f.last))
 }
 
-// over ends a fault and logs the recovery message, or a generic message if that is empty.
-func (s *faults) over(module, what, recovery string) {
+// resolve ends a problem and logs the recovery message, or a generic message if that is empty.
+func (s *problems) resolve(module, what, recovery string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := module + "\n" + what[:min(len(what), maxWhatBytes)]
@@ -99,11 +99,11 @@ func (s *faults) over(module, what, recovery string) {
 	}
 }
 
-func (s *faults) endQuiet() {
+func (s *problems) resolveIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, f := range s.known {
-		if time.Since(f.last) < quiet {
+		if time.Since(f.last) < idleTimeout {
 			continue
 		}
 		delete(s.known, key)
@@ -114,8 +114,8 @@ func (s *faults) endQuiet() {
 	}
 }
 
-// until says how often and how long the fault was there.
-func (f *fault) until(end time.Time) string {
+// until says how often and how long the problem was there.
+func (f *problem) until(end time.Time) string {
 	if f.times == 1 {
 		return " (once)"
 	}
