@@ -1,0 +1,145 @@
+package script
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+)
+
+// timeout bounds every wait. It is generous because an election can be slow on an overloaded machine.
+const timeout = time.Minute
+
+// Cmds is the type of [testscript.Params.Cmds].
+type Cmds = map[string]func(ts *testscript.TestScript, neg bool, args []string)
+
+// WithVerbs returns p with the verbs of this package added to its commands. Verbs that run holdfast look it up in
+// the script's PATH.
+func WithVerbs(p testscript.Params) testscript.Params {
+	cmds := Cmds{}
+	for name := range verbs() {
+		cmds[name] = func(ts *testscript.TestScript, neg bool, args []string) {
+			ts.Value(stateKey{}).(*state).dispatch(ts, neg, append([]string{name}, args...))
+		}
+	}
+	maps.Copy(cmds, p.Cmds)
+	setup := p.Setup
+	p.Cmds, p.RequireExplicitExec = cmds, true
+	p.Setup = func(env *testscript.Env) error {
+		s := &state{verbs: verbs(), nodes: map[string]*node{}, keySets: map[string]*keySet{}}
+		s.ctx, s.cancel = context.WithCancel(context.Background())
+		env.Values[stateKey{}] = s
+		env.Defer(func() { s.close(env.T()) })
+		if setup == nil {
+			return nil
+		}
+		return setup(env)
+	}
+	return p
+}
+
+// A verb returns an error if its check fails. It aborts the script if it is used incorrectly, so that a negated or
+// retried verb cannot hide a typo.
+type verb struct {
+	minArgs int
+	run     func(s *state, args []string) error
+}
+
+func verbs() map[string]verb {
+	return map[string]verb{
+		"node": {1, (*state).declare}, "start": {1, (*state).start}, "cluster": {1, (*state).cluster},
+		"ready": {1, (*state).ready}, "terminate": {0, (*state).terminate}, "crash": {1, (*state).crash},
+		"signal": {2, (*state).signal}, "exited": {2, (*state).exited}, "on": {2, (*state).on},
+
+		"http": {3, (*state).http}, "drain": {0, (*state).drain},
+		"write": {3, (*state).write}, "verify": {2, (*state).verify}, "load": {2, (*state).load},
+
+		"cat": {1, (*state).cat}, "damage": {3, (*state).damage}, "search": {1, (*state).search},
+
+		"exits": {2, (*state).exits}, "expect": {2, (*state).expect}, "retry": {1, (*state).retry},
+		"await": {2, (*state).await}, "try": {1, (*state).try},
+		"run": {1, (*state).runFile}, "repeat": {2, (*state).repeat}, "break": {1, (*state).breakIf},
+	}
+}
+
+type stateKey struct{}
+
+// state is the state of one script.
+type state struct {
+	ts     *testscript.TestScript
+	verbs  map[string]verb
+	ctx    context.Context // canceled at the end of the script
+	cancel context.CancelFunc
+
+	stdout, stderr string // of the last command
+	published      bool   // testscript already has this output
+
+	subnet     string // first three octets of the nodes' addresses
+	nodes      map[string]*node
+	keySets    map[string]*keySet
+	compressed int // number of compressed responses saved
+
+	background sync.WaitGroup
+	pending    []func() (string, error) // each finishes a background request
+}
+
+// dispatch runs one line of the script.
+func (s *state) dispatch(ts *testscript.TestScript, neg bool, words []string) {
+	s.ts = ts
+	err := s.call(words)
+	if neg && err != nil && !s.published {
+		s.stderr += err.Error() + "\n"
+	}
+	if !s.published {
+		_, outErr := io.WriteString(ts.Stdout(), s.stdout)
+		_, errErr := io.WriteString(ts.Stderr(), s.stderr)
+		ts.Check(errors.Join(outErr, errErr))
+	}
+	switch {
+	case neg && err == nil:
+		ts.Fatalf("unexpected success")
+	case !neg && err != nil:
+		ts.Fatalf("%v", err)
+	}
+}
+
+// call runs a verb or a program.
+func (s *state) call(words []string) error {
+	s.stdout, s.stderr, s.published = "", "", false
+	v, ok := s.verbs[words[0]]
+	if !ok {
+		err := s.ts.Exec(words[0], words[1:]...)
+		s.stdout, s.stderr, s.published = s.ts.ReadFile("stdout"), s.ts.ReadFile("stderr"), true
+		return err
+	}
+	if len(words) <= v.minArgs {
+		s.ts.Fatalf("%s: too few arguments; see the documentation of jepsen/script", words[0])
+	}
+	return v.run(s, words[1:])
+}
+
+// number parses an argument.
+func (s *state) number(arg string) int {
+	n, err := strconv.Atoi(arg)
+	s.ts.Check(err)
+	return n
+}
+
+// close stops everything that the script started. If the script failed, it shows the end of each node's log.
+func (s *state) close(t testscript.T) {
+	s.cancel()
+	s.background.Wait()
+	result, ok := t.(interface{ Failed() bool })
+	for name, n := range s.nodes {
+		_ = n.Kill() // fails only if the node is not running
+		if ok && result.Failed() {
+			t.Log(fmt.Sprintf("end of %s.log:\n%s", name, n.LogTail()))
+		}
+	}
+}
