@@ -6,14 +6,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/script"
 )
 
 // TestLive runs the scripts that need no program which a newcomer may lack. The gate has such programs, and would not notice.
@@ -21,9 +20,9 @@ func TestLive(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/live/*.txtar")
 	require.NoError(t, err)
 	for _, name := range scripts {
-		script, err := os.ReadFile(name)
+		text, err := os.ReadFile(name)
 		require.NoError(t, err)
-		for _, call := range regexp.MustCompile(`(?m)^(?:! )?(?:exec|retry|exits \d+) (\S+)`).FindAllStringSubmatch(string(script), -1) {
+		for _, call := range regexp.MustCompile(`(?m)^(?:! )?(?:exec|retry|exits \d+) (\S+)`).FindAllStringSubmatch(string(text), -1) {
 			require.Contains(t, []string{"holdfast", "sh", "truncate"}, call[1], "%s: move this to testdata/other_clients", name)
 		}
 	}
@@ -34,7 +33,7 @@ func TestLive(t *testing.T) {
 // $CLIENT_TLS and $OPS_TLS the same with https,
 // $CLIENT2 and so on are for more agents.
 func runLive(t *testing.T, dir string) {
-	testscript.Run(t, testscript.Params{
+	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: dir,
 		Setup: func(env *testscript.Env) error {
 			for _, name := range []string{"CLIENT", "PEER", "OPS", "CLIENT2", "PEER2", "OPS2", "CLIENT3", "PEER3", "OPS3"} {
@@ -49,14 +48,8 @@ func runLive(t *testing.T, dir string) {
 			env.Setenv("HOLDFAST_LISTEN_OPS_URLS", env.Getenv("OPS"))
 			return nil
 		},
-		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"certificate": certificateCommand, "awaitmetric": awaitMetricCommand,
-
-			"exits": exitsCommand, "retry": retryCommand, "terminate": terminateCommand,
-			"halfask": halfAskCommand,
-		},
-		RequireExplicitExec: true,
-	})
+		Cmds: script.Cmds{"certificate": certificateCommand, "halfask": halfAskCommand},
+	}))
 }
 
 // freeURL returns a URL with a free port on loopback. No other test and no client can get the
@@ -65,17 +58,6 @@ func freeURL(t *testing.T) string {
 	url, err := process.FreeURL()
 	require.NoError(t, err)
 	return url
-}
-
-// terminateCommand is "terminate". It sends SIGTERM to the background processes, which the
-// command "kill" of scripts cannot.
-func terminateCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) > 0 {
-		ts.Fatalf("usage: terminate")
-	}
-	for _, command := range ts.BackgroundCmds() {
-		ts.Check(command.Process.Signal(syscall.SIGTERM))
-	}
 }
 
 // halfAskCommand is "halfask URL". It sends only the beginning of a request. The server has
@@ -91,25 +73,4 @@ func halfAskCommand(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	_, err = c.Read(make([]byte, 100))
 	ts.Check(err)
-}
-
-// retryPatience is the timeout of "retry". An election may take long on a busy machine.
-const retryPatience = 30 * time.Second
-
-// retryCommand is "retry PROGRAM ARGUMENT...". It runs the program until it succeeds.
-func retryCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) == 0 {
-		ts.Fatalf("usage: retry PROGRAM [ARGUMENT...]")
-	}
-	deadline := time.Now().Add(retryPatience)
-	for {
-		err := ts.Exec(args[0], args[1:]...)
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			ts.Fatalf("%s: %v", strings.Join(args, " "), err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
 }

@@ -7,11 +7,8 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"io"
 	"net"
-	"net/http"
 	"os"
-	"regexp"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -46,27 +43,4 @@ func certificateCommand(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600))
-}
-
-// awaitMetricCommand is "awaitmetric URL REGEXP". It waits until a line of URL/metrics matches, and prints the match.
-func awaitMetricCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: awaitmetric URL REGEXP")
-	}
-	pattern := regexp.MustCompile("(?m)" + args[1])
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(retryPatience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		response, err := client.Get(args[0] + "/metrics")
-		if err != nil {
-			continue
-		}
-		body, _ := io.ReadAll(response.Body) // a partial body does not match
-		ts.Check(response.Body.Close())
-		if match := pattern.Find(body); match != nil {
-			_, err := ts.Stdout().Write(append(match, '\n'))
-			ts.Check(err)
-			return
-		}
-	}
-	ts.Fatalf("no metric matches %s", args[1])
 }

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"strconv"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
+
+	"holdfast/jepsen/script"
 )
 
 // TestMain lets scripts run this test binary as the program "holdfast".
@@ -40,39 +39,13 @@ func (w withoutLeaks) Run() int {
 // TestScripts runs commands and compares their output and the requests that they send. The
 // server is a fake that each script defines; see fake_server_test.go.
 func TestScripts(t *testing.T) {
-	testscript.Run(t, testscript.Params{
+	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: "testdata/scripts",
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOLDFAST_TIMEOUT", "2s")
 			return nil
 		},
-		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"certificate": certificateCommand,
-
-			"serve": serveCommand, "served": servedCommand, "exits": exitsCommand, "archive": archiveCommand,
-		},
-		RequireExplicitExec: true,
-		RequireUniqueNames:  true,
-	})
-}
-
-// exitsCommand is "exits CODE PROGRAM ARGUMENT...". It runs the program and checks its exit
-// code.
-func exitsCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: exits CODE PROGRAM [ARGUMENT...]")
-	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	got := 0
-	if err := ts.Exec(args[1], args[2:]...); err != nil {
-		var exit *exec.ExitError
-		if !errors.As(err, &exit) {
-			ts.Fatalf("run %s: %v", args[1], err)
-		}
-		got = exit.ExitCode()
-	}
-	if got != want {
-		ts.Fatalf("exit code %d, want %d", got, want)
-	}
+		Cmds:               script.Cmds{"certificate": certificateCommand, "serve": serveCommand, "served": servedCommand, "archive": archiveCommand},
+		RequireUniqueNames: true,
+	}))
 }

@@ -3,15 +3,10 @@
 package acceptance_test
 
 import (
-	"encoding/json"
-	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/script"
 )
 
 // timeout limits how long a test waits for a condition.
@@ -72,9 +68,8 @@ func TestMemberCommands(t *testing.T) {
 func runScripts(t *testing.T, dir, endpoint, binDir string) {
 	for _, client := range []string{"etcdctl", "holdfast"} {
 		t.Run("by "+client, func(t *testing.T) {
-			testscript.Run(t, testscript.Params{
-				Dir:                 dir,
-				RequireExplicitExec: true,
+			testscript.Run(t, script.WithVerbs(testscript.Params{
+				Dir: dir,
 				Setup: func(env *testscript.Env) error {
 					env.Setenv("PATH", binDir+string(os.PathListSeparator)+env.Getenv("PATH"))
 					env.Setenv("CTL", client)
@@ -85,79 +80,7 @@ func runScripts(t *testing.T, dir, endpoint, binDir string) {
 					env.Setenv("HOLDFAST_ENDPOINTS", endpoint)
 					return nil
 				},
-				Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-					"watchers": watchersCommand, "file": fileCommand, "setenv": setenvCommand,
-				},
-			})
+			}))
 		})
-	}
-}
-
-// watchersCommand is "watchers N". It waits until the store has N watchers.
-func watchersCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: watchers N")
-	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	waitFor(ts, func() error {
-		response, err := http.Get(ts.Getenv("ENDPOINT") + "/v2/stats/store")
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close()
-		var stats struct{ Watchers int }
-		if err := json.NewDecoder(response.Body).Decode(&stats); err != nil {
-			return err
-		}
-		if stats.Watchers != want {
-			return fmt.Errorf("%d watchers, want %d", stats.Watchers, want)
-		}
-		return nil
-	})
-}
-
-// fileCommand is "file NAME PATTERN". It waits until the file matches.
-func fileCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: file NAME PATTERN")
-	}
-	pattern, err := regexp.Compile(args[1])
-	ts.Check(err)
-	waitFor(ts, func() error {
-		content, err := os.ReadFile(ts.MkAbs(args[0]))
-		if err == nil && !pattern.Match(content) {
-			err = fmt.Errorf("%s does not match %s:\n%s", args[0], args[1], content)
-		}
-		return err
-	})
-}
-
-// setenvCommand is "setenv NAME FILE PATTERN". It sets the variable to the first group of the
-// pattern's match in FILE, which may be stdout.
-func setenvCommand(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: setenv NAME FILE PATTERN")
-	}
-	pattern, err := regexp.Compile(args[2])
-	ts.Check(err)
-	match := pattern.FindStringSubmatch(ts.ReadFile(args[1]))
-	if len(match) != 2 {
-		ts.Fatalf("%s does not match %s", args[1], args[2])
-	}
-	ts.Setenv(args[0], match[1])
-}
-
-func waitFor(ts *testscript.TestScript, try func() error) {
-	deadline := time.Now().Add(timeout)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			ts.Fatalf("waited %v: %v", timeout, strings.TrimSpace(err.Error()))
-		}
-		time.Sleep(10 * time.Millisecond)
 	}
 }
