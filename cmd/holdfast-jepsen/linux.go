@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -14,44 +13,14 @@ import (
 
 	"holdfast/cmd/internal/experiment"
 	"holdfast/cmd/internal/program"
-	"holdfast/jepsen/diskfault"
 	"holdfast/jepsen/hostile"
 )
 
 // linuxCommands returns the commands that break disks or measure the resources of processes.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
-		runCommand(), diskFaultsCommand(), hostileCommand(),
+		runCommand(), hostileCommand(),
 	}
-}
-
-func diskFaultsCommand() *cli.Command {
-	return experiment.Experiment{
-		Name: "disk-faults", Bin: experiment.Faults,
-		Usage: "inject disk faults into a member and write a table of the results",
-		Description: `For each test case, starts a member built with the "faults" tag on corrupted files, or on a
-disk that fills up, fails, or hangs at a specific operation. Checks the member's messages
-and exit code, and writes the results as a table.`,
-		Flags: []cli.Flag{
-			program.Text("out", "bin/disk-faults.md", "write the table to `FILE` if every case passes"),
-			program.Int("beside", 4, 1, maxCount, "`NUMBER` of cases to run in parallel"),
-		},
-		Do: func(ctx context.Context, r *experiment.Run) error {
-			results, err := diskfault.Run(ctx, diskfault.Config{
-				Program: r.Program, Dir: r.Dir, Rows: diskfault.Rows(), Beside: r.Int("beside"), Progress: r.Progress,
-			})
-			if err == nil {
-				err = failures(results, func(row diskfault.Result) (string, string) {
-					return row.Fault + ": expected: " + string(row.Expect), row.Wrong
-				})
-			}
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(r.Out, "all %d cases passed\n", len(results))
-			return writeTable(r.String("out"), func(w io.Writer) error { return diskfault.WriteTable(w, results) })
-		},
-	}.Command()
 }
 
 func hostileCommand() *cli.Command {
@@ -76,16 +45,6 @@ goroutines, file descriptors, and memory still in use five seconds later.`,
 			return errors.Join(err, hostile.WriteTable(r.Out, results))
 		},
 	}.Command()
-}
-
-// failures joins what rows of a table have found wrong.
-func failures[T any](rows []T, wrong func(T) (name, cause string)) (all error) {
-	for _, row := range rows {
-		if name, cause := wrong(row); cause != "" {
-			all = errors.Join(all, fmt.Errorf("%s: %s", name, cause))
-		}
-	}
-	return all
 }
 
 // writeTable writes a report to a file. An old one stays if the new one cannot be made.

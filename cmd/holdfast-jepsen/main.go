@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -20,7 +19,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		Name:   "holdfast-jepsen",
 		Usage:  "test real Holdfast processes against disk faults, network faults, and hostile clients",
 		Writer: stdout, ErrWriter: stderr,
-		Commands: append(slices.Concat(memberCommands(), clientCommands(), linuxCommands()), allCommand()),
+		Commands: append(linuxCommands(), allCommand()),
 	}, args)
 }
 

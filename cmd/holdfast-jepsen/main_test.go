@@ -34,7 +34,6 @@ func TestCalledWrongly(t *testing.T) {
 		{[]string{"run", "--bin", daemon, "--nemesis", "flood"}, program.ExitUsage, `unknown nemesis "flood"`},
 		{[]string{"run", "--preset", "soak", "--bin", daemon}, program.ExitUsage, "not supported with etcd; specify a holdfast"},
 		{[]string{"hostile", "--bin", daemon, "--only", "kindness"}, program.ExitUsage, "does not match the name of any case"},
-		{[]string{"mistakes", "--bin", daemon, "--row", "kindness"}, program.ExitUsage, "does not match the name of any scenario"},
 		{[]string{"run", "--bin", daemon, "--preset", "gentle"}, program.ExitUsage, `unknown preset "gentle"`},
 		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {

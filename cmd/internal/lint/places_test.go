@@ -17,8 +17,6 @@ var onePlace = []struct {
 }{
 	{"reads /proc", regexp.MustCompile(`"/proc/`), "jepsen/process/"},
 	{"reads metrics", regexp.MustCompile(`\+ *"/metrics"`), "jepsen/process/"},
-	{"draws a chart", regexp.MustCompile(`<svg`), "jepsen/figures/"},
-	{"prints a table", regexp.MustCompile(`"text/tabwriter"|\| ---`), "jepsen/figures/"},
 	{"is the frame of a program", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
 	{"makes a directory for an experiment", regexp.MustCompile(`is not empty; specify an empty or new directory`), "cmd/internal/experiment/"},
 }
@@ -44,8 +42,8 @@ func TestPlaces(t *testing.T) {
 		assert.Empty(t, checkPlaces(name, content))
 	}
 	for _, sample := range []string{
-		`os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))`, `get(m.OpsURL + "/metrics")`, "b.WriteString(`<svg viewBox`)", `import "text/tabwriter"`,
-		`"| a | b |\n| --- | --- |\n"`, `ExitErrHandler: nil`, `errors.New("is not empty; specify an empty or new directory")`,
+		`os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))`, `get(m.OpsURL + "/metrics")`,
+		`ExitErrHandler: nil`, `errors.New("is not empty; specify an empty or new directory")`,
 	} {
 		assert.Len(t, checkPlaces("jepsen/a/a.go", sample), 1, sample)
 		assert.Len(t, checkPlaces("cmd/holdfast-sim/a.go", sample), 1, sample)

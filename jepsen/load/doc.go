@@ -1,2 +1,0 @@
-// Package load paces the requests of package soak.
-package load
