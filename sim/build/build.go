@@ -82,6 +82,13 @@ func Guest(ctx context.Context, b Options) error {
 			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
 			sources.Rewrite = b.rewrite
 			sources.Folders, sources.Modules = slices.Concat(rewrite.Folders(), interrupt.Folders()), []string{interrupt.Raft}
+			if b.Coverage != nil {
+				folders, err := storeFolders(ctx, b.Dir)
+				if err != nil {
+					return fmt.Errorf("%w: %w", ErrFailed, err)
+				}
+				sources.Folders = append(sources.Folders, folders...)
+			}
 			slices.Sort(sources.Folders)
 			sources.Folders = slices.Compact(sources.Folders)
 		} else {

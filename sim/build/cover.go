@@ -3,6 +3,7 @@ package build
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -28,6 +29,23 @@ var (
 	coverPosition   = regexp.MustCompile(`(?m)^\t\t(\d+), (\d+), 0x([0-9a-f]+), // \[\d+\]$`)
 	coverStatements = regexp.MustCompile(`(?m)^\t\t(\d+), // \d+$`)
 )
+
+// storeFolders lists the folders of the production packages in the guest. dir is inside the module.
+func storeFolders(ctx context.Context, dir string) (folders []string, err error) {
+	cmd := exec.CommandContext(ctx, "go", "list", "-deps", GuestPackage)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the packages of the guest: %w", err)
+	}
+	for pkg := range strings.FieldsSeq(string(out)) {
+		folder, ours := strings.CutPrefix(pkg, "holdfast/")
+		if top, _, _ := strings.Cut(folder, "/"); ours && top != "sim" && top != "jepsen" {
+			folders = append(folders, folder)
+		}
+	}
+	return folders, nil
+}
 
 // instrument adds the blocks of a source file to c, and returns the source with calls that report them.
 func (c Coverage) instrument(file, source string) (string, error) {
