@@ -19,12 +19,12 @@ const (
 
 func (s *connections) stopping() bool { return s.stage.Load() != stageServing }
 
-// Shutdown stops serving: it accepts no new connections, ends watches with a complete response, and
-// lets other requests finish. When ctx ends, or after ShutdownTimeout, it closes the remaining
-// connections and returns an error that says how many there were.
+// Shutdown gracefully stops the server. It closes the listeners, ends watches with a complete response, and waits for
+// other requests to finish. When ctx is done or ShutdownTimeout expires, it closes the remaining connections and
+// returns an error with their count.
 //
-// To end a connection Shutdown only makes its read return. The goroutine that reads the connection
-// closes it, so that no request is read without being answered.
+// Shutdown only interrupts reads. Each connection is closed by its own goroutine, so every request that was read gets a
+// response.
 func (s *Server) Shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ShutdownTimeout)
 	defer cancel()
@@ -43,15 +43,14 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// beginStop closes the listeners and ends the watches. The operating system then refuses new
-// connections. Every client and proxy tries another member after that, with any request; few do so
-// after an error response.
+// beginStop closes the listeners and ends the watches. Clients and proxies fail over on a refused connection for any
+// request, whereas few do so on an error response.
 func (s *connections) beginStop() {
 	s.mu.Lock()
 	for _, ln := range s.listeners {
-		_ = ln.Close() // the only possible error is that it is closed already
+		_ = ln.Close() // fails only if already closed
 	}
-	// Only after the listeners are closed: a client whose connection ends dials again at once.
+	// This must follow closing the listeners, because disconnected clients redial immediately.
 	s.stage.Store(stageStopping)
 	conns := s.sortedConns()
 	s.mu.Unlock()
@@ -62,7 +61,7 @@ func (s *connections) beginStop() {
 	}
 }
 
-// waitForConns waits until all connections are closed, at most for the timeout.
+// waitForConns waits until all connections are closed or the timeout expires.
 func (s *connections) waitForConns(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -75,7 +74,7 @@ func (s *connections) waitForConns(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// interruptReads begins a stage and makes the reads return that end in it: see
+// interruptReads enters a shutdown stage and interrupts the reads that the stage terminates. See
 // fasthttpConn.shutdownError.
 func (s *connections) interruptReads(stage int32) {
 	s.mu.Lock()
@@ -83,13 +82,13 @@ func (s *connections) interruptReads(stage int32) {
 	s.stage.Store(stage)
 	for _, c := range s.sortedConns() {
 		if !c.draining.Load() && (stage == stageRejectPartial || !c.active.Load()) {
-			_ = c.Conn.SetReadDeadline(longAgo) // the only possible error is that it is closed already
+			_ = c.Conn.SetReadDeadline(longAgo) // fails only if already closed
 		}
 	}
 }
 
-// sortedConns returns the connections in the order of their accepts: a shutdown in the simulator must
-// not depend on the order of a map. The caller holds mu.
+// sortedConns returns the connections in accept order, so that a simulated shutdown does not depend on map order. The
+// caller must hold mu.
 func (s *connections) sortedConns() []*serverConn {
 	return slices.SortedFunc(maps.Keys(s.conns), func(a, b *serverConn) int { return cmp.Compare(a.number, b.number) })
 }
@@ -100,8 +99,7 @@ func (s *connections) busy() bool {
 	return s.hijacked > 0 || len(s.conns) > 0
 }
 
-// closeRemaining closes all connections. It returns the number of those that still waited for a
-// response.
+// closeRemaining closes all connections and returns how many were still waiting for a response.
 func (s *connections) closeRemaining() (unanswered int) {
 	s.mu.Lock()
 	left := s.sortedConns()

@@ -25,7 +25,7 @@ const headerUpload = "X-Holdfast-Upload"
 
 const chunkedUpload = "chunked"
 
-// isUpload reports whether the body of a request is not for fasthttp.
+// isUpload reports whether the request body must be streamed instead of being read by fasthttp.
 func (s *Server) isUpload(h *fasthttp.RequestHeader) bool {
 	if !h.IsPut() {
 		return false
@@ -36,20 +36,20 @@ func (s *Server) isUpload(h *fasthttp.RequestHeader) bool {
 
 func hideBody(h *fasthttp.RequestHeader) {
 	framing := chunkedUpload
-	if n := h.ContentLength(); n != -1 { // which stands for chunks
+	if n := h.ContentLength(); n != -1 { // -1 means chunked
 		framing = strconv.Itoa(max(n, 0))
 	}
 	h.Set(headerUpload, framing)
 	h.SetContentLength(0)
 }
 
-// uploadBody returns the body that hideBody has hidden.
+// uploadBody returns a reader for the body that hideBody hid from fasthttp.
 func uploadBody(framing string, from io.Reader) io.Reader {
 	if framing == chunkedUpload {
 		return httputil.NewChunkedReader(from)
 	}
-	n, _ := strconv.ParseInt(framing, 10, 64) // hideBody made it
-	return io.LimitReader(from, n)            // the archive itself shows whether it is whole
+	n, _ := strconv.ParseInt(framing, 10, 64) // written by hideBody, so always valid
+	return io.LimitReader(from, n)            // truncation is detected when the archive is verified
 }
 
 const (
@@ -99,7 +99,7 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 		}
 		n, err := r.c.serverConn.Read(p)
 		r.deadline = r.deadline.Add(time.Duration(n) * time.Second / minUploadRate)
-		// A timeout before until is another goroutine's request to stop reading.
+		// An earlier timeout means that another goroutine has interrupted the read.
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(until) {
 			return n, err
 		}

@@ -8,9 +8,8 @@ import (
 	"unsafe"
 )
 
-// splitURI splits the URI of a request line as net/url does for a server. The path is still
-// escaped, and the query has no question mark. A "#" is an ordinary character. It returns false for
-// what net/http answers with 400.
+// splitURI splits a request URI as net/url does for a server. The path is still escaped, and the query has no question
+// mark. A "#" is an ordinary character. ok is false for URIs that net/http rejects with status 400.
 func splitURI(uri []byte) (escaped, query []byte, ok bool) {
 	for _, c := range uri {
 		if c <= ' ' || c == 0x7f {
@@ -86,7 +85,7 @@ func location(p string, query []byte) string {
 	return u.String()
 }
 
-// BadEscape returns the text of url.EscapeError for the first faulty escape in s, or "".
+// BadEscape returns the url.EscapeError message for the first invalid escape in s, or "".
 func BadEscape(s []byte) string {
 	for i := 0; ; i += 3 {
 		n := bytes.IndexByte(s[i:], '%')
@@ -104,7 +103,7 @@ func BadEscape(s []byte) string {
 // space, in a path it is not.
 func AppendUnescaped(dst, s []byte, query bool) []byte {
 	if !query && bytes.IndexByte(s, '%') < 0 {
-		return append(dst, s...) // as nearly every path is
+		return append(dst, s...) // fast path: nothing to decode
 	}
 	for i := 0; i < len(s); i++ {
 		switch c := s[i]; {

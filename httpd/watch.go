@@ -46,12 +46,11 @@ func (r *Request) newClientWatch(w Watch) *clientWatch {
 	}
 }
 
-// clientWatch is a watch on a client's connection: a long poll, which ends with the first event, or a
-// stream.
+// clientWatch is a watch on a client connection: either a long poll, which ends with the first event, or a stream.
 //
-// The connection's goroutine runs serve. It writes the head and the past events, and then reads the
-// connection, until the client closes it or sends its next request. Later events are written by the
-// goroutines that call Receive. mu makes sure that only one goroutine writes at a time.
+// The connection's goroutine runs serve, which writes the headers and past events and then reads until the client
+// disconnects or sends another request. Later events are written by the goroutines that call Receive. mu serializes the
+// writes.
 type clientWatch struct {
 	server   *Server
 	watcher  *watch.Watcher
@@ -62,12 +61,12 @@ type clientWatch struct {
 	chunked  bool
 	keepConn bool // the connection can serve further requests after this response
 
-	stopping atomic.Bool // the server stops
+	stopping atomic.Bool // the server is shutting down
 
-	mu        sync.Mutex // held during writes; guards all below
+	mu        sync.Mutex // held during writes; guards the fields below
 	state     watchState
 	out       *buffer // encoded events
-	unwritten []byte  // the rest of out, or of an encoded event that all watches share
+	unwritten []byte  // pending bytes of out or of a shared event
 	endedAt   time.Time
 	pipelined bool // the client sent its next request before the watch ended
 	woken     bool // the reading goroutine was woken because the watch ended
@@ -77,7 +76,7 @@ type clientWatch struct {
 type watchState uint8
 
 const (
-	watchWaiting watchState = iota // for events
+	watchWaiting watchState = iota // waiting for events
 	watchEnding                    // unwritten contains the end of the body
 	watchDone                      // the response is complete, and the connection is kept
 	watchClosed                    // the connection is closed, or its reader is about to close it
@@ -102,7 +101,7 @@ func (w *clientWatch) serveOne(c *hijackedConn) (again bool) {
 	return w.begin() && w.readConn()
 }
 
-// begin sends the head and the events that have already happened.
+// begin sends the response headers and any past events.
 func (w *clientWatch) begin() (ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -123,8 +122,8 @@ func (w *clientWatch) begin() (ok bool) {
 	return true
 }
 
-// close ends the watch if it has not finished. It waits for a write that is under way: if the client
-// has only closed its half of the connection, it still gets the whole event.
+// close ends the watch if it has not finished. It waits for any write in progress, so a client that has only
+// half-closed the connection still receives the whole event.
 func (w *clientWatch) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,7 +132,7 @@ func (w *clientWatch) close() {
 	}
 }
 
-// finished reports whether nothing more is written.
+// finished reports whether the watch has stopped writing.
 func (w *clientWatch) finished() bool { return w.state >= watchDone }
 
 // Receive implements watch.Receiver. After a panic only this connection is closed.
@@ -166,9 +165,8 @@ func (w *clientWatch) Receive(events []*watch.SharedEvent, ended, mayWait bool) 
 	return done
 }
 
-// send writes events and, if the watch has ended, the end of the body. If an earlier call could not
-// write everything, the rest is in unwritten. Then events are the same as before, or none, and must not
-// be encoded again.
+// send writes events and, if the watch has ended, terminates the body. If the previous write was partial, w.unwritten
+// holds the remainder, and events must not be encoded again.
 func (w *clientWatch) send(events []*watch.SharedEvent, ended, mayWait bool) (done bool, err error) {
 	if len(w.unwritten) > 0 {
 		if done, err := w.flush(mayWait); err != nil || !done || w.finished() || !ended {
@@ -193,8 +191,7 @@ func (w *clientWatch) send(events []*watch.SharedEvent, ended, mayWait bool) (do
 	return w.flush(mayWait)
 }
 
-// encode puts events and the end of the body into unwritten. If they are large, it writes a part of
-// them.
+// encode encodes events and the body terminator into w.unwritten. Large batches are partly written along the way.
 func (w *clientWatch) encode(events []*watch.SharedEvent, ended bool) error {
 	if err := w.encodeEvents(events); errors.Is(err, errWatchEnded) {
 		ended = true
@@ -241,14 +238,14 @@ func (w *clientWatch) closeConn() {
 	_ = w.conn.serverConn.Close()
 }
 
-// end ends the watch. Nothing more is written.
+// end marks the watch as closed, which prevents further writes.
 func (w *clientWatch) end() {
 	w.state = watchClosed
 	w.watcher.Close()
 	w.server.removeWatch(w)
 }
 
-// stop ends the watch because the server stops. A write that is under way is completed first.
+// stop ends the watch for a server shutdown, after any write in progress has completed.
 func (w *clientWatch) stop() {
 	w.stopping.Store(true)
 	w.watcher.Close()
@@ -259,9 +256,8 @@ func (w *clientWatch) stop() {
 // after the events that were written, and the client continues from there.
 var errWatchEnded = errors.New("watch ended")
 
-// encodeEvents appends events to w.out. Whenever w.out is large, it is written and emptied. There may
-// be many large events and many clients: besides the shared events, each watch needs little more memory
-// than one event. All events together have the same time limit as a large listing.
+// encodeEvents appends events to w.out and flushes it whenever it grows large, so each watch buffers little more than
+// one event. The whole batch is limited by LargeResponseTimeout.
 func (w *clientWatch) encodeEvents(events []*watch.SharedEvent) error {
 	var until time.Time
 	for i, e := range events {
@@ -286,7 +282,7 @@ func (w *clientWatch) encodeEvents(events []*watch.SharedEvent) error {
 	return nil
 }
 
-// encoded returns an event as this watch's body needs it.
+// encoded returns an event with the framing that this watch's response uses.
 func (w *clientWatch) encoded(event *watch.SharedEvent) []byte {
 	e := chunkedOf(event, w.format)
 	if w.chunked {
@@ -295,13 +291,13 @@ func (w *clientWatch) encoded(event *watch.SharedEvent) []byte {
 	return e.json()
 }
 
-// endBody is called when the watch no longer waits for events. It appends the end of the body to w.out.
-// A body without chunks ends with the connection.
+// endBody appends the body terminator to w.out once the watch expects no more events. An unchunked body is terminated
+// by closing the connection instead.
 func (w *clientWatch) endBody() {
 	w.server.removeWatch(w)
 	w.state = watchEnding
 	if !w.chunked || w.out == nil && len(w.unwritten) > 0 {
-		return // the event in unwritten is followed by the end
+		return // the pending event already includes the terminator
 	}
 	if w.out == nil {
 		w.out = newBuffer()
@@ -309,12 +305,12 @@ func (w *clientWatch) endBody() {
 	w.out.bytes = append(w.out.bytes, lastChunk...)
 }
 
-// finish is called when the end of the body was written.
+// finish is called after the body terminator has been written.
 func (w *clientWatch) finish() {
 	w.endedAt = time.Now()
 	w.conn.setIdle()
 	if !w.keepConn {
-		// The reader closes the connection, with closeGracefully: the client may still be sending.
+		// The client may still be sending, so the reader closes the connection with closeGracefully.
 		w.end()
 		w.conn.wakeReader()
 		return
@@ -322,8 +318,8 @@ func (w *clientWatch) finish() {
 	w.state = watchDone
 }
 
-// flush writes what is unwritten; without mayWait only what the socket accepts at once. It returns an
-// error if the client reads nothing for WriteTimeout. The caller then closes the connection.
+// flush writes the pending bytes. If mayWait is false, it writes only as much as the socket accepts without blocking.
+// It returns an error if the client reads nothing for WriteTimeout; the caller must then close the connection.
 func (w *clientWatch) flush(mayWait bool) (done bool, err error) {
 	if n := len(w.unwritten); n > 0 {
 		if n, err = w.conn.writeUntil(w.unwritten, time.Now().Add(w.server.limits.WriteTimeout), mayWait); err != nil {
@@ -356,7 +352,7 @@ func (w *clientWatch) flushUntil(until time.Time) error {
 	return err
 }
 
-// appendHead appends the head of the response.
+// appendHead appends the status line and the headers.
 func (w *clientWatch) appendHead(dst []byte) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = fasthttp.AppendHTTPDate(dst, time.Now())
@@ -402,7 +398,7 @@ const (
 	maxLengthLine = 10
 )
 
-// encodeChunked returns a chunkedEvent, in a buffer of its own.
+// encodeChunked encodes a chunkedEvent into a new buffer.
 func encodeChunked(format EventFormat, e *kernel.Event) []byte {
 	const after = "\r\n" + lastChunk
 	b := format.AppendEvent(make([]byte, maxLengthLine), e)
@@ -418,7 +414,8 @@ func chunkedOf(event *watch.SharedEvent, format EventFormat) chunkedEvent {
 	return event.Encoded(func(e *kernel.Event) []byte { return encodeChunked(format, e) })
 }
 
-// EventsBody returns a body that consists of some events. It removes each event from the slice once it is written.
+// EventsBody returns a body that writes the given events. It clears each slice element after writing it, to release the
+// memory.
 func EventsBody(events []*watch.SharedEvent, format EventFormat) Body {
 	return Body{Write: func(to io.Writer) (err error) {
 		for i := 0; i < len(events) && err == nil; i++ {
@@ -435,7 +432,7 @@ func (e chunkedEvent) withEnd() []byte { return e }
 // chunk returns the event as a chunk.
 func (e chunkedEvent) chunk() []byte { return e[:len(e)-len(lastChunk)] }
 
-// json returns the event without the lines of the chunk.
+// json returns the event without the chunk framing.
 func (e chunkedEvent) json() []byte {
 	return e[bytes.IndexByte(e, '\n')+1 : len(e)-len("\r\n"+lastChunk)]
 }

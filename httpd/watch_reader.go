@@ -14,7 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// This file reads a client's connection during a watch, and the watch that the client asks for next.
+// This file implements reading from a connection during a watch, including the fast path for the client's next watch.
 
 // readConn reads the connection until the watch has ended and the client's next request has begun. It
 // returns false if the connection is to be closed instead.
@@ -26,7 +26,7 @@ func (w *clientWatch) readConn() (again bool) {
 		err := w.conn.readMore()
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The deadline is the idle timeout after the watch. During the watch checkRead sets it anew.
+			// The idle timeout applies only after the watch. While the watch is open, checkRead extends the deadline.
 			w.conn.readDeadline.current = longAgo
 		case errors.Is(err, io.EOF):
 			return w.endHalfClosed()
@@ -36,9 +36,8 @@ func (w *clientWatch) readConn() (again bool) {
 	}
 }
 
-// endHalfClosed ends the watch of a client that has closed its half of the connection, as etcd does.
-// The client may still read: then it gets the end of the body, and the responses to the requests that
-// it sent after the watch.
+// endHalfClosed ends the watch of a client that has half-closed the connection, as etcd does. The client can still read
+// the end of the body and the responses to any pipelined requests.
 func (w *clientWatch) endHalfClosed() (again bool) {
 	w.watcher.Close()
 	w.Receive(nil, true, true)
@@ -46,8 +45,8 @@ func (w *clientWatch) endHalfClosed() (again bool) {
 	return done && again
 }
 
-// checkRead is called before each read. If done is true, readConn returns again. Otherwise checkRead
-// notes whether a next request has begun, and sets the read deadline.
+// checkRead runs before each read. If done is true, readConn must return the value of again. Otherwise checkRead
+// records whether another request has begun, and sets the read deadline.
 func (w *clientWatch) checkRead() (done, again bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -68,22 +67,21 @@ func (w *clientWatch) checkRead() (done, again bool) {
 			return true, false
 		}
 	case len(c.buffered) > maxPipelined:
-		w.end() // the connection is closed later: the client may not have read earlier answers
+		w.end() // close later, because the client may not have read earlier responses
 		return true, false
 	default:
 		w.pipelined = len(c.buffered) > 0
 	}
-	// With the lock held, so that a wakeReader at the end of the watch comes after it.
+	// Hold the lock, so that this cannot overwrite the wakeReader call at the end of the watch.
 	if c.readUntil(idleSince.Add(w.server.limits.IdleTimeout)) != nil {
 		return true, false
 	}
 	return false, false
 }
 
-// nextWatch begins the next watch on a hijacked connection. Giving the connection back to fasthttp for
-// it would cost as much as the watch itself. It returns nil for all other requests, and for a watch
-// that is refused: they stay in c.buffered, and fasthttp reads them, after which they pass through
-// Server.route again.
+// nextWatch starts the next watch directly on a hijacked connection, because handing the connection back to fasthttp
+// would cost as much as the watch itself. It returns nil for other requests and for rejected watches. Those remain in
+// c.buffered and are served by fasthttp.
 func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	if !bytes.HasPrefix(c.buffered, watchPrefix) {
 		return nil

@@ -70,12 +70,12 @@ func cancelRestore(c call) {
 	c.respond(fasthttp.StatusOK, canceled, err, backupAdvice)
 }
 
-// decode reads the body of a request. If it is not the JSON of such a request, it answers 400.
+// decode parses a JSON request body into v. If the body is invalid, it responds with status 400 and returns false.
 func decode(ctx *fasthttp.RequestCtx, v any) bool {
 	err := json.Unmarshal(ctx.PostBody(), v)
 	var wrong *json.UnmarshalTypeError
 	switch {
-	case !utf8.Valid(ctx.PostBody()): // the decoder would change names
+	case !utf8.Valid(ctx.PostBody()): // the decoder would silently replace invalid bytes in names
 		err = errors.New("not valid UTF-8")
 	case errors.As(err, &wrong) && wrong.Field == "":
 		err = fmt.Errorf("unexpected JSON %s", wrong.Value)

@@ -16,7 +16,7 @@ import (
 	"holdfast/node/keystore"
 )
 
-// prefixes are the two names of the API's base path.
+// prefixes are the old and the new base path of the API.
 var prefixes = []string{"/api/v1", "/db/v1"}
 
 const permissionDenied = "this operation requires a user or token with the root role"
@@ -71,7 +71,7 @@ func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// usesBackups reports whether a request reads or writes a backup location, which may take any time.
+// usesBackups reports whether a request accesses a backup location, and so has no timeout.
 func usesBackups(ctx *fasthttp.RequestCtx) bool {
 	return ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) || ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
 }
@@ -107,11 +107,11 @@ func fail(ctx *fasthttp.RequestCtx, status int, message string) {
 	httpd.SendJSON(ctx, status, map[string]string{"error": message})
 }
 
-// advice tells the client what to do after an unknown outcome, after a temporary error, and after any other failure.
+// advice holds the hints that are appended to error messages, by kind of failure.
 type advice struct {
 	unknown, temporary, other string
 	otherStatus               int
-	retryAfter                string // seconds; empty: no header
+	retryAfter                string // in seconds; if empty, the header is omitted
 }
 
 var (

@@ -11,14 +11,14 @@ import (
 	"holdfast/node/keystore"
 )
 
-// secret describes a secret. No answer contains a value.
+// secret holds a secret's metadata. Responses never contain the value.
 type secret struct {
 	Key       string    `json:"key"`
 	Status    string    `json:"status"`
 	EnvVar    string    `json:"env_var,omitempty"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
 	UpdatedAt time.Time `json:"updated_at,omitzero"`
-	// Error is not part of Antfly's API. It says why this member cannot use the stored secret.
+	// Error explains why this member cannot use the stored secret. It is not part of Antfly's API.
 	Error string `json:"error,omitempty"`
 }
 
@@ -49,7 +49,7 @@ func setSecret(c call) {
 		Value string `json:"value"`
 	}
 	switch {
-	case !utf8.Valid(c.PostBody()): // the decoder would change the value
+	case !utf8.Valid(c.PostBody()): // the decoder would silently replace invalid bytes in the value
 		fail(c.RequestCtx, fasthttp.StatusBadRequest, "the request body is not valid UTF-8; encode binary values, for example as base64")
 	case json.Unmarshal(c.PostBody(), &body) != nil: // the decoder's error could reveal part of the value
 		fail(c.RequestCtx, fasthttp.StatusBadRequest, `invalid request body; send a JSON object of the form {"value":"..."}`)

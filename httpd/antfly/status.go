@@ -11,7 +11,7 @@ import (
 	"holdfast/node/health"
 )
 
-// status is the answer to GET /status. Antfly has the first four fields.
+// status is the response to GET /status. The first four fields are Antfly's.
 type status struct {
 	Health      health.State `json:"health"`
 	Message     string       `json:"message"`
@@ -21,7 +21,7 @@ type status struct {
 	Members     []member     `json:"members"`
 	// Confirmed is [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Restore is the last restore of tables, null without one, and while authentication is on.
+	// Restore is the most recent table restore. It is null if there was none, or if authentication is enabled.
 	Restore *backup.RestoreProgress `json:"restore"`
 	// GuestAccess is present while authentication is on.
 	GuestAccess *auth.GuestAccess `json:"guest_access,omitempty"`

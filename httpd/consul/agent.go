@@ -76,7 +76,7 @@ func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	})
 }
 
-// stats are the values of the command "info".
+// stats returns the values that "consul info" prints.
 func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 	nodes := h.node.Nodes()
 	count := func(matches func(*cluster.Node) bool) string {
@@ -118,7 +118,7 @@ func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 	return stats
 }
 
-// idleRaft are raft's values on a server without a cluster.
+// idleRaft returns the Raft statistics of a server that has no cluster yet.
 func idleRaft() map[string]string {
 	stats := map[string]string{"state": "Follower", "last_contact": "never", "latest_configuration": "[]"}
 	for _, name := range []string{
@@ -138,7 +138,8 @@ func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	failWith(ctx, h.node.Leave(context.Background(), r.Caller()))
 }
 
-// forceLeave removes a node. A client agent has a member do that, and with prune then updates its own list of nodes.
+// forceLeave removes a node. A client agent forwards the request to a member and, with prune, then updates its own node
+// list.
 func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	prune, isAgent := ctx.QueryArgs().Has("prune"), h.node.State() == node.ClientAgent
 	if isAgent {

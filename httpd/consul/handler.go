@@ -92,7 +92,7 @@ func onLeader(serve endpoint) endpoint {
 	}
 }
 
-// families are the first elements below /v1 of the paths in Consul's HTTP API.
+// families lists the top-level path elements under /v1 in Consul's HTTP API.
 var families = strings.Fields(`acl agent catalog config connect coordinate discovery-chain event exported-services health
 	imported-services internal kv namespace namespaces operator partition partitions peering peerings query session status txn`)
 
@@ -103,7 +103,7 @@ func isPath(path string) bool {
 	return ok && slices.Contains(families, family)
 }
 
-// notImplemented responds with 501. Consul's clients would take a 404 for an empty result.
+// notImplemented responds with 501, because Consul's clients would interpret a 404 as an empty result.
 func notImplemented(ctx *fasthttp.RequestCtx) {
 	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
 }
@@ -134,7 +134,7 @@ func failWith(ctx *fasthttp.RequestCtx, err error) {
 	}
 }
 
-// send answers with JSON, indented if the client asks for that.
+// send responds with JSON, which is indented if the request has the pretty parameter.
 func send(ctx *fasthttp.RequestCtx, v any) {
 	body, err := json.Marshal(v)
 	if ctx.QueryArgs().Has("pretty") && err == nil {

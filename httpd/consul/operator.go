@@ -43,7 +43,7 @@ func (h handler) peers(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	send(ctx, addrs)
 }
 
-// server is a server of raft's configuration.
+// server is an entry in the Raft configuration.
 type server struct {
 	ID              string
 	Node            string
@@ -68,7 +68,7 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, r *httpd.Request, _ str
 	send(ctx, map[string]any{"Servers": list, "Index": 0})
 }
 
-// find returns the node of a member, or an empty one.
+// find returns the node with the given member ID, or the zero Node.
 func find(nodes []cluster.Node, id uint64) cluster.Node {
 	if i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.Member == id }); i >= 0 {
 		return nodes[i]

@@ -45,7 +45,7 @@ func save(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
 		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; %s", cmp.Or(node.Temporary(err), err), advice))
 	}
 	var since kernel.LogIndex
-	if !stale { // before Snapshot, so that requests that wait for a leader do not occupy the slots that stale ones could use
+	if !stale { // wait before Snapshot, so that requests blocked on a leader do not hold download slots
 		view, err := r.Member.Linearizable(context.Background())
 		if err != nil {
 			unavailable(err, "try again, or add ?stale to download a snapshot that may be out of date")

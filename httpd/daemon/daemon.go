@@ -24,7 +24,7 @@ func Mount(s *httpd.Server, n *node.Node, cfg ops.Config) {
 
 // Config configures Run. Node, Server and ClientPorts are required.
 type Config struct {
-	// Node has not been started, and Server is its server, without routes.
+	// Node must not have been started, and Server must not have any routes yet.
 	Node   *node.Node
 	Server *httpd.Server
 	Ops    ops.Config
@@ -103,7 +103,7 @@ func run(ctx context.Context, cfg *Config, p *ports) error {
 			}
 			continue
 		case <-leave:
-			if ctx.Err() == nil { // the signal that stops a node also ends the wait for the one that makes it leave
+			if ctx.Err() == nil { // canceling ctx may also close Leave; that must not leave the cluster
 				leave = nil
 				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) }) // it logs its error, and always closes Done
 				continue
@@ -116,7 +116,7 @@ func run(ctx context.Context, cfg *Config, p *ports) error {
 	}
 }
 
-// ports are the listeners that are served.
+// ports tracks the goroutines that serve the listeners.
 type ports struct {
 	failed  chan error // the first failure
 	serving sync.WaitGroup

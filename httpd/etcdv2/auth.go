@@ -14,7 +14,7 @@ import (
 	"holdfast/node/auth"
 )
 
-// beginAuth is begin for the auth API, whose responses are JSON even without a body.
+// beginAuth is like begin, but also sets the JSON content type, which the auth API sends even without a body.
 func (h *handler) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) bool {
 	ok := h.begin(ctx, methods...)
 	if ok {
@@ -23,7 +23,7 @@ func (h *handler) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) bool {
 	return ok
 }
 
-// serveCollection serves a list of users, roles or tokens with list, and one of its elements with element.
+// serveCollection dispatches a request for users, roles or tokens to list or, if the path specifies a name, to element.
 func serveCollection(ctx *fasthttp.RequestCtx, r *httpd.Request, list func(), element func(name string)) {
 	switch _, name, _ := strings.Cut(strings.Trim(string(r.Path[len(authPrefix):]), "/"), "/"); {
 	case name == "":
@@ -52,7 +52,7 @@ func (h *handler) serveAuthSwitch(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	default:
 		if a, err := r.Member.CurrentAccess(); succeeded(ctx, r, err) {
 			status := map[string]any{"enabled": a.Enabled}
-			if a.Enabled && ctx.QueryArgs().Has("guest") { // without it, the response is exactly etcd's
+			if a.Enabled && ctx.QueryArgs().Has("guest") { // without this parameter, the response is identical to etcd's
 				status["guest_access"] = auth.GuestAccessOf(a)
 			}
 			sendJSON(ctx, status)
@@ -60,15 +60,15 @@ func (h *handler) serveAuthSwitch(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// decodeBody reads the first JSON value of the body, as etcd does. The decoder would change what is not UTF-8, such as a
-// part of a password.
+// decodeBody parses the first JSON value in the body, as etcd does. It rejects invalid UTF-8, which the decoder would
+// silently replace, even in a password.
 func decodeBody(ctx *fasthttp.RequestCtx, into any) (ok bool) {
 	if !utf8.Valid(ctx.PostBody()) {
 		sendMessage(ctx, fasthttp.StatusBadRequest, "The request body is not valid UTF-8.")
 		return false
 	}
 	if json.NewDecoder(bytes.NewReader(ctx.PostBody())).Decode(into) != nil {
-		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid JSON in request body.") // the cause could show a password
+		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid JSON in request body.") // omit the cause, which could reveal a password
 		return false
 	}
 	return true

@@ -68,7 +68,7 @@ func newError(c kernel.Code, cause string) *kernel.Error {
 	return &kernel.Error{Code: c, Cause: cause}
 }
 
-// errDenied is etcd's error for any lack of permission.
+// errDenied is etcd's error for all permission failures.
 var errDenied = newError(kernel.CodeUnauthorized, "Insufficient credentials")
 
 // errorOf maps the error of an operation to an error of the keys API.

@@ -10,8 +10,8 @@ import (
 
 const hexDigits = "0123456789abcdef"
 
-// escapedJSON is 0 for the bytes that need no escape in a JSON string, as encoding/json writes it
-// with HTML escaping, and 1 for all others.
+// escapedJSON is 1 for bytes that encoding/json escapes in strings (with HTML escaping) or that are not ASCII, and 0
+// for all others.
 var escapedJSON = func() (other [256]byte) {
 	for c := range other {
 		switch {
@@ -22,8 +22,8 @@ var escapedJSON = func() (other [256]byte) {
 	return other
 }()
 
-// plainEnd returns the end of the bytes from i on that need no escape. Checking eight at a time
-// takes half as long as checking each.
+// plainEnd returns the index of the first byte at or after i that may need escaping. Checking eight bytes at a time is
+// twice as fast.
 func plainEnd(s string, i int) int {
 	for ; i+8 <= len(s); i += 8 {
 		b := s[i : i+8]
@@ -38,8 +38,8 @@ func plainEnd(s string, i int) int {
 	return i
 }
 
-// appendString appends s as a JSON string, with exactly the bytes that etcd 3.4 writes. These are
-// the ones of encoding/json in Go 1.19, which writes \b and \f as \u0008 and \u000c.
+// appendString appends s as a JSON string, byte for byte as etcd 3.4 does. Like encoding/json in Go 1.19, it writes \b
+// and \f as \u0008 and \u000c.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	from := 0
@@ -94,8 +94,8 @@ func appendEscape(dst []byte, c byte) []byte {
 	return append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&0xf])
 }
 
-// appendNodeOpen appends a node up to the place of its "nodes", with the fields in etcd's order.
-// appendNodeClose appends the rest. The root has neither a key nor indices.
+// appendNodeOpen appends the fields of a node that precede "nodes", in etcd's order. appendNodeClose appends the rest.
+// The root has neither a key nor indices.
 func appendNodeOpen(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []byte {
 	dst = append(dst, '{')
 	from := len(dst)
@@ -123,7 +123,7 @@ func appendNodeOpen(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool
 	return dst
 }
 
-// appendComma separates a field from those that began at from, if any.
+// appendComma appends a comma if any field has been written since offset from.
 func appendComma(dst []byte, from int) []byte {
 	if len(dst) == from {
 		return dst
@@ -147,8 +147,8 @@ func appendNode(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []
 	return appendNodeClose(appendNodeOpen(dst, n, clock, removed), n)
 }
 
-// appendEvent appends an event as responses and watches show it, with the newline that json.Encoder
-// adds. With actionOnly it omits the nodes.
+// appendEvent appends the JSON encoding of an event, followed by a newline. If actionOnly is set, the nodes are
+// omitted.
 func appendEvent(dst []byte, e *kernel.Event, actionOnly bool) []byte {
 	dst = append(dst, `{"action":"`...)
 	dst = append(dst, e.Action.String()...)
@@ -167,8 +167,8 @@ func appendEvent(dst []byte, e *kernel.Event, actionOnly bool) []byte {
 // nodeBytes is the space that a node needs in a response besides its path and value.
 const nodeBytes = 160
 
-// eventBytes returns the length of an event in JSON if nothing in it needs an escape. A buffer that
-// grows to the size of a large value by itself is copied, and cleared by the system, several times.
+// eventBytes estimates the JSON size of an event, assuming no escapes. Preallocating avoids repeated copying for large
+// values.
 func eventBytes(e *kernel.Event) int {
 	size := 0
 	for _, n := range []*kernel.Node{e.Node, e.Prev} {

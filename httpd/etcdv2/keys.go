@@ -20,7 +20,8 @@ const (
 	// maxBuffered is the longest listing that is sent in one piece. A longer one is streamed, so that listing the whole store
 	// needs no more memory than listing a small directory.
 	maxBuffered = 256 << 10
-	// lengthBytes is the longest body that is sent with a Content-Length. net/http, and so etcd, sends longer ones chunked.
+	// lengthBytes is the longest body that is sent with a Content-Length. Like net/http in etcd, we send longer bodies
+	// chunked.
 	lengthBytes = 2048
 )
 

@@ -85,8 +85,8 @@ func readBody(p *params, contentType, body []byte) (fault string) {
 	return fault
 }
 
-// parse validates the parameters in etcd's order. The order decides which error is returned for a
-// request with several faults.
+// parse validates the parameters in the same order as etcd, so that a request with several mistakes gets the same
+// error.
 func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	*q = keysRequest{}
 	c := &q.command

@@ -9,17 +9,16 @@ import (
 	"holdfast/kernel"
 )
 
-// lister encodes a node and, for a directory, its children. It either collects the whole listing in
-// out, up to a limit, or passes it on in pieces. So its memory does not grow with the size of the
-// store.
+// lister encodes a node and, for a directory, its children. It either buffers the whole listing in out, up to a limit,
+// or emits it in pieces, so its memory use is independent of the size of the store.
 type lister struct {
 	view      *kernel.View
 	recursive bool
 	visible   func(*kernel.Node) bool // see node.Listing
 	out       []byte
 	limit     int
-	tooLong   bool               // the limit was passed; out is incomplete
-	emit      func([]byte) error // writes a piece of the listing; nil: collect everything in out
+	tooLong   bool               // the limit was exceeded, so out is incomplete
+	emit      func([]byte) error // writes a piece of the listing; if nil, everything is buffered in out
 	err       error
 }
 
@@ -62,8 +61,8 @@ func (w *lister) nodes(dir string) bool {
 	return ok
 }
 
-// flushIfLarge writes w.out with emit if it is longer than the limit. Without emit it gives up. It
-// returns false if the listing cannot be continued.
+// flushIfLarge emits w.out if it exceeds the limit. It returns false if the listing must stop, because emit is nil or
+// has failed.
 func (w *lister) flushIfLarge() bool {
 	switch {
 	case len(w.out) <= w.limit:
@@ -104,5 +103,5 @@ func (b *chunkedBody) WriteTo(to io.Writer) (int64, error) {
 // SupportsBodyWriteTo implements fasthttp.BodyWriterTo.
 func (b *chunkedBody) SupportsBodyWriteTo() bool { return true }
 
-// Read is there for io.Reader's sake only.
+// Read implements io.Reader, which fasthttp requires but does not call.
 func (b *chunkedBody) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }

@@ -28,8 +28,8 @@ func newMember(m *kernel.Member) member {
 	}
 }
 
-// members returns the members of the cluster as this member knows them, sorted by id. At the first
-// start of a cluster it waits until they are known, as etcd does.
+// members returns this member's view of the cluster membership, sorted by ID. When a cluster first starts, it waits
+// until the membership is known, as etcd does.
 func (h *handler) members(m *node.Member) ([]kernel.Member, error) {
 	if _, version := m.Members(); version == "" && !m.WaitReady(h.node.RequestTimeout()) {
 		return nil, node.ErrNotReady

@@ -28,12 +28,12 @@ const (
 	paramCount
 )
 
-// params are the parameters of one request. As in net/http, the first of several with the same name
-// counts, and those in the body come before those in the query.
+// params holds the parameters of one request. As in net/http, the first occurrence of a name wins, and the body takes
+// precedence over the query.
 type params struct {
 	given  [paramCount]bool
 	values [paramCount][]byte
-	// decoded is the memory of the values that had escapes.
+	// decoded is the backing storage for unescaped values.
 	decoded []byte
 }
 
@@ -84,8 +84,8 @@ func paramOf(name []byte) (param, bool) {
 
 const badSemicolon = "invalid semicolon separator in query"
 
-// scan parses a query or a form body by the rules of url.ParseQuery: a faulty pair is skipped, and
-// the rest is still parsed. It returns the text of url.ParseQuery's error, or "".
+// scan parses a query or form body like url.ParseQuery, which skips invalid pairs and continues. It returns the message
+// of url.ParseQuery's error, or "".
 func (p *params) scan(query []byte) (fault string) {
 	for len(query) > 0 {
 		pair := query
@@ -174,8 +174,7 @@ func (p *params) uint(which param) (value uint64, ok bool) {
 // text returns the value of a parameter. A missing parameter is empty.
 func (p *params) text(which param) []byte { return p.values[which] }
 
-// isForm reports whether a Content-Type is exactly the one that nearly every client sends with a
-// form.
+// isForm reports whether contentType is exactly the standard form type, without parameters.
 func isForm(contentType []byte) bool {
 	return string(contentType) == formType
 }

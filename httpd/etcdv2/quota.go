@@ -18,7 +18,7 @@ import (
 const (
 	// DefaultUsageEntries is the default of the limit parameter of /v2/usage.
 	DefaultUsageEntries = 20
-	// MaxUsageEntries is its maximum.
+	// MaxUsageEntries is the maximum of the limit parameter.
 	MaxUsageEntries = 1000
 )
 
@@ -28,7 +28,7 @@ type Quota struct {
 	QuotaBytes int64 `json:"quota_bytes"`
 }
 
-// UsageEntry is the size and the number of some keys and directories, including hidden ones and descendants.
+// UsageEntry is the total size and count of a set of keys and directories, including hidden nodes and descendants.
 type UsageEntry struct {
 	Key   string `json:"key,omitempty"`
 	Dir   bool   `json:"dir,omitempty"`
@@ -77,7 +77,7 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 	return succeeded(ctx, r, r.Member.SetQuota(context.Background(), r.Caller(), bytes))
 }
 
-// serveUsage returns the handler of /v2/usage/KEY, which reports what fills a directory. Scans take turns in a queue.
+// serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage. Scans run one at a time.
 func serveUsage(scans *fair.Queue) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if !httpd.Allows(ctx, "GET") {

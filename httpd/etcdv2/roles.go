@@ -8,7 +8,7 @@ import (
 	"holdfast/node/auth"
 )
 
-// role is a role in requests and answers.
+// role is the JSON form of a role.
 type role struct {
 	Role        string       `json:"role"`
 	Permissions permissions  `json:"permissions"`

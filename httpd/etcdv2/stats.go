@@ -13,8 +13,8 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// serveStats makes the handler of a path below /v2/stats. If this member does not have the statistics,
-// collect returns false, and the response is 403. That is /v2/stats/leader on a follower.
+// serveStats returns a handler for a path under /v2/stats. If collect returns false, as it does for /v2/stats/leader on
+// a follower, the response has status 403.
 func serveStats(collect func(*node.Member) (stats any, ok bool)) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if !httpd.Allows(ctx, "GET") {

@@ -15,13 +15,13 @@ import (
 // maxTokenTTL is the longest time to live of a token, 100 years, in seconds.
 const maxTokenTTL = kernel.MaxTTLSeconds
 
-// token is a token in answers. etcd v2 has none.
+// token is the JSON form of a token. Tokens are an extension of etcd's v2 API.
 type token struct {
 	ID      string     `json:"id"`
 	Role    string     `json:"role"`
 	Expires *time.Time `json:"expires,omitempty"`
 	Creator string     `json:"creator,omitempty"`
-	// Token is the text that proves it. It is only in the answer that creates it.
+	// Token is the secret. It is returned only when the token is created.
 	Token string `json:"token,omitempty"`
 }
 
@@ -60,7 +60,7 @@ func (h *handler) serveTokens(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 func createToken(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	var in struct {
 		Role string
-		TTL  int64 // seconds; 0: for ever
+		TTL  int64 // in seconds; 0 means no expiration
 	}
 	if !decodeBody(ctx, &in) {
 		return

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/auth"
 )
 
-// user is a user in requests, and in the answers to changes.
+// user is the JSON form of a user in requests and in responses to changes.
 type user struct {
 	User     string   `json:"user"`
 	Password string   `json:"password,omitempty"`
@@ -19,7 +19,7 @@ type user struct {
 	Revoke   []string `json:"revoke,omitempty"`
 }
 
-// describedUser is a user in the answers to a GET.
+// describedUser is the JSON form of a user in responses to GET.
 type describedUser struct {
 	User  string `json:"user"`
 	Roles []role `json:"roles,omitempty"`

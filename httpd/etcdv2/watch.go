@@ -153,7 +153,7 @@ func (c *cursor) Advance(event []byte) (more bool, err error) {
 	return c.stream, err
 }
 
-// Resume implements httpd.Cursor. If a parameter occurs twice, the first one counts.
+// Resume implements httpd.Cursor. It relies on the first occurrence of a parameter taking precedence.
 func (c *cursor) Resume(original []byte) []byte {
 	path, query, _ := bytes.Cut(original, []byte("?"))
 	return fmt.Appendf(nil, "%s?waitIndex=%d&%s", path, c.next, query)

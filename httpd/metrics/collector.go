@@ -47,7 +47,7 @@ func bounded(name, unit, help string, read func(s *scrape) node.Gauge) []family 
 	}
 }
 
-// boundedRefusing returns the same families and a counter of what was refused.
+// boundedRefusing is like bounded, but adds a counter of rejections.
 func boundedRefusing(name, unit, help string, read func(s *scrape) node.Gauge) []family {
 	pair := bounded(name, unit, help, read)
 	return append(pair,
@@ -55,10 +55,10 @@ func boundedRefusing(name, unit, help string, read func(s *scrape) node.Gauge) [
 			func(s *scrape) uint64 { return read(s).Refused }))
 }
 
-// families returns holdfast's own metrics, without those of the process and of Go.
+// families returns Holdfast's own metrics, excluding the process and Go runtime metrics.
 func families() []family { return slices.Concat(nodeFamilies, memberFamilies) }
 
-// nodeFamilies are those of every node, memberFamilies those of a member.
+// Every node exports nodeFamilies. Only members export memberFamilies.
 var (
 	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies)
 	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies, peerFamilies)
@@ -67,7 +67,7 @@ var (
 // collector is a prometheus.Collector for families.
 type collector struct {
 	families []family
-	descs    []*prometheus.Desc // of families
+	descs    []*prometheus.Desc // parallel to families
 	read     func() scrape
 }
 

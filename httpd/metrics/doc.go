@@ -1,16 +1,13 @@
-// Package metrics serves /metrics on the ops port, in the Prometheus text format. docs/metrics.md
-// lists the metrics; TestDocs generates its tables.
+// Package metrics serves /metrics in the Prometheus text format. docs/metrics.md lists the metrics, and TestDocs
+// generates its tables.
 //
 // Guarantees:
 //
-//   - Each queue and each table has a metric for its limit and, if it refuses
-//     something when full, a counter of that.
-//   - Serving a request costs only an addition or two. The packages below keep
-//     plain counters, and metrics are made of them when they are scraped.
-//   - A counter never decreases while the process runs, even if raft is restarted
-//     or the state is replaced.
+//   - Every queue and table has a metric for its limit and, if it rejects work when full, a counter of rejections.
+//   - Instrumentation costs one or two additions per request. Other packages keep plain counters, which are converted
+//     to metrics at scrape time.
+//   - Counters never decrease while the process runs, even if Raft is restarted or the state is replaced.
 //
-// Only this package links the Prometheus library. The simulator's guest, which links package httpd and
-// what it imports, must not. The package does not decide what is counted: see node.Metrics and
-// httpd.Stats.
+// This is the only package that links the Prometheus library, which keeps it out of the simulator's guest. The counters
+// themselves are defined by node.Metrics and httpd.Stats.
 package metrics

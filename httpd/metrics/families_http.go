@@ -12,7 +12,7 @@ import (
 	"holdfast/node/health"
 )
 
-// infoFamilies say what runs, and how it is.
+// infoFamilies describe the build and the node's overall state.
 var infoFamilies = []family{
 	{
 		name: "holdfast_build_info", help: "Version and commit of the binary. Always 1.",

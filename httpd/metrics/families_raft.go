@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// raftStates are the states of raft, with the names of node.Status.
+// raftStates lists the Raft states, named as in node.Status.
 var raftStates = []string{"follower", "candidate", "leader", "shutdown"}
 
 var raftFamilies = []family{

@@ -16,15 +16,14 @@ import (
 	"holdfast/transport/certs"
 )
 
-// Sources are the parts of a node that the server does not know. Each may be nil.
+// Sources supplies data that is not available from the node or the server. Any field may be nil.
 type Sources struct {
 	// Certificates returns the expiry of each TLS file in use.
 	Certificates func() []certs.Expiry
 }
 
-// Handler returns the handler of /metrics for a node and its server, to be used in ops.Config. Until
-// the node is a member, there are only the metrics of the process. If the metrics cannot be gathered,
-// it answers 500 with the cause.
+// Handler returns the /metrics handler for a node and its server, for use in ops.Config. Member metrics appear once the
+// node has joined a cluster. If gathering fails, the handler responds with status 500 and the error.
 func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
 	registry, err := register(func() scrape {
 		s := scrape{http: server.Stats(), health: n.Health().State, sources: sources}
@@ -59,11 +58,10 @@ type scrape struct {
 	sources           Sources
 }
 
-// runtimeMetrics selects the metrics of the Go runtime that are shown besides the library's
-// standard ones: how much memory is used, and for what.
+// runtimeMetrics selects the Go runtime's memory metrics to export in addition to the library's defaults.
 var runtimeMetrics = regexp.MustCompile(`^/(gc/heap/(live|goal)|memory/classes/(heap/objects|total)):bytes$`)
 
-// register returns a registry of all metrics. Those of the process depend on the operating system.
+// register returns a registry with all metrics. The process metrics depend on the operating system.
 func register(read func() scrape) (*prometheus.Registry, error) {
 	registry := prometheus.NewPedanticRegistry()
 	for _, c := range []prometheus.Collector{

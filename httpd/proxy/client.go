@@ -20,7 +20,7 @@ var (
 	// ErrNoMember means that no member has accepted the request: nothing was done, and it may be
 	// sent again.
 	ErrNoMember = errors.New("no member is available: the request was not processed")
-	// ErrClearText is an ErrNoMember for a request that arrived over TLS when no member serves TLS.
+	// ErrClearText wraps ErrNoMember. It is returned for a request that arrived over TLS if no member serves TLS.
 	ErrClearText = fmt.Errorf("%w: a request received over TLS cannot be forwarded unencrypted; add an https:// URL to the members' --advertise-client-urls", ErrNoMember)
 	// ErrNoResponse means that a member has received the request, but its response is not known. Only
 	// a read may be sent again.
@@ -32,11 +32,10 @@ const (
 	dialTimeout = time.Second
 	// retryMemberAfter is how long a member is not dialed after it was unreachable.
 	retryMemberAfter = 50 * time.Millisecond
-	// maxIdle limits the idle connections. Each is kept for idleTime, which is shorter than the
-	// time that servers wait for the next request.
+	// maxIdle limits the idle connections. Each is kept for idleTime, which is shorter than the server's idle timeout.
 	maxIdle  = 64
 	idleTime = 30 * time.Second
-	// maxReason is how many bytes are read of the reason for a refusal.
+	// maxReason limits how many bytes of a rejection's body are read.
 	maxReason = 256
 )
 
@@ -48,8 +47,8 @@ type Config struct {
 	// MaxPerOrigin limits the requests with the same Origin, so that slow readers leave slots for other clients.
 	// Further ones fail with ErrNoMember.
 	MaxPerOrigin int
-	// ResponseHeaderTimeout is how long a member may take to send the head of its response, unless the request has KeepWaiting.
-	// PieceTimeout applies to each further piece.
+	// ResponseHeaderTimeout limits the wait for a member's response headers, unless the request sets KeepWaiting.
+	// PieceTimeout applies to each read of the body.
 	ResponseHeaderTimeout, PieceTimeout time.Duration
 }
 
@@ -61,12 +60,13 @@ type Client struct {
 	mu      sync.Mutex
 	closed  bool
 	origins fair.Shares[struct{}] // inflight and waiting requests
-	last    string                // the member that answered last
-	// failed has the members that are tried last, with the time before which they are not dialed. All clients share
-	// it, so only a failed dial sets a time: refusals, closed connections and timeouts can be caused by a request.
+	last    string                // the member that responded most recently
+	// failed maps the members to try last to the earliest time at which they may be dialed again. It is shared by all
+	// clients, so only a failed dial sets a time: rejections, closed connections and timeouts could be caused by a
+	// single bad request.
 	failed map[string]time.Time
-	open   []*conn // all connections, in the order of their dials
-	idle   []*conn // the idle ones of them, the longest idle first
+	open   []*conn // all connections, in dial order
+	idle   []*conn // idle connections, longest idle first
 }
 
 // New returns a Client. Close must be called to release its connections.
@@ -87,11 +87,10 @@ func (p *Client) Close() {
 	}
 }
 
-// Do sends a request to the first of the members that accepts it, and returns the response. Members
-// are given by their client URLs. If the member that answered last is among them, it is tried
-// first. The body is read while the member sends it. The caller must close it.
+// Do sends a request to the first member that accepts it, and returns the response. members holds client URLs; the
+// member that responded most recently is tried first. The response body is streamed, and the caller must close it.
 //
-// Do returns ErrNoMember after it has tried each member once, and ErrNoResponse.
+// Do returns ErrNoMember if no member accepted the request, and ErrNoResponse if one accepted it but did not respond.
 func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Response, error) {
 	members, err := r.Targets(members)
 	if err != nil {
@@ -146,8 +145,7 @@ func (p *Client) acquire(ctx context.Context, from fair.Client) (release func())
 	}
 }
 
-// inOrder returns the members with those that have failed at the end. Within each group, the one that answered last
-// is in front.
+// inOrder sorts failed members last. Within each group, the member that responded most recently comes first.
 func (p *Client) inOrder(members []string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -191,7 +189,7 @@ func (p *Client) recordDial(member string, unreachable bool) {
 	}
 }
 
-// recordResult records that a member has answered, or has not answered in time and may be frozen.
+// recordResult records whether a member responded or timed out. A member that times out may be frozen.
 func (p *Client) recordResult(member string, r *Request, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -204,8 +202,8 @@ func (p *Client) recordResult(member string, r *Request, err error) {
 	}
 }
 
-// ask sends a request to one member and reads the head of the response. ErrNoResponse means that the
-// member has received the request. After any other error it has not, or has refused it.
+// ask sends a request to one member and reads the response headers. ErrNoResponse means that the member received the
+// request. After any other error, the request was not executed.
 func (p *Client) ask(ctx context.Context, member string, r *Request) (*http.Response, error) {
 	c, err := p.connect(ctx, member)
 	if err != nil {

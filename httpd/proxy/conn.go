@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// conn is a connection to a member. It carries one request after the other.
+// conn is a connection to a member. It carries one request at a time.
 type conn struct {
 	net.Conn
 	client *Client
-	member string // its client URL
+	member string // the member's client URL
 	in     *bufio.Reader
 	// watchDone is closed when watchForClose has returned. Its result is in err.
 	watchDone chan struct{}
@@ -47,7 +47,8 @@ func (p *Client) dial(ctx context.Context, member string) (*conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	nc, err := p.cfg.Networks.Dial(dialing, member)
-	// A dial that ends with its request says nothing about the member. It can notice the deadline before ctx does.
+	// A dial that is canceled with its request does not indicate a member failure. The dial can observe the deadline
+	// before ctx does.
 	end, limited := ctx.Deadline()
 	p.recordDial(member, err != nil && ctx.Err() == nil && (!limited || time.Now().Before(end)))
 	if err != nil {
@@ -76,8 +77,7 @@ func (p *Client) popIdle(member string) *conn {
 	return nil
 }
 
-// release makes a connection available for another request. If there are enough idle ones, it is
-// closed.
+// release returns a connection to the idle pool, or closes it if the pool is full.
 func (c *conn) release() {
 	c.watchDone = make(chan struct{})
 	p := c.client
@@ -94,8 +94,8 @@ func (c *conn) release() {
 	go c.watchForClose()
 }
 
-// watchForClose reads an idle connection, on which the member sends nothing, to notice when the member
-// closes it. A write on a closed connection would have an unknown outcome without need.
+// watchForClose reads from an idle connection to detect when the member closes it. Sending a write on a closed
+// connection would needlessly make its outcome unknown.
 func (c *conn) watchForClose() {
 	defer close(c.watchDone)
 	_, c.err = c.in.Peek(1)
@@ -106,7 +106,7 @@ func (c *conn) watchForClose() {
 		p.idle = slices.Delete(p.idle, i, i+1)
 	}
 	p.mu.Unlock()
-	if i >= 0 { // popIdle has not returned it
+	if i >= 0 { // still in the idle pool
 		c.close()
 	}
 }
@@ -129,7 +129,7 @@ func (c *conn) close() {
 	c.client.mu.Unlock()
 }
 
-// exchange sends a request and reads the head of the response.
+// exchange sends a request and reads the response headers.
 func (c *conn) exchange(r *Request) (*http.Response, error) {
 	if err := c.SetDeadline(time.Now().Add(c.client.cfg.PieceTimeout)); err != nil {
 		return nil, err
@@ -149,10 +149,11 @@ func (c *conn) exchange(r *Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// keepWaitingInterval is how often Request.KeepWaiting is asked.
+// keepWaitingInterval is how often Request.KeepWaiting is called.
 const keepWaitingInterval = 250 * time.Millisecond
 
-// awaitResponse sets the deadline for the head of a response. If that may take any time, it waits for its first byte.
+// awaitResponse sets the deadline for the response headers. For a request without a timeout, it first waits for the
+// first byte.
 func (c *conn) awaitResponse(r *Request) error {
 	if r.KeepWaiting == nil {
 		return c.SetReadDeadline(time.Now().Add(c.client.cfg.ResponseHeaderTimeout))
@@ -175,7 +176,7 @@ func (c *conn) awaitResponse(r *Request) error {
 // released.
 type responseBody struct {
 	from io.Reader
-	conn *conn // nil: released or closed
+	conn *conn // nil once released or closed
 	last bool
 }
 

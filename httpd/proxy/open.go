@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Open sends a request to a member on a connection of its own, for a response that may take any time, and
-// reads the head of the response. The caller closes the connection, which also ends a read of the body.
-// After any error the member has not answered, or has refused the request.
+// Open sends a long-running request to a member on a dedicated connection and reads the response headers. The caller
+// must close the connection, which also interrupts reads of the body. An error means that the member did not respond or
+// rejected the request.
 func (r *Request) Open(ctx context.Context, networks Networks, member string) (*http.Response, net.Conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

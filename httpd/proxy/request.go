@@ -10,23 +10,22 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// MarkHeader is the header that marks a proxied request. A member that receives a marked request and
-// cannot answer it calls Refuse, and does not proxy it again. The response to a refused request has
-// the header, too.
+// MarkHeader marks a proxied request. A member that cannot serve a marked request calls Refuse instead of proxying it
+// again. The header is also set on that rejection.
 const MarkHeader = "X-Holdfast-Forwarded"
 
 // AgentSender is the value of MarkHeader in the requests of client agents. They expect the same responses as
 // other clients.
 const AgentSender = "agent"
 
-// clusterHeader has the cluster for which a client agent's request is meant.
+// clusterHeader identifies the cluster that a client agent's request is intended for.
 const clusterHeader = "X-Holdfast-Cluster"
 
-// voucherHeader has the voucher of a request whose sender is known by a certificate.
+// voucherHeader carries the voucher for a client that authenticated with a certificate.
 const voucherHeader = "X-Holdfast-Voucher"
 
-// originHeader has the address of the client on whose behalf a request is proxied. Anyone can send it, so it
-// only serves as a fair.Client's Origin.
+// originHeader carries the address of the original client. Anyone can set it, so it is used only as a fair.Client's
+// Origin.
 const originHeader = "X-Holdfast-Client"
 
 // Request is a client's request that is to be proxied.
@@ -49,8 +48,9 @@ type Request struct {
 	Voucher string
 	// OverTLS is set if the request arrived over TLS. It is then never forwarded in clear text.
 	OverTLS bool
-	// KeepWaiting replaces Config.ResponseHeaderTimeout for a request that may take any time, and is nil for all others. It is
-	// called with the client URL of the member while that does not answer. If it returns false the request ends with ErrNoResponse.
+	// KeepWaiting, if not nil, replaces Config.ResponseHeaderTimeout for a long-running request. It is called
+	// periodically with the member's client URL until the member responds. If it returns false, the request fails with
+	// ErrNoResponse.
 	KeepWaiting func(member string) bool
 }
 
@@ -76,7 +76,7 @@ func FromMember(h *fasthttp.RequestHeader) bool {
 	return IsProxied(h) && string(SenderOf(h)) != AgentSender
 }
 
-// Refuse answers a proxied request that was not executed. The sender may try another member.
+// Refuse rejects a proxied request without executing it, so the sender may try another member.
 func Refuse(ctx *fasthttp.RequestCtx, why string) {
 	ctx.Response.Header.Set(MarkHeader, "refused")
 	ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
@@ -96,7 +96,7 @@ func (r *Request) Targets(members []string) ([]string, error) {
 	return members, nil
 }
 
-// reads reports whether a request changes nothing, so that it may be sent twice.
+// reads reports whether a request is read-only, and therefore safe to retry.
 func (r *Request) reads() bool { return r.Header.IsGet() || r.Header.IsHead() }
 
 // Head returns the encoded request without its body.
@@ -149,7 +149,7 @@ var hopByHopHeaders = []string{
 // concern the connection to that member.
 func CopyHeader(to *fasthttp.ResponseHeader, status int, header http.Header) {
 	to.SetStatusCode(status)
-	for _, name := range slices.Sorted(maps.Keys(header)) { // always in one order, for the simulator
+	for _, name := range slices.Sorted(maps.Keys(header)) { // sorted, to keep simulations deterministic
 		if isHopByHop(name) || name == fasthttp.HeaderDate {
 			continue
 		}

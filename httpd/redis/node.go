@@ -12,7 +12,7 @@ import (
 	"holdfast/node/health"
 )
 
-// localNode is local_node_info.
+// localNode is the local_node_info object.
 type localNode struct {
 	UID             uint64 `json:"uid,omitempty"`
 	SoftwareVersion string `json:"software_version"`
@@ -20,7 +20,8 @@ type localNode struct {
 	bootstrap.HostInfo
 	PersistentPath string `json:"persistent_storage_path"`
 	EphemeralPath  string `json:"ephemeral_storage_path"`
-	// AvailableAddrs is the name of the addresses in the document. Real servers send the other one.
+	// AvailableAddrs is the field name in Redis Enterprise's documentation. Real servers use a different name, so both
+	// are sent.
 	AvailableAddrs []bootstrap.Addr `json:"available_addrs,omitempty"`
 	Drivers        []string         `json:"supported_bigstore_bootstrap.Drivers"`
 }
@@ -43,7 +44,7 @@ func (h handler) localNode() localNode {
 	return n
 }
 
-// architecture returns the name that uname has.
+// architecture returns the CPU architecture as uname reports it.
 func architecture() string {
 	names := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 	return cmp.Or(names[runtime.GOARCH], runtime.GOARCH)
@@ -58,15 +59,15 @@ type clusterNode struct {
 	Status              string   `json:"status"`
 	RackID              string   `json:"rack_id"`
 	SoftwareVersion     string   `json:"software_version,omitempty"`
-	*bootstrap.HostInfo          // of this node only
+	*bootstrap.HostInfo          // set only for the local node
 }
 
-// nodes describes /v1/nodes.
+// nodes builds the response for /v1/nodes.
 func (h handler) nodes(state *kernel.View) any {
 	list, own := []clusterNode{}, h.node.Member().ID()
 	known := h.node.Nodes()
 	for _, m := range h.node.Health().Members {
-		addr, _, _ := net.SplitHostPort(m.Addr) // the log has no other form
+		addr, _, _ := net.SplitHostPort(m.Addr) // stored addresses always have a port
 		n := clusterNode{UID: m.UID, Name: m.Name, Addr: addr, ExternalAddr: []string{}, Status: statusOf(&m), RackID: state.Label(m.ID, kernel.LabelRack)}
 		if text := state.Label(m.ID, bootstrap.LabelExternal); text != "" {
 			n.ExternalAddr = strings.Split(text, ",")
@@ -96,7 +97,7 @@ func statusOf(m *health.Member) string {
 	return "active"
 }
 
-// cluster describes /v1/cluster.
+// cluster builds the response for /v1/cluster.
 func (h handler) cluster(state *kernel.View) any {
 	return struct {
 		Name      string `json:"name"`
@@ -105,7 +106,7 @@ func (h handler) cluster(state *kernel.View) any {
 	}{state.Label(0, bootstrap.LabelName), state.Label(0, bootstrap.LabelCreated), state.Label(0, bootstrap.LabelRackAware) != ""}
 }
 
-// check describes /v1/cluster/check.
+// check builds the response for /v1/cluster/check.
 func (h handler) check(_ *kernel.View) any {
 	type result struct {
 		UID    uint64 `json:"node_uid"`

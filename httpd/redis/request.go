@@ -11,7 +11,8 @@ import (
 	"holdfast/node/bootstrap"
 )
 
-// ignored are the documented fields that have no effect, and why. All others that a request has not are unknown.
+// ignored maps each documented field that has no effect to the reason. Any other unrecognized field is reported as
+// unknown.
 var ignored = map[string]string{
 	"cluster.wait_command": "Holdfast does not wait for a separate start command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
 	"credentials.client_cert": "member certificates are configured with --peer-cert-file", "credentials.client_key": "member keys are configured with --peer-key-file",
@@ -26,10 +27,10 @@ var ignored = map[string]string{
 	"policy": "Holdfast has no databases", "cnm_https_port": "nodes join through the peer port",
 }
 
-// refused are the fields that must be empty.
+// refused lists the unsupported fields, which must be empty.
 var refused = []string{"user_defined_modules", "witness_disk"}
 
-// parseRequest reads and checks the body of an action, as far as the body alone shows what is wrong.
+// parseRequest parses the body of an action and runs the checks that need no other state.
 func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
 	r := &bootstrap.Request{}
 	if err := json.Unmarshal(body, r); err != nil {
@@ -56,7 +57,7 @@ func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.W
 	return r, warnings, r.Check(action)
 }
 
-// maxWarnings limits what is kept of a request with many unknown fields.
+// maxWarnings limits the warnings that are stored for a request with many unknown fields.
 const maxWarnings = 32
 
 func isEmpty(v any) bool {
@@ -77,9 +78,9 @@ func isEmpty(v any) bool {
 
 // warningsFor lists the fields that have no effect.
 func warningsFor(r *bootstrap.Request, all map[string]any) (list []bootstrap.Warning) {
-	encoded, _ := json.Marshal(r) // never fails
+	encoded, _ := json.Marshal(r) // cannot fail
 	var known map[string]any
-	_ = json.Unmarshal(encoded, &known) // nor does this
+	_ = json.Unmarshal(encoded, &known) // cannot fail
 	var visit func(prefix string, got, known map[string]any)
 	visit = func(prefix string, got, known map[string]any) {
 		for _, name := range slices.Sorted(maps.Keys(got)) {
