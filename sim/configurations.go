@@ -33,14 +33,14 @@ type ownConfigurations struct {
 
 // notedConfiguration checks a configuration that a member reports. Sections 4.1 and 4.3 of the Raft
 // dissertation say when there may be a new one.
-func (w *world) notedConfiguration(p *process, b []byte) error {
+func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 	c := jepsen.Configuration{}
 	if err := json.Unmarshal(b, &c); err != nil {
 		return err
 	}
 	c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
-	w.reported = append(w.reported, c)
-	own, all := &p.m.configurations, &w.configurations
+	lc.reported = append(lc.reported, c)
+	own, all := &p.m.configurations, &lc.configurations
 	switch c.Stage {
 	case jepsen.Used:
 		own.uses(&c)
@@ -48,13 +48,13 @@ func (w *world) notedConfiguration(p *process, b []byte) error {
 			all.perhaps = append(all.perhaps, c)
 		}
 	case jepsen.Stored:
-		w.checkSingleChange(p, &c)
+		lc.checkSingleChange(p, &c)
 		own.stored = append(own.stored, c)
 		if c.Index > all.last && !slices.ContainsFunc(all.perhaps, func(k jepsen.Configuration) bool { return k.Index == c.Index && k.Term == c.Term }) {
 			all.perhaps = append(all.perhaps, c)
 		}
 		if own.leads == c.Term {
-			w.membersStep(stepStored, &c)
+			lc.w.membersStep(stepStored, &c)
 		}
 	case jepsen.Applied:
 		own.identify(&c)
@@ -65,7 +65,7 @@ func (w *world) notedConfiguration(p *process, b []byte) error {
 			all.applied[e], all.last = true, c.Index
 			all.perhaps = slices.DeleteFunc(all.perhaps, func(k jepsen.Configuration) bool { return k.Index <= c.Index })
 			all.perhaps = append(all.perhaps, c)
-			w.membersStep(stepApplied, &c)
+			lc.w.membersStep(stepApplied, &c)
 		}
 	}
 	return nil
@@ -107,22 +107,22 @@ func (o *ownConfigurations) restored(index uint64, life int) {
 // checkSingleChange checks a configuration that a leader makes. Two changes at one time can lead to two
 // majorities without a common member. Before an entry of its own term is committed, a leader does not
 // know which configuration the last one is.
-func (w *world) checkSingleChange(p *process, c *jepsen.Configuration) {
+func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 	own := &p.m.configurations
 	if own.leads != c.Term {
 		return
 	}
-	if !w.configurations.terms[c.Term] {
-		w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.Name, c.Term, c.Index)
+	if !lc.configurations.terms[c.Term] {
+		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.Name, c.Term, c.Index)
 	}
-	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 && !w.configurations.applied[logEntry{own.stored[n-1].Index, own.stored[n-1].Term}] {
-		w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
+	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 && !lc.configurations.applied[logEntry{own.stored[n-1].Index, own.stored[n-1].Term}] {
+		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
 	}
 }
 
 // checkUndone checks a member that is about to store entries from an index on. It has deleted its own
 // entries from there on. If one of them had a configuration, it must use the one before again.
-func (w *world) checkUndone(p *process, first uint64) {
+func (lc *logChecker) checkUndone(p *process, first uint64) {
 	own := &p.m.configurations
 	kept := len(own.stored)
 	for kept > 0 && own.stored[kept-1].Index >= first {
@@ -133,9 +133,9 @@ func (w *world) checkUndone(p *process, first uint64) {
 	}
 	deleted := own.stored[kept:]
 	own.stored = own.stored[:kept]
-	w.reached(probeUndone)
+	lc.w.reached(probeUndone)
 	if kept > 0 && own.stored[kept-1].Index > 0 && !slices.Equal(own.used, own.stored[kept-1].Servers) {
-		w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
+		lc.w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
 			p.m.Name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index, serversText(own.stored[kept-1].Servers))
 	}
 }
@@ -178,8 +178,8 @@ func (c *configurations) stored(w *world, holders uint64) (ok bool, text string)
 }
 
 // machineOfPeer returns the machine with a peer address; nil: none has it.
-func (w *world) machineOfPeer(addr string) *machine {
-	for _, m := range w.machines {
+func (lc *logChecker) machineOfPeer(addr string) *machine {
+	for _, m := range lc.w.machines {
 		if peerAddr(m) == addr {
 			return m
 		}
@@ -200,4 +200,12 @@ func serversText(list []jepsen.Server) string {
 		}
 	}
 	return text
+}
+
+// highestTerm returns the term of the latest leader.
+func (lc *logChecker) highestTerm() (term uint64) {
+	for _, m := range lc.w.machines {
+		term = max(term, m.configurations.leads)
+	}
+	return term
 }

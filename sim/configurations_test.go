@@ -102,12 +102,12 @@ func TestChangeIsUndone(t *testing.T) {
 		r.configured(0, jepsen.Stored, 7, 2, 0, 1)
 		r.configured(0, jepsen.Used, 0, 0, 0, 1)
 		require.NoError(t, r.notedStoring(r.members[0], "8 8 2"))
-		assert.Empty(t, r.probes)
+		assert.Empty(t, r.probeCounts)
 		if undone {
 			r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
 		}
 		require.NoError(t, r.notedStoring(r.members[0], "7 7 3"))
-		assert.Equal(t, map[string]int{probeUndone: 1}, r.probes)
+		assert.Equal(t, probeCounts{probeUndone: 1}, r.probeCounts)
 		assert.Equal(t, undone, len(r.violations) == 0, r.violations)
 	}
 }
@@ -127,6 +127,6 @@ func TestChangeIsUndoneAfterAStart(t *testing.T) {
 	r.configured(0, jepsen.Stored, 9, 3, 0, 2)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
 	require.NoError(t, r.notedStoring(r.members[0], "9 9 4"))
-	assert.Equal(t, map[string]int{probeUndone: 2}, r.probes)
+	assert.Equal(t, probeCounts{probeUndone: 2}, r.probeCounts)
 	assert.Empty(t, r.violations)
 }

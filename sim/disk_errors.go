@@ -30,19 +30,19 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 }
 
 // diskError makes one disk operation fail. The member may exit then, but must not ignore the error.
-func (n *nemesis) diskError(f *Fault) (string, func()) {
-	return n.failOne(f, anyOp, "disk operation", f.N)
+func diskError(n *nemesis, f *Fault) (string, func()) {
+	return failOne(n, f, anyOp, "disk operation", f.N)
 }
 
 // writeError is diskError for the operations on which durability depends. They are few among all.
-func (n *nemesis) writeError(f *Fault) (string, func()) {
+func writeError(n *nemesis, f *Fault) (string, func()) {
 	if f.N%2 == 0 {
-		return n.failOne(f, disk.OpSync, "sync", f.N/2)
+		return failOne(n, f, disk.OpSync, "sync", f.N/2)
 	}
-	return n.failOne(f, disk.OpWrite, "write", f.N/2)
+	return failOne(n, f, disk.OpWrite, "write", f.N/2)
 }
 
-func (n *nemesis) failOne(f *Fault, op disk.Op, name string, after int64) (string, func()) {
+func failOne(n *nemesis, f *Fault, op disk.Op, name string, after int64) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil
@@ -55,7 +55,7 @@ func (n *nemesis) failOne(f *Fault, op disk.Op, name string, after int64) (strin
 	}
 }
 
-func (n *nemesis) fullDisk(f *Fault) (string, func()) {
+func fullDisk(n *nemesis, f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil

@@ -43,8 +43,8 @@ func TestLogFailureIsFatal(t *testing.T) {
 func TestWriteError(t *testing.T) {
 	n := testNemesis(t)
 	f := &Fault{ID: 2, Kind: "write-error", Member: "m1", N: 1}
-	_, undo := n.diskError(&Fault{ID: 1, Kind: "disk-error", Member: "m1"})
-	n.writeError(f)
+	_, undo := diskError(n, &Fault{ID: 1, Kind: "disk-error", Member: "m1"})
+	writeError(n, f)
 	undo()
 	m := n.member(f)
 	assert.Zero(t, m.diskFault(disk.OpSync, "f").Errno)

@@ -16,7 +16,7 @@ const (
 
 // revokeKill kills a member right after it has applied the next entry that takes management away from a client. The member
 // restarts without a leader, and has that entry in its log but not in its snapshot.
-func (n *nemesis) revokeKill(f *Fault) (string, func()) {
+func revokeKill(n *nemesis, f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil || m.cond.onRevoke != nil {
 		return "", nil
@@ -46,23 +46,23 @@ func revokes(before, after *kernel.Access) bool {
 
 // countManagementProbes finds the management requests of clients other than root that got a response while authentication was
 // on, from a member that did not have the current permissions or during a restore.
-func (w *world) countManagementProbes(run *jepsen.Run) {
+func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
 	restores := slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool { return o.Op != jepsen.Restore || o.Outcome != jepsen.OK })
 	for _, o := range slices.Concat(run.History, run.Management) {
 		if !o.Op.Manages() || o.User == jepsen.Root || o.Status == 0 && o.Outcome != jepsen.OK {
 			continue
 		}
 		if o.Conduct == jepsen.HoldsLastByte && o.Denied() {
-			w.reached(probeHeldUpload)
+			pc.reached(probeHeldUpload)
 		}
 		if !authEnabledAt(run, o.Call) {
 			continue
 		}
 		if slices.ContainsFunc(restores, func(r jepsen.Operation) bool { return r.Call < o.Call && o.Call < r.Return }) {
-			w.reached(probeManageRestoring)
+			pc.reached(probeManageRestoring)
 		}
 		if probe := startingProbe(run, &o); probe != "" {
-			w.reached(probe)
+			pc.reached(probe)
 		}
 	}
 }

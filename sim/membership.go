@@ -201,14 +201,6 @@ func (s *scenario) stray(m *machine, wait int64) {
 	})
 }
 
-// cutFrom cuts a member off from others in both directions, or mends that.
-func (n *nemesis) cutFrom(others []*machine, m *machine, on bool) {
-	for _, one := range others {
-		n.cut(one, m, on)
-		n.cut(m, one, on)
-	}
-}
-
 // clusterWith returns the machines of all members in the table, with m.
 func (s *scenario) clusterWith(m *machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(s.members), func(one *machine) bool { return one != m && one.membership.id == "" })

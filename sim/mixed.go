@@ -126,22 +126,22 @@ func (p *process) upgraded() bool {
 }
 
 // planUpgrades plans when each member's last process of the earlier version ends.
-func (n *nemesis) planUpgrades() {
+func planUpgrades(n *nemesis) {
 	for i, at := range n.s.w.plan.Upgrades {
 		if at > 0 {
-			n.s.w.At(at, func() { n.upgrade(n.s.members[i]) })
+			n.s.w.At(at, func() { upgradeMember(n, n.s.members[i]) })
 		}
 	}
 }
 
-// upgrade ends a member's process of the earlier version. If the member is down there is nothing to
+// upgradeMember ends a member's process of the earlier version. If the member is down there is nothing to
 // do, because its next process is of the present version anyway.
-func (n *nemesis) upgrade(m *machine) {
+func upgradeMember(n *nemesis, m *machine) {
 	w := n.s.w
 	switch {
 	case w.Now() >= w.plan.QuietAtNanos: // the quiet period has no restarts
 	case w.Now() < n.noFaultsUntil:
-		w.At(n.noFaultsUntil, func() { n.upgrade(m) })
+		w.At(n.noFaultsUntil, func() { upgradeMember(n, m) })
 	case n.member(&Fault{Member: m.Name}) != nil && m.proc.earlier:
 		down := w.draws.between(forUpgrades, uint64(m.Index), drawUpgradePause, upgradeShortest, upgradeLongest)
 		down = min(down, w.plan.QuietAtNanos-w.Now())

@@ -153,7 +153,7 @@ func TestUpgradeWaits(t *testing.T) {
 	for _, m := range n.s.members[:2] {
 		m.proc.earlier = true
 	}
-	n.planUpgrades()
+	planUpgrades(n)
 	n.noFaultsUntil = 1e9
 	advance(t, n.s.w, 9e8)
 	assert.False(t, n.s.members[1].proc.KillPending())
@@ -167,7 +167,7 @@ func TestUpgradeWaits(t *testing.T) {
 	n = testNemesis(t)
 	n.s.w.plan.Upgrades = []int64{10e9, 0, 0}
 	n.s.members[0].proc.earlier = true
-	n.planUpgrades()
+	planUpgrades(n)
 	advance(t, n.s.w, 11e9)
 	assert.False(t, n.s.members[0].proc.KillPending())
 }
@@ -192,14 +192,14 @@ func TestMixedProbes(t *testing.T) {
 	}
 	w.mixedCommit(old, false)
 	w.mixedCommit(fresh, true) // no leader is known
-	assert.Equal(t, map[string]int{probeEarlierStart: 2}, w.probes)
+	assert.Equal(t, probeCounts{probeEarlierStart: 2}, w.probeCounts)
 	w.mixedRole(kept, "leader")
 	w.leader = m[1]
 	w.mixedCommit(old, true)
 	w.mixedCommit(fresh, true)
-	assert.Equal(t, map[string]int{probeEarlierStart: 2, probeEarlierLeads: 1, probeInstallForward: 1}, w.probes)
+	assert.Equal(t, probeCounts{probeEarlierStart: 2, probeEarlierLeads: 1, probeInstallForward: 1}, w.probeCounts)
 
-	w.probes = nil
+	clear(w.probeCounts)
 	next := begin(m[0], 10)
 	w.mixedCommit(next, true)
 	w.mixedVote(next, true)
@@ -209,16 +209,16 @@ func TestMixedProbes(t *testing.T) {
 	w.leader = m[0]
 	w.mixedCommit(kept, true)
 	w.mixedCommit(fresh, true)
-	assert.Equal(t, map[string]int{
+	assert.Equal(t, probeCounts{
 		probeUpgrade: 1, probeVoteAcross: 1, probeSnapshotAcross: 1, probeUpgradedLeader: 1, probePresentLeads: 1, probeInstallBackward: 1,
-	}, w.probes)
+	}, w.probeCounts)
 	again := begin(m[0], 20)
 	w.mixedVote(again, true)
 	w.mixedCommit(again, true)
 	w.mixedRole(again, "follower")
-	assert.Len(t, w.probes, 6, "nothing there is of the earlier version any more")
-	assert.Equal(t, 1, w.probes[probeUpgrade])
-	for name := range w.probes {
+	assert.Len(t, w.probeCounts, 6, "nothing there is of the earlier version any more")
+	assert.Equal(t, 1, w.probeCounts[probeUpgrade])
+	for name := range w.probeCounts {
 		assert.Contains(t, MixedProbes(), name)
 	}
 	assert.Len(t, MixedProbes(), 10)

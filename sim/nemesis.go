@@ -13,6 +13,7 @@ import (
 // nemesis injects the faults of a schedule, each as an event of virtual time, and records which
 // member each one struck. The name is that of the fault injector of Jepsen.
 type nemesis struct {
+	links
 	s      *scenario
 	struck []Fault // with the member that was struck, in the order in which they struck
 	// undo has the functions that end the faults in force, by fault ID.
@@ -22,9 +23,6 @@ type nemesis struct {
 	// noFaultsUntil is a time before which no fault strikes, because a wiped member asks the others
 	// who it is.
 	noFaultsUntil int64
-	// cuts and clogs count, for each direction, the faults that keep it cut or clogged, because
-	// faults can overlap.
-	cuts, clogs map[[2]int]int
 	// lastSetter is the ID of the fault that last changed a setting (see kind.exclusive).
 	lastSetter map[setting]int
 	// destroyed counts the members whose disks were destroyed.
@@ -43,7 +41,7 @@ type nemesis struct {
 // newNemesis plans the faults. Those of one moment strike in the order of their IDs, because a
 // decision log may have them in another order: it has them as they struck.
 func newNemesis(s *scenario, faults []Fault) *nemesis {
-	n := &nemesis{s: s, undo: map[int]func(){}, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}, lastSetter: map[setting]int{}}
+	n := &nemesis{s: s, undo: map[int]func(){}, links: links{s, map[[2]int]int{}, map[[2]int]int{}}, lastSetter: map[setting]int{}}
 	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
 		s.w.At(f.At, func() { n.strike(f) })
 	}
@@ -162,12 +160,6 @@ func (n *nemesis) healAll() {
 			undo()
 		}
 	}
-}
-
-// hit counts a fault that takes effect.
-func (w *world) hit(f *Fault) {
-	w.counts.fault(f.Kind)
-	w.recording.hit(f.ID, w.Now())
 }
 
 // member returns the machine that a fault strikes; nil if it runs no process that can be struck.

@@ -14,7 +14,7 @@ const backupFiles = "backup/"
 const troublesOfBackups = 4
 
 // backupTrouble waits until a member writes or reads a backup. Then it dies, or its disk fails or is full.
-func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
+func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil
@@ -31,12 +31,12 @@ func (n *nemesis) backupTrouble(f *Fault) (string, func()) {
 		a.die = func() { m.powerCut(chance) }
 		return fmt.Sprintf("loses power %d host calls after accessing a backup", after), nil
 	case 2:
-		a.instead = func() { n.diskError(&disk) }
+		a.instead = func() { diskError(n, &disk) }
 		return fmt.Sprintf("the disk fails %d operations after a backup is accessed", after), nil
 	}
 	disk.N *= bytesLeft
 	a.instead = func() {
-		_, undo := n.fullDisk(&disk)
+		_, undo := fullDisk(n, &disk)
 		if undo == nil {
 			return
 		}
@@ -58,7 +58,7 @@ const bytesLeft = 100
 
 // countBackupProbes finds restores of tables during which another leader was elected, or their member died, and
 // backups that were restored after their member had died.
-func (w *world) countBackupProbes(run *jepsen.Run) {
+func (pc probeCounts) countBackupProbes(run *jepsen.Run) {
 	made := map[string]*jepsen.Operation{} // by id; read by key only
 	for i := range run.History {
 		if o := &run.History[i]; o.Op == jepsen.Backup && o.Outcome == jepsen.OK {
@@ -72,13 +72,13 @@ func (w *world) countBackupProbes(run *jepsen.Run) {
 		}
 		member := run.Addrs[o.Member]
 		if slices.ContainsFunc(run.Roles, func(r jepsen.Role) bool { return r.State == "leader" && r.At > o.Call && r.At < o.Return }) {
-			w.reached(probeTableAcross)
+			pc.reached(probeTableAcross)
 		}
 		if lifeAt(run, member, o.Call) < lifeAt(run, member, o.Return) {
-			w.reached(probeTableGoesOn)
+			pc.reached(probeTableGoesOn)
 		}
 		if b := made[o.BackupID]; b != nil && lifeAt(run, member, b.Return) < lifeAt(run, member, o.Call) {
-			w.reached(probeBackupKept)
+			pc.reached(probeBackupKept)
 		}
 	}
 }

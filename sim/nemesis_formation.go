@@ -262,7 +262,7 @@ func (f *formation) strand(_ *Fault, m *machine, _ func()) {
 }
 
 // creatorKill kills the first server that creates a log, a few host calls later.
-func (n *nemesis) creatorKill(f *Fault) (string, func()) {
+func creatorKill(n *nemesis, f *Fault) (string, func()) {
 	servers := n.s.w.formation.servers()
 	for _, m := range servers {
 		m.cond.trigger = &trigger{path: logFiles, op: disk.OpWrite, instead: func() {
@@ -278,7 +278,7 @@ func (n *nemesis) creatorKill(f *Fault) (string, func()) {
 }
 
 // slowCluster pauses the first servers of a cluster that grows, just before the new servers start.
-func (n *nemesis) slowCluster(f *Fault) (string, func()) {
+func slowCluster(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if plan := &w.plan.Formation; plan.Mode == formGrow {
 		servers := w.formation.servers()
@@ -293,7 +293,7 @@ func (n *nemesis) slowCluster(f *Fault) (string, func()) {
 	return "if the cluster grows, the existing servers pause when the new servers start", nil
 }
 
-func (n *nemesis) dnsOutage(*Fault) (string, func()) {
+func dnsOutage(n *nemesis, _ *Fault) (string, func()) {
 	f := n.s.w.formation
 	f.dnsOutages++
 	return "DNS lookups fail", func() { f.dnsOutages-- }

@@ -28,7 +28,7 @@ const earlyFactor = 40
 // shortLeaderships cuts off each leader soon after its election, until the next one is cut off. So
 // there are again and again leaders with entries that no other member has, which come back when the
 // others have gone on without them (figure 8 of the Raft paper).
-func (n *nemesis) shortLeaderships(f *Fault) (string, func()) {
+func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if w.leader == nil {
 		return "", nil

@@ -58,7 +58,7 @@ func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 
 func (n *nemesis) addMember(f *Fault) (string, func()) {
 	m := n.from(f, isOutside)
-	if m == nil || !n.operate(f, toAdd(m)) {
+	if m == nil || !n.s.operate(f, toAdd(m)) {
 		return "", nil
 	}
 	return n.begin(f, m, "an operator adds the member")
@@ -67,7 +67,7 @@ func (n *nemesis) addMember(f *Fault) (string, func()) {
 // strayMember adds a member whose machine first runs a member of another cluster.
 func (n *nemesis) strayMember(f *Fault) (string, func()) {
 	m := n.from(f, isOutside)
-	if m == nil || !n.operate(f, toAdd(m)) {
+	if m == nil || !n.s.operate(f, toAdd(m)) {
 		return "", nil
 	}
 	m.membership.strays = f.For / 2
@@ -76,7 +76,7 @@ func (n *nemesis) strayMember(f *Fault) (string, func()) {
 
 func (n *nemesis) removeMember(f *Fault) (string, func()) {
 	m := n.from(f, isMember)
-	if m == nil || !n.mayRemove(1) || !n.operate(f, toRemove(m)) {
+	if m == nil || !n.mayRemove(1) || !n.s.operate(f, toRemove(m)) {
 		return "", nil
 	}
 	return n.begin(f, m, "an operator removes the member")
@@ -84,7 +84,7 @@ func (n *nemesis) removeMember(f *Fault) (string, func()) {
 
 func (n *nemesis) replaceMember(f *Fault) (string, func()) {
 	m := n.from(f, isMember)
-	if m == nil || !n.mayRemove(1) || !n.operate(f, toRemove(m), toAdd(m)) {
+	if m == nil || !n.mayRemove(1) || !n.s.operate(f, toRemove(m), toAdd(m)) {
 		return "", nil
 	}
 	return n.begin(f, m, "an operator removes the member and adds it back with an empty disk")
@@ -92,7 +92,7 @@ func (n *nemesis) replaceMember(f *Fault) (string, func()) {
 
 // replaceDisk is replaceMember after the member has lost its disk. All others must be there.
 func (n *nemesis) replaceDisk(f *Fault) (string, func()) {
-	m, text := n.loseDisk(f, func(m *machine) bool { return n.operate(f, toRemove(m), toAdd(m)) })
+	m, text := n.loseDisk(f, func(m *machine) bool { return n.s.operate(f, toRemove(m), toAdd(m)) })
 	if m == nil {
 		return "", nil
 	}
@@ -106,7 +106,7 @@ func (n *nemesis) unsafeRemoval(f *Fault) (string, func()) {
 		other := n.from(f, isMember, m)
 		wrong := toRemove(other)
 		wrong.Once = true
-		return n.operateLater(f, silentFor, wrong, toRemove(m), toAdd(m))
+		return n.s.operateLater(f, silentFor, wrong, toRemove(m), toAdd(m))
 	})
 	if m == nil {
 		return "", nil
@@ -129,7 +129,7 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 			inside++
 		}
 	}
-	if m == nil || inside < MinNodes || len(n.voters) != inside || !n.mayRemove(1) || !n.idle(operators) || n.s.up() < inside || len(n.undo) > 0 || !n.clocksRun() {
+	if m == nil || inside < MinNodes || len(n.voters) != inside || !n.mayRemove(1) || !n.s.idle(operators) || n.s.up() < inside || len(n.undo) > 0 || !n.clocksRun() {
 		return nil, ""
 	}
 	if n.member(&Fault{Member: m.Name}) == nil || !begin(m) {
@@ -146,7 +146,7 @@ const pairsOfChanges = 5
 // twoChanges lets two operators change members at the same time.
 func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 	added, removed := n.from(f, isOutside), n.from(f, isMember)
-	if added == nil || removed == nil || !n.idle(2) {
+	if added == nil || removed == nil || !n.s.idle(2) {
 		return "", nil
 	}
 	var a, b operator.Change
@@ -171,7 +171,7 @@ func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 		}
 		a, b, removals = toAdd(added), toAdd(other), 0
 	}
-	if removals > 0 && !n.mayRemove(removals) || !n.operate(f, a) || !n.operate(f, b) {
+	if removals > 0 && !n.mayRemove(removals) || !n.s.operate(f, a) || !n.s.operate(f, b) {
 		return "", nil
 	}
 	return fmt.Sprintf("two concurrent membership changes: %s %s and %s %s", a.Op, a.Addr, b.Op, b.Addr), nil

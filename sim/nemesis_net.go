@@ -7,41 +7,6 @@ import (
 	"holdfast/sim/engine"
 )
 
-// cut cuts one direction, or mends it if no other fault keeps it cut.
-func (n *nemesis) cut(from, to *machine, on bool) {
-	key, net := [2]int{from.Index, to.Index}, n.s.w.net
-	if on {
-		if n.cuts[key]++; n.cuts[key] == 1 {
-			n.s.w.silence(from.Name, to.Name)
-			net.SetCut(from.Index, to.Index, true)
-		}
-		return
-	}
-	if n.cuts[key]--; n.cuts[key] == 0 {
-		n.s.w.endSilence(from.Name, to.Name)
-		net.SetCut(from.Index, to.Index, false)
-	}
-}
-
-// cutAll cuts the directions for which want returns true, and returns a function that mends them.
-func (n *nemesis) cutAll(want func(from, to int) bool) func() {
-	var done [][2]*machine
-	for i, a := range n.s.members {
-		for j, b := range n.s.members {
-			if i != j && want(i, j) {
-				n.cut(a, b, true)
-				done = append(done, [2]*machine{a, b})
-			}
-		}
-	}
-	n.s.w.counts.Partitions++
-	return func() {
-		for _, pair := range done {
-			n.cut(pair[0], pair[1], false)
-		}
-	}
-}
-
 // isolate cuts a member off from the other members, but not from the clients, which continue to use
 // it.
 func (n *nemesis) isolate(f *Fault) (string, func()) {
@@ -105,38 +70,11 @@ func (n *nemesis) link(f *Fault) (from, to *machine) {
 	return from, to
 }
 
-// change changes the condition of a link and returns a function that undoes it.
-func (n *nemesis) change(from, to *machine, set, unset func(c *engine.Condition)) func() {
-	net := n.s.w.net
-	with := func(f func(*engine.Condition)) {
-		c := net.Condition(from.Index, to.Index)
-		f(&c)
-		net.SetCondition(from.Index, to.Index, c)
-	}
-	with(set)
-	return func() { with(unset) }
-}
-
 // clog delays everything that is sent on one link.
 func (n *nemesis) clog(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("traffic to %s is held back", to.Name),
 		n.clogged(from, to)
-}
-
-// clogged clogs one direction and returns a function that frees it, unless another fault keeps it
-// clogged.
-func (n *nemesis) clogged(from, to *machine) func() {
-	key := [2]int{from.Index, to.Index}
-	set := func(by int) {
-		n.clogs[key] += by
-		net := n.s.w.net
-		c := net.Condition(from.Index, to.Index)
-		c.Clogged = n.clogs[key] > 0
-		net.SetCondition(from.Index, to.Index, c)
-	}
-	set(1)
-	return func() { set(-1) }
 }
 
 // slowLink adds to the latency of one link, sometimes ten times as much.

@@ -28,7 +28,7 @@ func ignoreRestore(restoreStep, *machine) {}
 // restoreKill kills the leader during the next restore: some time after a member is asked for it, or when
 // the leader has put the restored state in place, and the others do not know that yet. One such fault waits
 // at a time.
-func (n *nemesis) restoreKill(f *Fault) (string, func()) {
+func restoreKill(n *nemesis, f *Fault) (string, func()) {
 	w, at := n.s.w, restoreStep(f.N%2)
 	if n.restoreFault != 0 {
 		return "", nil
@@ -59,12 +59,12 @@ func (n *nemesis) restoreKill(f *Fault) (string, func()) {
 
 // countRestoreProbes finds restores during which another leader was elected, and members that got the
 // restored state from a snapshot.
-func (w *world) countRestoreProbes(run *jepsen.Run) {
+func (pc probeCounts) countRestoreProbes(run *jepsen.Run) {
 	for i := range run.History {
 		if o := &run.History[i]; o.Op == jepsen.Restore && o.Outcome == jepsen.OK {
 			for _, r := range run.Roles {
 				if r.State == "leader" && r.At > o.Call && r.At < o.Return {
-					w.reached(probeRestoreAcross)
+					pc.reached(probeRestoreAcross)
 					break
 				}
 			}
@@ -79,7 +79,7 @@ func (w *world) countRestoreProbes(run *jepsen.Run) {
 		}
 		for _, index := range restored {
 			if k.Restored && at[k.Member] > 0 && at[k.Member] < index && index <= k.LogIndex {
-				w.reached(probeRestoreBySnapshot)
+				pc.reached(probeRestoreBySnapshot)
 			}
 		}
 		at[k.Member] = max(at[k.Member], k.LogIndex)

@@ -16,7 +16,7 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 		return "clock stopped; it receives requests from its successor's clients and then delayed responses, and its outgoing traffic is dropped",
 			n.lateQuestions(m, f)
 	}
-	n.stall(m, f.For)
+	stallClock(n, m, f.For)
 	both := n.minorityPartition(f, m)
 	switch f.N {
 	case 0:
@@ -96,7 +96,7 @@ func (n *nemesis) lateAnswers(m *machine, at, lasts int64) func() {
 	mend, over := func() {}, false
 	w.At(w.Now()+lastWords, func() {
 		if !over {
-			n.stall(m, lasts-lastWords) // not before: while its clock runs the member goes on sending the requests that are answered late
+			stallClock(n, m, lasts-lastWords) // not before: while its clock runs the member goes on sending the requests that are answered late
 			mend = n.cutAll(func(from, _ int) bool { return from == m.Index })
 		}
 	})
@@ -110,15 +110,6 @@ const (
 	successorFirst = 120_000_000
 	oldConns       = 350_000_000
 )
-
-// delayConns delays all connections of the others with a member.
-func (n *nemesis) delayConns(m *machine, nanos int64) {
-	for _, other := range n.s.members {
-		if other != m {
-			n.s.w.net.DelayConns(other.Index, m.Index, nanos)
-		}
-	}
-}
 
 // withoutClients keeps clients away from a member until a moment. The requests that they sent
 // meanwhile are dropped.
@@ -144,26 +135,3 @@ func (n *nemesis) lateQuestions(m *machine, f *Fault) func() {
 // lastWords is how long the others still receive messages of a leader whose answers are already
 // delayed, so that there are some answers.
 const lastWords = 120_000_000
-
-// cutClients cuts members off from the clients.
-func (n *nemesis) cutClients(whom func(*machine) bool) func() {
-	var over []func()
-	set := func(on bool) {
-		for _, m := range n.s.members {
-			if whom(m) {
-				n.cut(n.s.client, m, on)
-				n.cut(m, n.s.client, on)
-				if on {
-					over = append(over, n.s.w.outage(m, n.s.w.Now()))
-				}
-			}
-		}
-	}
-	set(true)
-	return func() {
-		set(false)
-		for _, end := range over {
-			end()
-		}
-	}
-}

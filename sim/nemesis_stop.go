@@ -8,10 +8,10 @@ import (
 	"holdfast/sim/internal/note"
 )
 
-// stop asks a member to stop, as SIGTERM does, and starts it again after For. If it still stops at
+// gracefulStop asks a member to stop, as SIGTERM does, and starts it again after For. If it still stops at
 // that time it starts as soon as it has ended, like a service that is restarted. It waits a moment for
 // a change to arrive, so that the member has something to finish.
-func (n *nemesis) stop(f *Fault) (string, func()) {
+func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil || m.foreignProcess != nil || m.cond.stopAsked > 0 || m.cond.onChange != nil || !m.Listens(note.SignalPort) {
 		return "", nil

@@ -117,7 +117,7 @@ func (n *nemesis) isPublishedLearner(m *machine) bool {
 
 func (n *nemesis) goWrong(c *memberChange, m *machine) {
 	if c.way == turnsStale {
-		n.stall(m, c.fault.At+c.fault.For-n.s.w.Now())
+		stallClock(n, m, c.fault.At+c.fault.For-n.s.w.Now())
 		c.mend = n.cutAll(n.minorityPartition(c.fault, m))
 		return
 	}
@@ -166,22 +166,4 @@ func idsOf(servers []jepsen.Server) []string {
 		ids[i] = s.ID
 	}
 	return ids
-}
-
-// partitioned reports whether any link between members is cut.
-func (n *nemesis) partitioned() bool {
-	for _, by := range n.cuts { // any of them: no order matters
-		if by > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// highestTerm returns the term of the latest leader.
-func (w *world) highestTerm() (term uint64) {
-	for _, m := range w.machines {
-		term = max(term, m.configurations.leads)
-	}
-	return term
 }

@@ -28,21 +28,21 @@ func (s *scenario) addOperators() {
 }
 
 // operate lets a free operator make some changes, one after the other. It reports whether there was one.
-func (n *nemesis) operate(f *Fault, changes ...operator.Change) bool {
-	return n.operateLater(f, 0, changes...)
+func (s *scenario) operate(f *Fault, changes ...operator.Change) bool {
+	return s.operateLater(f, 0, changes...)
 }
 
 // operateLater is operate after some time.
-func (n *nemesis) operateLater(f *Fault, wait time.Duration, changes ...operator.Change) bool {
-	w := n.s.w
-	i := slices.IndexFunc(n.s.operators, func(m *machine) bool { return m.proc == nil })
+func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operator.Change) bool {
+	w := s.w
+	i := slices.IndexFunc(s.operators, func(m *machine) bool { return m.proc == nil })
 	if i < 0 {
 		return false
 	}
-	free := n.s.operators[i]
+	free := s.operators[i]
 	var endpoints []string
-	for j := range n.s.members {
-		if m := n.s.members[(f.ID+i+j)%len(n.s.members)]; m.membership.id != "" && !m.isForeign() {
+	for j := range s.members {
+		if m := s.members[(f.ID+i+j)%len(s.members)]; m.membership.id != "" && !m.isForeign() {
 			endpoints = append(endpoints, clientURL(m))
 		}
 	}
@@ -50,21 +50,21 @@ func (n *nemesis) operateLater(f *Fault, wait time.Duration, changes ...operator
 		return false
 	}
 	free.membership.together = false
-	for _, other := range n.s.operators {
+	for _, other := range s.operators {
 		if other.proc != nil {
 			free.membership.together, other.membership.together = true, true
 		}
 	}
 	patience := min(operatorPatience, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
 	free.Args = []string{"operator", operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg()}
-	n.s.start(free)
+	s.start(free)
 	return true
 }
 
 // idle reports whether so many operators have nothing to do.
-func (n *nemesis) idle(count int) bool {
+func (s *scenario) idle(count int) bool {
 	free := 0
-	for _, m := range n.s.operators {
+	for _, m := range s.operators {
 		if m.proc == nil {
 			free++
 		}

@@ -37,12 +37,12 @@ func (w *world) outageAtEnd(m *machine, e engine.Exit) {
 }
 
 // countStopProbes counts the changes that a member had not answered yet when it was asked to stop.
-func (w *world) countStopProbes(run *jepsen.Run) {
+func (pc probeCounts) countStopProbes(run *jepsen.Run, stops []stopAsked) {
 	for i := range run.History {
 		o := &run.History[i]
-		for _, s := range w.stopsAsked {
+		for _, s := range stops {
 			if !o.Op.Reads() && run.Addrs[o.Member] == s.member && o.Call < s.at && o.Return > s.at {
-				w.reached(probeBusyStop)
+				pc.reached(probeBusyStop)
 			}
 		}
 	}

@@ -72,13 +72,13 @@ func TestOutageOfClients(t *testing.T) {
 
 // A change is in progress at a stop if it began before and ended after, through the same member.
 func TestBusyStop(t *testing.T) {
-	w := &world{stopsAsked: []stopAsked{{"m1", 100}}}
+	w := &world{probeCounts: probeCounts{}, stopsAsked: []stopAsked{{"m1", 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {
 		return jepsen.Operation{Member: member, Call: call, Return: end, Op: op}
 	}
 	w.countStopProbes(&jepsen.Run{Addrs: map[string]string{"u1": "m1", "u2": "m2"}, History: jepsen.History{
 		at("u1", 90, 110, jepsen.Write), at("u1", 90, 99, jepsen.Write), at("u1", 101, 110, jepsen.Write),
 		at("u2", 90, 110, jepsen.Write), at("u1", 90, 110, jepsen.Read),
-	}})
-	assert.Equal(t, map[string]int{probeBusyStop: 1}, w.probes)
+	}}, w.stopsAsked)
+	assert.Equal(t, probeCounts{probeBusyStop: 1}, w.probeCounts)
 }

@@ -66,50 +66,49 @@ func Probes() []string {
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload)
 }
 
-// reached counts that a probe was reached.
-func (w *world) reached(probe string) { w.reachedTimes(probe, 1) }
+// probeCounts counts how often each probe was reached.
+type probeCounts map[string]int
 
-func (w *world) reachedTimes(probe string, times int) {
-	if times <= 0 {
-		return
+func (pc probeCounts) reached(probe string) { pc.add(probe, 1) }
+
+func (pc probeCounts) add(probe string, times int) {
+	if times > 0 {
+		pc[probe] += times
 	}
-	if w.probes == nil {
-		w.probes = map[string]int{}
-	}
-	w.probes[probe] += times
 }
 
 // countProbes counts the probes that can only be found in the whole run.
-func (w *world) countProbes(run *jepsen.Run, s *Stats) {
-	w.reachedTimes(probeWrappedWatch, s.WrappedWatches)
-	w.reachedTimes(probeLateExpiry, s.LateExpiries)
-	w.countRoleProbes(run.Roles)
-	w.countCommitProbes(run)
-	w.countStopProbes(run)
-	w.countSaveProbes(run)
-	w.countRestoreProbes(run)
-	w.countBackupProbes(run)
-	w.countManagementProbes(run)
-	w.countClientProbes(run.History)
+func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopAsked) {
+	pc.add(probeWrappedWatch, s.WrappedWatches)
+	pc.add(probeLateExpiry, s.LateExpiries)
+	pc.countRoleProbes(run)
+	pc.countCommitProbes(run)
+	pc.countStopProbes(run, stops)
+	pc.countSaveProbes(run)
+	pc.countRestoreProbes(run)
+	pc.countBackupProbes(run)
+	pc.countManagementProbes(run)
+	pc.countClientProbes(run.History)
 }
 
 // countClientProbes finds what clients did to their connections.
-func (w *world) countClientProbes(history jepsen.History) {
+func (pc probeCounts) countClientProbes(history jepsen.History) {
 	for i := range history {
 		switch o := &history[i]; {
 		case o.Conduct == jepsen.CutsRequest:
-			w.reached(probeCutRequest)
+			pc.reached(probeCutRequest)
 		case o.Process >= jepsen.Places && o.Outcome == jepsen.OK && o.Op != jepsen.RestoreTable:
-			w.reached(probePipeline)
+			pc.reached(probePipeline)
 		}
 	}
 }
 
 // countRoleProbes finds leaders in whose terms nothing was committed.
-func (w *world) countRoleProbes(roles []jepsen.Role) {
+func (pc probeCounts) countRoleProbes(run *jepsen.Run) {
+	roles := run.Roles
 	led := map[uint64]bool{}       // terms with a leader; read by key and counted
 	committed := map[uint64]bool{} // read by key only
-	for _, c := range w.commits {
+	for _, c := range run.Commits {
 		committed[c.Term] = true
 	}
 	for _, r := range roles {
@@ -119,14 +118,14 @@ func (w *world) countRoleProbes(roles []jepsen.Role) {
 	}
 	for term := range led { // counted: no order matters
 		if !committed[term] {
-			w.reached(probeQuickElections)
+			pc.reached(probeQuickElections)
 		}
 	}
 }
 
 // countCommitProbes finds snapshots that were installed near an expiry, second installs of one
 // process, and processes that started from a snapshot alone.
-func (w *world) countCommitProbes(run *jepsen.Run) {
+func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 	type life struct {
 		member string
 		n      int
@@ -155,24 +154,24 @@ func (w *world) countCommitProbes(run *jepsen.Run) {
 			continue
 		}
 		if first && (begun[at] == 0 || c.At <= begun[at]) {
-			w.reached(probeRestartFromSnapshot)
+			pc.reached(probeRestartFromSnapshot)
 			continue
 		}
 		if installs[at]++; installs[at] == 2 {
-			w.reached(probeSecondInstall)
+			pc.reached(probeSecondInstall)
 		}
 		near := int64(run.Tick)
 		for next < len(expired) && expired[next] < c.At-near {
 			next++
 		}
 		if next < len(expired) && expired[next] <= c.At+near {
-			w.reached(probeInstallDuringExpiry)
+			pc.reached(probeInstallDuringExpiry)
 		}
 	}
 }
 
 // countSaveProbes counts the saved snapshots during which their member applied a later change.
-func (w *world) countSaveProbes(run *jepsen.Run) {
+func (pc probeCounts) countSaveProbes(run *jepsen.Run) {
 	for i := range run.History {
 		o := &run.History[i]
 		if o.Op != jepsen.Save && o.Op != jepsen.StaleSave || o.Outcome != jepsen.OK {
@@ -181,7 +180,7 @@ func (w *world) countSaveProbes(run *jepsen.Run) {
 		if slices.ContainsFunc(run.Commits, func(c jepsen.Commit) bool {
 			return c.Member == run.Addrs[o.Member] && c.At > o.Call && c.At < o.Return && c.StoreIndex > o.EtcdIndex
 		}) {
-			w.reached(probeSaveDuringChange)
+			pc.reached(probeSaveDuringChange)
 		}
 	}
 }

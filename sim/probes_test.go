@@ -17,7 +17,7 @@ import (
 
 // Probes that need the whole run are found in the reports of the members.
 func TestLookBack(t *testing.T) {
-	w := &world{}
+	w := &world{probeCounts: probeCounts{}}
 	w.commits = []jepsen.Commit{
 		{Member: "m1", Life: 1, At: 10, Term: 2},
 		{Member: "m2", Life: 2, At: 11, Term: 2, Restored: true}, // its own snapshot
@@ -30,11 +30,11 @@ func TestLookBack(t *testing.T) {
 		{Member: "m3", Life: 1, At: 30, State: "leader", Term: 3}, {Member: "m3", Life: 1, At: 31, State: "follower", Term: 4},
 		{Member: "m1", Life: 1, At: 40, State: "follower", Term: 4}, {Member: "m3", Life: 1, At: 50, State: "leader", Term: 4},
 	}
-	w.countProbes(&jepsen.Run{Commits: w.commits, Roles: roles, Tick: 100 * time.Nanosecond}, &Stats{WrappedWatches: 2, LateExpiries: 1})
-	assert.Equal(t, map[string]int{
+	w.countProbes(&jepsen.Run{Commits: w.commits, Roles: roles, Tick: 100 * time.Nanosecond}, &Stats{WrappedWatches: 2, LateExpiries: 1}, nil)
+	assert.Equal(t, probeCounts{
 		probeWrappedWatch: 2, probeLateExpiry: 1, probeQuickElections: 1,
 		probeRestartFromSnapshot: 1, probeInstallDuringExpiry: 1, probeSecondInstall: 1,
-	}, w.probes)
+	}, w.probeCounts)
 }
 
 // An unknown probe in a note is an error and is not counted.
@@ -42,10 +42,10 @@ func TestUnknownProbe(t *testing.T) {
 	w := testWorld(t, Plan{})
 	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 	w.noted(p, note.Probe, []byte(replica.ProbeRaftRestart))
-	assert.Equal(t, map[string]int{string(replica.ProbeRaftRestart): 1}, w.probes)
+	assert.Equal(t, probeCounts{string(replica.ProbeRaftRestart): 1}, w.probeCounts)
 	assert.Empty(t, w.violations)
 	w.noted(p, note.Probe, []byte("a state that nobody knows"))
-	assert.Len(t, w.probes, 1)
+	assert.Len(t, w.probeCounts, 1)
 	assert.Len(t, w.violations, 1)
 }
 
@@ -68,29 +68,29 @@ func TestTwoLeaders(t *testing.T) {
 	note(0, "leader 2")
 	note(0, "follower 3")
 	note(1, "leader 3")
-	assert.Zero(t, w.probes[probeTwoLeaders])
+	assert.Zero(t, w.probeCounts[probeTwoLeaders])
 	note(2, "leader 4")
-	assert.Equal(t, 1, w.probes[probeTwoLeaders])
+	assert.Equal(t, 1, w.probeCounts[probeTwoLeaders])
 }
 
 // A snapshot is saved while the store changes if its member applies a later change before the answer
 // has ended.
 func TestSaveDuringChange(t *testing.T) {
-	w := &world{}
+	w := &world{probeCounts: probeCounts{}}
 	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}
 	failed, short, list := save, save, save
 	failed.Outcome, short.Return, list.Op = jepsen.Fail, 140, jepsen.List
 	w.countSaveProbes(&jepsen.Run{Addrs: map[string]string{"u1": "m1"}, History: jepsen.History{save, failed, short, list}, Commits: []jepsen.Commit{
 		{Member: "m1", At: 120, StoreIndex: 7}, {Member: "m2", At: 130, StoreIndex: 8}, {Member: "m1", At: 150, StoreIndex: 8},
 	}})
-	assert.Equal(t, map[string]int{probeSaveDuringChange: 1}, w.probes)
+	assert.Equal(t, probeCounts{probeSaveDuringChange: 1}, w.probeCounts)
 }
 
 func TestClientProbes(t *testing.T) {
-	w := &world{}
+	w := &world{probeCounts: probeCounts{}}
 	w.countClientProbes(jepsen.History{
 		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.Places, Outcome: jepsen.Fail},
 		{Process: 1 + jepsen.Places, Outcome: jepsen.OK}, {Process: 2, Outcome: jepsen.Fail, Conduct: jepsen.CutsRequest},
 	})
-	assert.Equal(t, map[string]int{probePipeline: 1, probeCutRequest: 1}, w.probes)
+	assert.Equal(t, probeCounts{probePipeline: 1, probeCutRequest: 1}, w.probeCounts)
 }

@@ -82,14 +82,14 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		w.logState()
 	}
 	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
-	if !s.nemesis.idle(len(s.operators)) {
+	if !s.idle(len(s.operators)) {
 		w.memberRequests = nil // some are not reported yet
 	}
 	w.Close()
 	err = errors.Join(err, t.Close())
 	stats := w.Stats()
 	w.counts.Turns, w.counts.HeldUp = stats.Turns, stats.HeldUp
-	w.reachedTimes(probeHalfOpen, stats.HalfOpen)
+	w.probeCounts.add(probeHalfOpen, stats.HalfOpen)
 	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.Hash(), t.Diverged(), w.counts, w.Now()
 	rep.Counts.Steps, rep.Covered = t.Steps(), w.covered
 	if errors.Is(err, ErrWallTime) {

@@ -93,7 +93,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	s.nemesis = newNemesis(s, faults)
 	w.membersStep = s.nemesis.membersStep
 	w.onlyHung = s.nemesis.onlyHung
-	s.nemesis.planUpgrades()
+	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
 	w.At(w.plan.QuietAtNanos+stopWithin, s.checkStopped)
 	return s

@@ -22,14 +22,14 @@ func TestSlowReader(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	requests.Blocked()
 	responses.Arrived(0, nil, false)
-	assert.Empty(t, w.probes)
+	assert.Empty(t, w.probeCounts)
 	responses.Blocked()
 	responses.Read(longUnread - 1)
 	responses.Arrived(0, nil, true)
-	assert.Equal(t, map[string]int{probeFullWindow: 1}, w.probes)
+	assert.Equal(t, probeCounts{probeFullWindow: 1}, w.probeCounts)
 	responses.Read(longUnread)
 	responses.Arrived(0, nil, false)
-	assert.Equal(t, map[string]int{probeFullWindow: 1, probeReadOn: 1}, w.probes)
+	assert.Equal(t, probeCounts{probeFullWindow: 1, probeReadOn: 1}, w.probeCounts)
 }
 
 // A response comes from another leader if one was elected since the request was sent.
@@ -40,6 +40,6 @@ func TestOtherLeader(t *testing.T) {
 		requests.Sent(nil, 0, 0, false)
 		w.counts.Leaders = c.answered
 		responses.Arrived(0, nil, false)
-		assert.Equal(t, c.want, w.probes[probeOtherLeader])
+		assert.Equal(t, c.want, w.probeCounts[probeOtherLeader])
 	}
 }

@@ -38,8 +38,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	run := w.evidence(history, finished)
 	w.recording.evidence(run)
 	rep.Stats = w.stats(run)
-	w.countProbes(run, &rep.Stats)
-	rep.Probes = w.probes
+	w.countProbes(run, &rep.Stats, w.stopsAsked)
+	rep.Probes = w.probeCounts
 	if w.formation != nil {
 		rep.Checks = w.formation.check(run)
 	} else {

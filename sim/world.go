@@ -29,20 +29,15 @@ type world struct {
 	leader    *machine     // the member that last reported to be the leader, until it reports something else or dies
 	applied   uint64       // the highest log index that any member has applied
 	applying  []applyWatch // in the order in which they were added
-	// holders has the members that were about to store an entry, as bits by machine; read by key only.
-	holders map[logEntry]uint64
-	matches []termMatch // ordered by term
 
 	commits []jepsen.Commit // what the members reported; sorted by time, except that a process can be slightly ahead in its turn
 	roles   []jepsen.Role
 	votes   []jepsen.Vote
 	// What members reported about who is a member.
-	reported       []jepsen.Configuration
 	tables         []jepsen.Table
 	memberRequests []jepsen.MemberRequest
 	silences       []jepsen.Silence
 	access         []jepsen.Access
-	configurations configurations
 	table          jepsen.Table // the newest of tables
 	onTable        func()       // called when there is a newer one
 	joined         []jepsen.Joined
@@ -65,7 +60,8 @@ type world struct {
 	toys       bool // the members are toys of a test
 	counts     Counts
 	covered    build.Coverage
-	probes     map[string]int // how often each probe was reached
+	probeCounts
+	logChecker
 }
 
 // Counts counts the events of a run.
@@ -94,7 +90,7 @@ func (c *Counts) fault(kind string) {
 // newWorld creates a world without machines.
 func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *world {
 	w := &world{
-		draws: draws(o.Seed), plan: plan, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording, covered: build.Coverage{},
+		draws: draws(o.Seed), plan: plan, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording, covered: build.Coverage{}, probeCounts: probeCounts{},
 		onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, onEnd: func(*machine, engine.Exit) {},
 	}
 	w.World = engine.NewWorld(ctx, engine.Config{
@@ -102,7 +98,7 @@ func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *wor
 		LatencyMinNanos: plan.LatencyMinNanos, LatencyMaxNanos: plan.LatencyMaxNanos, TailPerMille: int64(plan.TailPerMille), TailMaxNanos: plan.TailMaxNanos,
 		SyncMinNanos: plan.SyncMinNanos, SyncMaxNanos: plan.SyncMaxNanos,
 	})
-	w.net = w.Network()
+	w.net, w.logChecker.w = w.Network(), w
 	return w
 }
 
@@ -122,4 +118,10 @@ func (w *world) crash(m *machine, text string) {
 	for _, line := range m.Output() {
 		w.timeline.line(w.Now(), m.Name, "output", line)
 	}
+}
+
+// hit counts a fault that takes effect.
+func (w *world) hit(f *Fault) {
+	w.counts.fault(f.Kind)
+	w.recording.hit(f.ID, w.Now())
 }

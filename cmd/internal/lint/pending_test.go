@@ -10,8 +10,6 @@ import (
 var pending = []string{
 	"jepsen.Operation:",
 	"jepsen.session:",
-	"sim.nemesis:",
-	"sim.world:",
 }
 
 func withoutPending(problems []string) []string {

@@ -1,0 +1,121 @@
+package sim
+
+import "holdfast/sim/engine"
+
+// links applies network faults between machines. It counts the faults on each link, because they can overlap.
+type links struct {
+	s           *scenario
+	cuts, clogs map[[2]int]int // by sender and receiver
+}
+
+// cut cuts one direction, or mends it if no other fault keeps it cut.
+func (l *links) cut(from, to *machine, on bool) {
+	key, net := [2]int{from.Index, to.Index}, l.s.w.net
+	if on {
+		if l.cuts[key]++; l.cuts[key] == 1 {
+			l.s.w.silence(from.Name, to.Name)
+			net.SetCut(from.Index, to.Index, true)
+		}
+		return
+	}
+	if l.cuts[key]--; l.cuts[key] == 0 {
+		l.s.w.endSilence(from.Name, to.Name)
+		net.SetCut(from.Index, to.Index, false)
+	}
+}
+
+// cutAll cuts the directions for which want returns true, and returns a function that mends them.
+func (l *links) cutAll(want func(from, to int) bool) func() {
+	var done [][2]*machine
+	for i, a := range l.s.members {
+		for j, b := range l.s.members {
+			if i != j && want(i, j) {
+				l.cut(a, b, true)
+				done = append(done, [2]*machine{a, b})
+			}
+		}
+	}
+	l.s.w.counts.Partitions++
+	return func() {
+		for _, pair := range done {
+			l.cut(pair[0], pair[1], false)
+		}
+	}
+}
+
+// change changes the condition of a link and returns a function that undoes it.
+func (l *links) change(from, to *machine, set, unset func(c *engine.Condition)) func() {
+	net := l.s.w.net
+	with := func(f func(*engine.Condition)) {
+		c := net.Condition(from.Index, to.Index)
+		f(&c)
+		net.SetCondition(from.Index, to.Index, c)
+	}
+	with(set)
+	return func() { with(unset) }
+}
+
+// clogged clogs one direction and returns a function that frees it, unless another fault keeps it
+// clogged.
+func (l *links) clogged(from, to *machine) func() {
+	key := [2]int{from.Index, to.Index}
+	set := func(by int) {
+		l.clogs[key] += by
+		net := l.s.w.net
+		c := net.Condition(from.Index, to.Index)
+		c.Clogged = l.clogs[key] > 0
+		net.SetCondition(from.Index, to.Index, c)
+	}
+	set(1)
+	return func() { set(-1) }
+}
+
+// cutFrom cuts a member off from others in both directions, or mends that.
+func (l *links) cutFrom(others []*machine, m *machine, on bool) {
+	for _, one := range others {
+		l.cut(one, m, on)
+		l.cut(m, one, on)
+	}
+}
+
+// delayConns delays all connections of the others with a member.
+func (l *links) delayConns(m *machine, nanos int64) {
+	for _, other := range l.s.members {
+		if other != m {
+			l.s.w.net.DelayConns(other.Index, m.Index, nanos)
+		}
+	}
+}
+
+// cutClients cuts members off from the clients.
+func (l *links) cutClients(whom func(*machine) bool) func() {
+	var over []func()
+	set := func(on bool) {
+		for _, m := range l.s.members {
+			if whom(m) {
+				l.cut(l.s.client, m, on)
+				l.cut(m, l.s.client, on)
+				if on {
+					over = append(over, l.s.w.outage(m, l.s.w.Now()))
+				}
+			}
+		}
+	}
+	set(true)
+	return func() {
+		set(false)
+		for _, end := range over {
+			end()
+		}
+	}
+}
+
+// partitioned reports whether any link between members is cut.
+func (l *links) partitioned() bool {
+	for _, by := range l.cuts { // any of them: no order matters
+		if by > 0 {
+			return true
+		}
+	}
+	return false
+}
