@@ -55,8 +55,7 @@ func TestUnplayedDecisions(t *testing.T) {
 // A log that cannot be played is refused with the line, or the fault, and the reason.
 func TestBadDecisions(t *testing.T) {
 	d := drawn(1, 3)
-	d.Plan.Spares, d.Faults = 0, nil
-	d.Faults, d.Verdict = d.Faults[:1], VerdictOK
+	d.Plan.Spares, d.Faults, d.Verdict = 0, nil, VerdictOK
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	good := b.String()
