@@ -136,7 +136,7 @@ func (s *State) ExpireHere(later Time) {
 			},
 			{
 				File: "httpd/etcdv2/json.go",
-				Old:  "// appendComma separates ",
+				Old:  "// appendComma appends ",
 				New: `var shownTTLs sync.Map
 
 func shownTTL(n *kernel.Node, clock kernel.Clock) int64 {
@@ -144,7 +144,7 @@ func shownTTL(n *kernel.Node, clock kernel.Clock) int64 {
 	return ttl.(int64)
 }
 
-// appendComma separates `,
+// appendComma appends `,
 			},
 			{
 				File: "httpd/etcdv2/json.go",
