@@ -219,7 +219,7 @@ func TestRootKeepsItsRole(t *testing.T) {
 		assert.Equal(t, r.status, resp.StatusCode, "%+v", r)
 		assert.Contains(t, body, r.says, "%+v", r)
 	}
-	assert.Empty(t, f.member.Access().User("root").Roles, "it is not stored, as in a cluster of an earlier version")
+	assert.Empty(t, f.member.Access().User("root").Roles, "it is not stored")
 	resp, _ := f.dial().ask("PUT", "/v2/keys/k?value=x", "", as("root"))
 	assert.Equal(t, 201, resp.StatusCode)
 }

@@ -10,7 +10,6 @@ import (
 type codec struct {
 	reader
 	decoding bool
-	borrow   bool   // decoded strings point into the input
 	out      []byte // the encoding so far
 }
 
@@ -71,7 +70,7 @@ func (c *codec) flags(list ...*bool) {
 // text codes a string of at most limit bytes. name is for the error.
 func (c *codec) text(name string, v *string, limit int) {
 	if c.decoding {
-		*v = c.string(len(c.b), !c.borrow)
+		*v = c.string(len(c.b), true)
 	} else {
 		c.out = appendString(c.out, *v)
 	}

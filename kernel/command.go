@@ -95,7 +95,10 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	op := cmd.opcode()
 	var c codec
 	if k, ok := cmd.(*KeyCommand); ok { // a direct call keeps the codec off the heap
-		c.out = append(slices.Grow(dst, len(k.Path)+len(k.Value)+len(k.PrevValue)+keyCommandOverhead), byte(op>>8), byte(op))
+		if c.out = dst; dst == nil {
+			c.out = make([]byte, 0, len(k.Path)+len(k.Value)+len(k.PrevValue)+keyCommandOverhead)
+		}
+		c.out = append(c.out, byte(op>>8), byte(op))
 		k.fields(&c)
 	} else {
 		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
@@ -136,7 +139,7 @@ func (d *decodedCommand) decode(family byte, payload []byte) error {
 	case family == 0 || number == 0:
 		c.fail("operation 0")
 	case op.keyOp() != 0:
-		d.key.Op, c.borrow = op.keyOp(), true
+		d.key.Op = op.keyOp()
 		d.key.fields(&c)
 	case newCommand[op] == nil:
 		return fmt.Errorf("command: family %d, operation %d: %w", family, number, ErrNewerVersion)

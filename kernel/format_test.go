@@ -88,7 +88,7 @@ func formatOpening(t *testing.T) string {
 }
 
 func formatMember(t *testing.T) string {
-	return example(t, AppendMember(nil, &exampleMember), []field{
+	return example(t, appendMember(nil, &exampleMember), []field{
 		{"id 8e9e05c52164694d", "\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{"UID 1", "\x01"},
 		{"name n1", "\x02n1"},

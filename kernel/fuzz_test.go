@@ -89,28 +89,6 @@ func FuzzDecodeEvent(f *testing.F) {
 	})
 }
 
-// FuzzDecodeMembers: what decodes encodes to the same bytes.
-func FuzzDecodeMembers(f *testing.F) {
-	var all []byte
-	for _, m := range settled(f).s.Members() {
-		all = AppendMember(all, &m)
-		f.Add(all)
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		list, err := DecodeMembers(b)
-		if err != nil {
-			require.ErrorIs(t, err, ErrMalformed)
-			return
-		}
-		require.LessOrEqual(t, len(list), MaxMembers)
-		again := []byte{}
-		for i := range list {
-			again = AppendMember(again, &list[i])
-		}
-		require.Equal(t, append([]byte{}, b...), again)
-	})
-}
-
 // FuzzRestore: no bytes cause a panic. A restored state is consistent, and its own snapshot
 // restores to the same bytes. The test corrects the checksums first, because a fuzzer would
 // never guess one.

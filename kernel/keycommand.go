@@ -1,6 +1,9 @@
 package kernel
 
-import "fmt"
+import (
+	"encoding/binary"
+	"fmt"
+)
 
 // Op is the operation of a [KeyCommand].
 type Op uint8
@@ -53,19 +56,43 @@ const keyCommandOverhead = 48
 
 func (k *KeyCommand) opcode() opcode { return familyKeys | opcode(k.Op) }
 
+const (
+	keyDir = 1 << iota
+	keyRecursive
+	keyRefresh
+	keyHasTTL
+	keyFlagsEnd
+)
+
+// fields is on the path of every write, so it bypasses the codec's helpers, which would add about 50 ns in each
+// direction. Decoded strings point into the input.
 func (k *KeyCommand) fields(c *codec) {
-	c.require(k.Op.valid(), "unknown key operation")
-	number(c, &k.AccessRevision)
-	c.flags(&k.Dir, &k.Recursive, &k.Refresh, &k.HasTTL)
-	c.text("path", &k.Path, MaxPathBytes)
-	c.check(checkPath(k.Path))
-	c.text("value", &k.Value, MaxValueBytes)
-	number(c, &k.TTLSeconds)
-	c.text("value", &k.PrevValue, MaxValueBytes)
-	number(c, &k.PrevIndex)
-	if k.TTLSeconds > MaxTTLSeconds {
-		c.check(fmt.Errorf("TTL of %d seconds is %w of %d", k.TTLSeconds, ErrLimit, int64(MaxTTLSeconds)))
+	if c.decoding {
+		k.AccessRevision = c.uvarint()
+		flags := c.byte()
+		c.require(flags < keyFlagsEnd, "unknown flags")
+		k.Dir, k.Recursive, k.Refresh, k.HasTTL = flags&keyDir != 0, flags&keyRecursive != 0, flags&keyRefresh != 0, flags&keyHasTTL != 0
+		k.Path, k.Value, k.TTLSeconds = c.string(MaxCommandBytes, false), c.string(MaxCommandBytes, false), c.uvarint()
+		k.PrevValue, k.PrevIndex = c.string(MaxCommandBytes, false), StoreIndex(c.uvarint())
+	} else {
+		b := binary.AppendUvarint(c.out, k.AccessRevision)
+		b = append(b, flagIf(k.Dir, keyDir)|flagIf(k.Recursive, keyRecursive)|flagIf(k.Refresh, keyRefresh)|flagIf(k.HasTTL, keyHasTTL))
+		b = binary.AppendUvarint(appendString(appendString(b, k.Path), k.Value), k.TTLSeconds)
+		c.out = binary.AppendUvarint(appendString(b, k.PrevValue), uint64(k.PrevIndex))
 	}
+	c.check(k.validate())
+}
+
+func (k *KeyCommand) validate() error {
+	switch size := max(len(k.Value), len(k.PrevValue)); {
+	case !k.Op.valid():
+		return fmt.Errorf("key operation %d: %w", k.Op, ErrMalformed)
+	case size > MaxValueBytes:
+		return fmt.Errorf("value of %d bytes is %w of %d", size, ErrLimit, MaxValueBytes)
+	case k.TTLSeconds > MaxTTLSeconds:
+		return fmt.Errorf("TTL of %d seconds is %w of %d", k.TTLSeconds, ErrLimit, int64(MaxTTLSeconds))
+	}
+	return checkPath(k.Path)
 }
 
 func (k *KeyCommand) apply(s *State) Result {

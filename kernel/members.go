@@ -3,7 +3,6 @@ package kernel
 import (
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strconv"
 )
@@ -185,26 +184,9 @@ func (r *RemoveMember) fields(c *codec) {
 	c.require(r.ID != 0, "member: id 0")
 }
 
-// AppendMember appends the encoding of a member, as used in snapshots and peer responses.
-func AppendMember(dst []byte, m *Member) []byte {
+func appendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
 	dst = appendString(dst, m.Name)
 	return appendStrings(appendStrings(dst, m.PeerURLs), m.ClientURLs)
-}
-
-// DecodeMembers decodes a concatenation of AppendMember's output, at most MaxMembers. The error wraps ErrMalformed.
-func DecodeMembers(b []byte) ([]Member, error) {
-	r := reader{b: b}
-	var list []Member
-	for len(r.b) > 0 && len(list) <= MaxMembers {
-		list = append(list, r.member())
-	}
-	if r.err == nil && len(list) > MaxMembers {
-		r.fail("too many members")
-	}
-	if err := r.end(); err != nil {
-		return nil, fmt.Errorf("members: %w", err)
-	}
-	return list, nil
 }

@@ -33,6 +33,9 @@ func (r *reader) byte() byte {
 }
 
 func (r *reader) uvarint() uint64 {
+	if len(r.b) > 0 && r.b[0] < 0x80 { // the common case
+		return uint64(r.byte())
+	}
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || n > 1 && r.b[n-1] == 0 {
 		// Truncated, over 64 bits, or not the shortest encoding.

@@ -190,7 +190,7 @@ func uvarintBytes(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 	record(sn.head)
 	for i := range sn.members {
-		record(AppendMember([]byte{recordMember}, &sn.members[i]))
+		record(appendMember([]byte{recordMember}, &sn.members[i]))
 	}
 	var b []byte
 	for _, id := range sn.removed {

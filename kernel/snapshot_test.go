@@ -253,7 +253,7 @@ func TestRestoreInvalidRecords(t *testing.T) {
 	}
 	state := stateOf(nil)
 	member := func(id, uid uint64) []byte {
-		return AppendMember([]byte{recordMember}, &Member{ID: id, UID: uid})
+		return appendMember([]byte{recordMember}, &Member{ID: id, UID: uid})
 	}
 	removed := func(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{recordRemoved}, id) }
 	node := func(n Node) []byte { return AppendNode([]byte{recordNode}, &n) }

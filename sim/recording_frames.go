@@ -47,7 +47,7 @@ type Frame struct {
 // it.
 const (
 	helloBytes      = 8
-	identityBytes   = 24 // follow from version 2 on, and both ends send a preamble
+	identityBytes   = 24 // both ends send a preamble
 	helloMagic      = "HFST"
 	speaksRaft      = 1
 	speaksForward   = 2
@@ -132,10 +132,7 @@ func (s *frameReader) hello(b []byte) (f Frame, size int, ok bool) {
 	if s.lost = s.speaks != speaksRaft && s.speaks != speaksForward; s.lost {
 		return Frame{Kind: FrameUnknown}, 0, true
 	}
-	if size = helloBytes; b[5] > 1 {
-		size += identityBytes
-	}
-	return Frame{Kind: FrameHello}, size, true
+	return Frame{Kind: FrameHello}, helloBytes + identityBytes, true
 }
 
 func forwardKind(k byte) FrameKind {

@@ -5,23 +5,15 @@ import (
 	"time"
 )
 
-// runWithTimeout runs a write operation on a new goroutine. After timeout it returns ErrWriteTimeout, while the
-// operation may still be running.
+// runWithTimeout runs a single operation on a new writeWorker.
 func runWithTimeout(timeout time.Duration, op func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- op() }()
-	t := time.NewTimer(timeout)
-	defer t.Stop()
-	select {
-	case err := <-done:
-		return err
-	case <-t.C:
-		return fmt.Errorf("%w within %v", ErrWriteTimeout, timeout)
-	}
+	w := writeWorker{timeout: timeout}
+	defer w.close()
+	return w.run(op)
 }
 
-// writeWorker is like runWithTimeout, but reuses one goroutine. On the append path, growing the stack of a new
-// goroutine for each batch would be too slow.
+// writeWorker runs write operations on a separate goroutine, so that the caller can time out. The goroutine is reused,
+// because growing a new stack for each batch would be too slow.
 type writeWorker struct {
 	timeout time.Duration
 	ops     chan func() error // nil until the goroutine is started
@@ -29,7 +21,7 @@ type writeWorker struct {
 	timer   *time.Timer
 }
 
-// run must not be called again after it has returned ErrWriteTimeout.
+// run returns ErrWriteTimeout if op is still running after the timeout. It must not be called again after that.
 func (w *writeWorker) run(op func() error) error {
 	if w.ops == nil {
 		w.ops, w.done, w.timer = make(chan func() error), make(chan error, 1), time.NewTimer(w.timeout)

@@ -45,7 +45,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("node/auth", kind, "alphabet", "tokenIDChars"),
 	fixed("node/bootstrap", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
 	fixed("kernel", kind, "OpSet", "OpCompareAndDelete", "accessFlagsEnd", "actionEnd", "nodeFlagsEnd", "eventFlagsEnd"),
-	fixed("kernel", format, "blockHeaderBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "ChunkBytes", "singleRecords"),
+	fixed("kernel", format, "blockHeaderBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "ChunkBytes", "singleRecords", "keyFlagsEnd", "MaxValueBytes"),
 	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxRestoreJobBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
 		"MinHistoryEvents", "MaxHistoryEvents", "MaxSecrets", "MaxAccessBytes", "MaxBatchEntryBytes", "Second", "maxTime", "maxDeadline"),
 	fixed("node/replica", uncompared, "maxOverlapDelay", "quickWrite"),

@@ -191,7 +191,7 @@ func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
 	})
 }
 
-// An earlier build passes an announced start to raft, which does nothing.
+// An announced start has no effect if it reaches Raft.
 func TestRaftIgnoresAnAnnouncedStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -77,7 +77,7 @@ type layer struct {
 // checked: there wal imports wal/faults.
 var layers = []layer{
 	{"kernel", []string{"kernel"}},
-	{"wal", []string{"wal/durable"}},
+	{"wal", []string{"wal"}},
 	{"wal/faults", nil},
 	{"transport", []string{"transport"}},
 	{"node", []string{"kernel", "wal", "transport", "node"}},
