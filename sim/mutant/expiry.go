@@ -118,7 +118,7 @@ func (s *State) ExpireHere(later Time) {
 			File: "kernel/time.go",
 			Old:  "	c.session, c.base, c.wall = s, c.now, wallUnixNano\n",
 			New: `	if c.session.Term != 0 {
-		c.now = min(max(c.now, Time(wallUnixNano-c.shown().WallOffset)), maxTime)
+		c.now = min(max(c.now, Time(wallUnixNano-c.export().WallOffset)), maxTime)
 	}
 	c.session, c.base, c.wall = s, c.now, wallUnixNano
 `,
