@@ -48,7 +48,8 @@ func serve(t testing.TB) (*Server, *transport.Memory) {
 		return struct{}{}, ctx.Err()
 	})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.Serve(t.Context()) })
+	ctx := t.Context()
+	wg.Go(func() { s.Serve(ctx) })
 	t.Cleanup(func() {
 		wg.Wait()
 		require.NoError(t, mux.Close())
