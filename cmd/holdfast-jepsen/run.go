@@ -59,6 +59,7 @@ Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 			option("gossip", "form the cluster with --retry-join instead of --initial-cluster"),
 			option("loopback", "use loopback ports instead of network namespaces"),
 			option("strict-reads", "check local reads as linearizable, which should fail"),
+			program.Text("member-flags", "", "additional `FLAGS` for each member, separated by spaces"),
 			program.Text("faults", experiment.Faults, "executable `FILE` built by \"make faults\", for power cuts and disk faults"),
 			program.Text("mutant", "", "build and test a daemon with the simulator's mutant `ID` instead of --bin; requires the source tree"),
 		},
@@ -87,6 +88,7 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 			*field = strings.Split(r.String(name), ",")
 		}
 	}
+	cfg.Flags = append(cfg.Flags, strings.Fields(r.String("member-flags"))...)
 	if r.String("nemesis") == "none" {
 		cfg.Nemeses = nil
 	}

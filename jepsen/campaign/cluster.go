@@ -162,7 +162,11 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 		return err
 	}
 	pair, err := tls.LoadX509KeyPair(c.file("client.crt"), c.file("client.key"))
-	c.tls = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	c.tls = &tls.Config{
+		RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair},
+		// Clients reconnect after every timeout. On a busy machine, expensive handshakes would cause further timeouts.
+		ClientSessionCache: tls.NewLRUClientSessionCache(0), CurvePreferences: []tls.CurveID{tls.X25519},
+	}
 	c.tls.RootCAs.AppendCertsFromPEM(ca)
 	return err
 }

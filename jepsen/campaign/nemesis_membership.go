@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/jepsen"
@@ -97,14 +98,27 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 	in.result.Run.Joined = append(in.result.Run.Joined, jepsen.Joined{Member: n.name, At: in.now()})
 	in.mu.Unlock()
 	n.formation = in.formationFlags(n, append(slices.Clone(current), n), "existing")
-	if err := in.launch(n, nil); err != nil {
-		return err
-	}
-	if err := in.awaitResponse(ctx, n, "/health"); err != nil {
+	// A new member exits if it cannot reach the others, which another fault may cause. An operator would start it again.
+	var started error
+	err = retry(ctx, func(ctx context.Context) error {
+		if started = in.launch(n, nil); started == nil {
+			started = in.awaitResponse(ctx, n, "/health")
+		}
+		if started != nil && strings.Contains(lastLine(started.Error()), "start the other members first") {
+			return started
+		}
+		return nil
+	})
+	if err := cmp.Or(err, started); err != nil {
 		return err
 	}
 	return in.changeMember(ctx, n, current, func(url, id string) error {
 		_, err := in.request(ctx, requestTimeout, http.MethodPost, url+"/"+id+"/promote", nil, nil)
 		return err
 	})
+}
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
 }

@@ -209,12 +209,6 @@ func (m *Member) Kill() error {
 	return nil
 }
 
-// Interrupt sends SIGINT, as Ctrl-C does. It does not wait until the process ends.
-func (m *Member) Interrupt() error {
-	_, err := m.signal(syscall.SIGINT)
-	return err
-}
-
 // Stop ends the process with SIGTERM. It returns an error if the process is still there after ten
 // seconds, or if its status is neither 0 nor that of the signal.
 func (m *Member) Stop() error {

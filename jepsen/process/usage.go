@@ -69,16 +69,6 @@ func RunsIn(pid int, dir string) bool {
 	return err == nil && at == dir
 }
 
-// LoadAverage returns the machine's load average of the last minute, or "unknown".
-func LoadAverage() string {
-	text, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return "unknown"
-	}
-	first, _, _ := strings.Cut(string(text), " ")
-	return first
-}
-
 // Usage returns what the member's process uses.
 func (m *Member) Usage() (Usage, error) {
 	u, err := UsageOf(m.PID())
