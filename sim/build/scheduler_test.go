@@ -4,10 +4,14 @@ package build
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"math/rand"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"holdfast/sim/patch"
@@ -85,24 +89,53 @@ func buildTurns(t *testing.T, plain bool) func(seed int64) []string {
 	return func(seed int64) []string { return run(seed, "", "") }
 }
 
-// buildSaying builds a program that prints three words. It returns a function that runs it with a
-// seed, and with an environment variable if its value is not empty.
-func buildSaying(t *testing.T, program string, plain bool) func(seed int64, variable, value string) []string {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module guest\n\ngo 1.26.0\n"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
-	out := filepath.Join(dir, "turns.wasm")
+// programs are linked into one guest, because each build takes seconds. Only the first works with the unmodified runtime.
+var programs = []string{turns, updates, overtakes, collected, orders, pays}
+
+// guests caches the compiled guests for the duration of the tests, by PlainScheduler.
+var guests = map[bool]wazero.CompiledModule{}
+
+var testRuntime = sync.OnceValue(func() wazero.Runtime {
+	r := wazero.NewRuntime(context.Background())
+	wasi.MustInstantiate(context.Background(), r)
+	return r
+})
+
+// compileGuest builds a guest that runs the program whose index is its name.
+func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
+	dir, imports, calls := t.TempDir(), "", ""
+	write := func(name, text string) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	for i, program := range programs {
+		if i == 0 || !plain {
+			write(fmt.Sprintf("p%d/p.go", i), strings.NewReplacer("package main", "package p", "func main()", "func Main()").Replace(program))
+			imports += fmt.Sprintf("import p%d \"guest/p%[1]d\"\n", i)
+			calls += fmt.Sprintf("case \"%d\": p%[1]d.Main()\n", i)
+		}
+	}
+	write("go.mod", "module guest\n\ngo 1.26.0\n")
+	write("main.go", "package main\nimport \"os\"\n"+imports+"func main() {\nswitch os.Args[0] {\n"+calls+"}\n}\n")
+	out := filepath.Join(dir, "guest.wasm")
 	require.NoError(t, Guest(t.Context(), Options{Package: ".", Dir: dir, Out: out, PlainScheduler: plain}))
 	module, err := os.ReadFile(out)
 	require.NoError(t, err)
-	r := wazero.NewRuntime(t.Context())
-	t.Cleanup(func() { require.NoError(t, r.Close(t.Context())) })
-	wasi.MustInstantiate(t.Context(), r)
-	compiled, err := r.CompileModule(t.Context(), module)
+	compiled, err := testRuntime().CompileModule(t.Context(), module)
 	require.NoError(t, err)
+	return compiled
+}
+
+// buildSaying builds one of the programs, each of which prints three words. It returns a function that runs it with a
+// seed, and with an environment variable if its value is not empty.
+func buildSaying(t *testing.T, program string, plain bool) func(seed int64, variable, value string) []string {
+	if guests[plain] == nil {
+		guests[plain] = compileGuest(t, plain)
+	}
+	r, compiled := testRuntime(), guests[plain]
 	return func(seed int64, variable, value string) []string {
 		var stdout bytes.Buffer
-		c := wazero.NewModuleConfig().WithName("").WithStdout(&stdout).WithStderr(os.Stderr).
+		c := wazero.NewModuleConfig().WithName("").WithArgs(fmt.Sprint(slices.Index(programs, program))).WithStdout(&stdout).WithStderr(os.Stderr).
 			WithRandSource(rand.New(rand.NewSource(seed))).
 			WithFSConfig(wazero.NewFSConfig().WithDirMount(t.TempDir(), "/"))
 		if value != "" {
