@@ -30,7 +30,7 @@ func TestMajority(t *testing.T) {
 	assert.Error(t, w.notedStoring(members[0], "1 x"))
 	w.plan.Upgrades = []int64{0}
 	w.checkMajority(members[0], logEntry{5, 2})
-	assert.Len(t, w.violations, 1, "an earlier version may say nothing")
+	assert.Len(t, w.violations, 2, "the rule also applies with mixed versions")
 }
 
 // Figure 8 of the Raft paper: an entry of an earlier term is not committed by reaching a majority.
