@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxAccessTries bounds how often an operation is authorized again because users or roles changed concurrently.
-	maxAccessTries = 16
+	// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
+	maxAccessAttempts = 16
 	// accessTimeout limits how long a denial waits for the leader to confirm the permissions.
 	accessTimeout = time.Second
 )
@@ -127,7 +127,7 @@ type Result struct {
 // cannot use conditions on its value, and does not receive the previous node.
 func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand, asDir bool) (Result, error) {
 	recursive := command.Recursive
-	for range maxAccessTries {
+	for range maxAccessAttempts {
 		a := m.replica.Access()
 		command.AccessRevision, command.Recursive = 0, recursive
 		mayRead, err := m.authorizeWrite(a, c, command, asDir)
@@ -209,7 +209,7 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 //
 // If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
 func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, err error) {
-	for range maxAccessTries {
+	for range maxAccessAttempts {
 		a := m.replica.Access()
 		var allowed func(*kernel.Access) bool
 		if allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query); err == nil {

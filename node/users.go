@@ -19,7 +19,7 @@ func (m *Member) CurrentAccess() (*kernel.Access, error) {
 // ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller needs the
 // root role in the state that the change replaces. If the change is invalid in that state, the error is an *auth.Error.
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *kernel.Access, err error) {
-	for range maxAccessTries {
+	for range maxAccessAttempts {
 		view, err := m.Linearizable(ctx)
 		if err == nil {
 			err = m.node.Check(view.Access, c, Root)

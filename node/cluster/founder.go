@@ -125,7 +125,7 @@ func (f *founder) expectServers(r *round, gossiped []Node) {
 // mayBootstrap reports whether a new server with --bootstrap may create a cluster, which it may unless its join list leads to
 // one. It waits while that is unknown. The flag is easily left in place on a server that later loses its disk.
 func (f *founder) mayBootstrap(ctx context.Context) (bool, error) {
-	for ; ctx.Err() == nil; wait.Sleep(ctx, rejoinPause) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, rejoinInterval) {
 		r := f.prober.query(ctx, f.cfg.joinList())
 		if peer, err := r.namedCluster(); peer != nil || err != nil {
 			f.cfg.Log.Warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")

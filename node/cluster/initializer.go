@@ -18,9 +18,9 @@ const (
 	// retryPause is the pause before a member tries again what did not succeed at once: to set up
 	// the cluster, or to get an result from its peers.
 	retryPause = 20 * time.Millisecond
-	// featureLevelPause is the pause before the leader asks again whether all members have been
+	// featureLevelInterval is the pause before the leader asks again whether all members have been
 	// upgraded.
-	featureLevelPause = 2 * time.Second
+	featureLevelInterval = 2 * time.Second
 )
 
 // initializer publishes a member's attributes and, on the first leader, sets up the cluster.
@@ -52,10 +52,10 @@ func (in *initializer) setUp(ctx context.Context) {
 		}
 		if next == nil {
 			switch {
-			case !in.isSetUp() || !in.forgetLabels():
+			case !in.isSetUp() || !in.clearPendingLabels():
 				wait.Sleep(ctx, retryPause)
 			case in.replica.FeatureLevel() < kernel.BuildFeatureLevel:
-				wait.Sleep(ctx, featureLevelPause)
+				wait.Sleep(ctx, featureLevelInterval)
 			default:
 				return
 			}
@@ -196,8 +196,8 @@ func (in *initializer) labelCommand() kernel.Command {
 	return nil
 }
 
-// forgetLabels removes what was to be published from raft/id, since the log has it. It returns false if that fails.
-func (in *initializer) forgetLabels() bool {
+// clearPendingLabels removes what was to be published from raft/id, since the log has it. It returns false if that fails.
+func (in *initializer) clearPendingLabels() bool {
 	if id := in.identity.get(); len(id.Labels) == 0 && id.UID == 0 {
 		return true
 	}

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// rejoinPause is the pause between two attempts of a node that knows no cluster. lostPause is that of
+	// rejoinInterval is the pause between two attempts of a node that knows no cluster. reconnectInterval is that of
 	// one that lacks only some nodes.
-	rejoinPause = time.Second
-	lostPause   = 10 * time.Second
+	rejoinInterval    = time.Second
+	reconnectInterval = 10 * time.Second
 	// settleTimeout limits how long Join waits until the cluster has added the servers.
 	settleTimeout = 5 * time.Second
 )
@@ -277,9 +277,9 @@ func (a *Agent) keepJoined(ctx context.Context) {
 			_ = m.checkRemoved(ctx, member) // which reports it
 		}
 		if hasLeader && (member != "" || complete) || a.cfg.Mode == Client && complete {
-			wait.Sleep(ctx, lostPause)
+			wait.Sleep(ctx, reconnectInterval)
 		} else {
-			wait.Sleep(ctx, rejoinPause)
+			wait.Sleep(ctx, rejoinInterval)
 		}
 	}
 }

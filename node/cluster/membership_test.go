@@ -354,7 +354,7 @@ func TestMoved(t *testing.T) {
 	copied.DataDir = c.data(33)
 	require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(c.data(3))))
 	imposter := start(t, copied)
-	eventually(t, "refused", func() bool { return logged.contain(replica.ErrStillThere.Error()) })
+	eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
 	imposter.end(t)
 	at(first, 3, "n3:2380")
 

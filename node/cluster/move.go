@@ -13,8 +13,8 @@ import (
 	"holdfast/transport"
 )
 
-// movePause is the pause before a member that has moved tells the others again.
-const movePause = 500 * time.Millisecond
+// moveRetryInterval is the pause before a member that has moved tells the others again.
+const moveRetryInterval = 500 * time.Millisecond
 
 // quietMoveAttempts is how often it tries before it logs why it is not heard. Usually the leader first has to
 // notice that the old address no longer answers.
@@ -48,21 +48,21 @@ func (m *Member) announceMove(ctx context.Context) {
 			reason = err.Error()
 			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
 		}
-		wait.Sleep(ctx, movePause)
+		wait.Sleep(ctx, moveRetryInterval)
 	}
 }
 
 // locateMembers searches for members that have moved, while this member has no leader or after one has announced a move.
 func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	var listed []string
-	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, movePause) {
+	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
 		m := member()
 		if m == nil {
 			continue
 		}
 		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.Addresses().TakeAnnounced()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
-			seen, displaced, next, anyLeader := p.sightMembers(ctx, m, append(announced, listed...))
+			seen, displaced, next, anyLeader := p.probeMembers(ctx, m, append(announced, listed...))
 			listed = next
 			m.replica.Addresses().NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
 		}
@@ -70,9 +70,9 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	}
 }
 
-// sightMembers returns the members that respond, the members at whose configured address another node responds, the
+// probeMembers returns the members that respond, the members at whose configured address another node responds, the
 // addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
-func (p *prober) sightMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
+func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
 	for _, i := range p.cfg.Initial {
 		if addr, err := hostPort(i.PeerURL); err == nil {

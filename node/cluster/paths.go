@@ -113,7 +113,7 @@ func (d *DataDir) usePaths(persistent, ephemeral string) error {
 		if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
 			return errors.Join(err, locked.Close())
 		}
-		if err := d.keepDisk(locked); err != nil {
+		if err := d.replaceDiskLock(locked); err != nil {
 			return err
 		}
 	}
@@ -261,11 +261,11 @@ func (d *DataDir) adopt(r *Recovery) error {
 	if err != nil {
 		return errors.Join(err, r.lock.Close())
 	}
-	return d.keepDisk(r.lock)
+	return d.replaceDiskLock(r.lock)
 }
 
-// keepDisk keeps the lock of the directory in which raft/ is now, and frees that of the last one.
-func (d *DataDir) keepDisk(lock io.Closer) error {
+// replaceDiskLock keeps the lock of the directory in which raft/ is now, and frees that of the last one.
+func (d *DataDir) replaceDiskLock(lock io.Closer) error {
 	old := d.disk
 	d.disk = lock
 	return closeLocks(old)

@@ -55,7 +55,7 @@ type MemberState string
 // The states of a member.
 const (
 	MemberAlive   MemberState = "alive"
-	MemberLagging MemberState = "lagging" // it answers, but lacks what was committed lagTime ago
+	MemberLagging MemberState = "lagging" // it answers, but lacks what was committed lagThreshold ago
 	MemberFailed  MemberState = "failed"  // it does not answer
 )
 
@@ -80,8 +80,8 @@ func (m *Member) Label() string {
 }
 
 const (
-	// lagTime is how far a member may lag behind before it counts as lagging.
-	lagTime = 5 * time.Second
+	// lagThreshold is how far a member may lag behind before it counts as lagging.
+	lagThreshold = 5 * time.Second
 	// cacheTTL is for how long the health is not computed again. Clients can ask for it without a
 	// right, and the members ask each other.
 	cacheTTL = 250 * time.Millisecond
@@ -168,7 +168,7 @@ func (m *Member) check(unresponsive, lag, electionTimeout time.Duration) string 
 	case unresponsive >= 2*electionTimeout:
 		m.State = MemberFailed
 		return fmt.Sprintf("%s has not responded for %s", m.Label(), span(unresponsive))
-	case lag >= lagTime:
+	case lag >= lagThreshold:
 		m.State = MemberLagging
 		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), span(lag))
 	}

@@ -16,7 +16,7 @@ func TestCheckMember(t *testing.T) {
 		cause             string
 	}{
 		{0, 0, MemberAlive, ""},
-		{999 * time.Millisecond, lagTime - 1, MemberAlive, ""},
+		{999 * time.Millisecond, lagThreshold - 1, MemberAlive, ""},
 		{time.Second, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 1 s"},
 		{42 * time.Second, time.Hour, MemberFailed, "member n3 (10.0.0.13) has not responded for 42 s"},
 		{17 * time.Minute, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 17 min"},

@@ -113,7 +113,7 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 		if !setUp {
 			return false, false
 		}
-		r.forgetRounds(current.Servers)
+		r.pruneRounds(current.Servers)
 		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID), rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
 			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
 			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
@@ -193,8 +193,8 @@ func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	return p.Term == term && p.Addr == s.Address && p.Match >= round.target && r.roster.responsive(id)
 }
 
-// forgetRounds forgets the rounds of all but the non-voters among servers.
-func (r *Reconciler) forgetRounds(servers []raft.Server) {
+// pruneRounds forgets the rounds of all but the non-voters among servers.
+func (r *Reconciler) pruneRounds(servers []raft.Server) {
 	maps.DeleteFunc(r.rounds, func(id raft.ServerID, _ catchUpRound) bool {
 		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter })
 	})

@@ -14,9 +14,9 @@ import (
 	"holdfast/transport"
 )
 
-// firstPause is the pause after the first check whether the leader still listens. It doubles with
+// initialProbeDelay is the pause after the first check whether the leader still listens. It doubles with
 // each check. A process that exits may close its connections before its listener.
-const firstPause = 5 * time.Millisecond
+const initialProbeDelay = 5 * time.Millisecond
 
 // exitDetector starts an election early when the leader's process has exited.
 type exitDetector struct {
@@ -33,7 +33,7 @@ type exitDetector struct {
 // long enough to win an election.
 func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
 
-// connectionEnded is called when a connection on which peer sent AppendEntries has ended, whichever
+// onPeerDisconnect is called when a connection on which peer sent AppendEntries has ended, whichever
 // side closed it. If the leader's process has exited, the voters need not wait for the election
 // timeout.
 //
@@ -45,7 +45,7 @@ func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTim
 //
 // A wrong guess costs one election and nothing else, since votes decide as always. For a leader
 // that hangs or is cut off, voters wait as usual: its connections do not end.
-func (d *exitDetector) connectionEnded(peer raft.ServerID) {
+func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 	rf := d.raft.Load()
 	if rf == nil { // raft is being started
 		return
@@ -68,7 +68,7 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 		_, id := rf.LeaderWithID()
 		return (id == leader || id == "") && rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
 	}
-	place, votes := d.placeAmongSuccessors(rf, leader)
+	place, votes := d.successorRank(rf, leader)
 	addr, id := rf.LeaderWithID()
 	if !votes || id != leader || !d.hasExited(string(addr)) {
 		return
@@ -82,9 +82,9 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	}
 }
 
-// placeAmongSuccessors returns this member's place, from 0, among the voters other than the leader,
+// successorRank returns this member's place, from 0, among the voters other than the leader,
 // by id. votes is false if this member is not a voter.
-func (d *exitDetector) placeAmongSuccessors(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
+func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
 	var successors []uint64
 	for _, s := range members.Voters(members.Latest(rf)) {
 		if s.ID != leader {
@@ -101,7 +101,7 @@ func (d *exitDetector) placeAmongSuccessors(rf *raftInstance, leader raft.Server
 func (d *exitDetector) hasExited(addr string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), d.candidateDelay())
 	defer cancel()
-	for pause := firstPause; ; pause *= 2 {
+	for pause := initialProbeDelay; ; pause *= 2 {
 		c, err := d.cfg.Network.Dial(ctx, addr)
 		if err != nil {
 			return transport.IsRefused(err)

@@ -86,8 +86,8 @@ func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
 	lead := c.leader()
 	term := c.live[lead].currentRaft().CurrentTerm()
 	for i, r := range c.live {
-		r.exits.connectionEnded(members.ServerID(c.peers[lead].ID))
-		r.exits.connectionEnded(members.ServerID(c.peers[(i+1)%3].ID))
+		r.exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
+		r.exits.onPeerDisconnect(members.ServerID(c.peers[(i+1)%3].ID))
 		c.eventually("looked", func() bool { return !r.exits.checking.Load() })
 	}
 	c.put(c.live[(lead+1)%3], "/k", "v")
@@ -194,7 +194,7 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 	term := c.live[lead].currentRaft().CurrentTerm()
 	addr.Store(&c.peers[lead].Addr)
 	for _, i := range c.successors(lead) {
-		c.live[i].exits.connectionEnded(members.ServerID(c.peers[lead].ID))
+		c.live[i].exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
 		c.eventually("looked", func() bool { return !c.live[i].exits.checking.Load() })
 	}
 	addr.Store(nil)

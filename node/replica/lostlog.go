@@ -58,7 +58,7 @@ func (g *peerGuard) checkPeerLog(addr string, peer transport.ClusterIdentity) er
 	}
 	rf := g.raft.Load()
 	if rf == nil {
-		return errRaftStarts
+		return errRaftStarting
 	}
 	for _, s := range members.Latest(rf) {
 		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) && slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
@@ -69,6 +69,6 @@ func (g *peerGuard) checkPeerLog(addr string, peer transport.ClusterIdentity) er
 }
 
 var (
-	errLostLog    = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
-	errRaftStarts = errors.New("raft is starting")
+	errLostLog      = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
+	errRaftStarting = errors.New("raft is starting")
 )

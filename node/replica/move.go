@@ -15,8 +15,8 @@ import (
 	"holdfast/transport/peer"
 )
 
-// ErrStillThere says that a member answers at the address that another copy of it says it has left.
-var ErrStillThere = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
+// ErrOldAddressInUse says that a member answers at the address that another copy of it says it has left.
+var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
 
 // Mover tells the cluster about this member's new address, and handles the announcements of other members.
 type Mover struct {
@@ -74,7 +74,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 	}
 	at := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
 	if m.changes.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
-		return none, ErrStillThere
+		return none, ErrOldAddressInUse
 	}
 	return none, moveOutcome(m.changes.propose(ctx, command, m.cfg.RequestTimeout()))
 }

@@ -135,7 +135,7 @@ func (r *Replica) electSoleVoter(rf *raft.Raft) error {
 func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 	return &fsm{
 		cfg: &r.cfg, state: r.state, hub: r.hub, batcher: r.batcher, counters: r.counters, fatal: r.fatal,
-		adopt: r.adoptCluster, onJob: r.restores.noticeJob, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
+		adopt: r.adoptCluster, onJob: r.restores.onJobChanged, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
 	}
 }
 
@@ -199,8 +199,8 @@ func (r *Replica) restartRaftIfStuck() error {
 	return nil
 }
 
-// installCheck is how often AwaitProgress looks whether raft takes over a snapshot.
-const installCheck = time.Second
+// installCheckInterval is how often AwaitProgress looks whether raft takes over a snapshot.
+const installCheckInterval = time.Second
 
 // AwaitProgress returns when this member has shown that it works: its state can be read, and raft's main
 // loop takes requests. If one of them hangs, AwaitProgress does not return before the member has stopped.
@@ -215,7 +215,7 @@ func (r *Replica) AwaitProgress() {
 		rf := r.currentRaft()
 		_ = rf.await(rf.VerifyLeader()) // the result does not matter
 	}()
-	tick := time.NewTicker(installCheck)
+	tick := time.NewTicker(installCheckInterval)
 	defer tick.Stop()
 	for {
 		select {

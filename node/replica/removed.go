@@ -14,8 +14,8 @@ import (
 // ErrRemoved says that this member was removed from its cluster.
 var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
 
-// errRemovedStops is the error for requests to a member that knows that it was removed.
-var errRemovedStops = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
+// errStoppedByRemoval is the error for requests to a member that knows that it was removed.
+var errStoppedByRemoval = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
 
 // A member without a leader asks whether it was removed after two ticks of changeQueue.run, which is an
 // election timeout, and then every leaderlessTicks.

@@ -212,7 +212,7 @@ func (r *Replica) startTransport() (err error) {
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
-		OnDisconnect:     r.exits.connectionEnded,
+		OnDisconnect:     r.exits.onPeerDisconnect,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		OnConnError: func(peer net.Addr, cause error) {

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// restoreStepTime is how long one command of a restore is tried, through changes of the leader.
-	restoreStepTime = time.Minute
+	// restoreStepTimeout is how long one command of a restore is tried, through changes of the leader.
+	restoreStepTimeout = time.Minute
 	// restoreRetryPause is the pause between two tries.
 	restoreRetryPause = 100 * time.Millisecond
-	// restoreIdleTime is the cluster time for which a restore may make no progress before the leader gives it up: the member
+	// restoreIdleTimeout is the cluster time for which a restore may make no progress before the leader gives it up: the member
 	// that carries it out tries each step for a shorter time.
-	restoreIdleTime = 2 * restoreStepTime
+	restoreIdleTimeout = 2 * restoreStepTimeout
 )
 
 // Restore replaces the whole store, or one table, on all members. id names the restore. stage gives the new nodes to the
@@ -75,7 +75,7 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 // proposeStep proposes a command of a restore. It repeats the command until its outcome is known: the state
 // machine applies each step once.
 func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
+	ctx, cancel := context.WithTimeout(ctx, restoreStepTimeout)
 	defer cancel()
 	unknown := false // whether an earlier try may have been carried out
 	for {

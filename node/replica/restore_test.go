@@ -154,7 +154,7 @@ func TestIdleRestore(t *testing.T) {
 	require.NoError(t, err)
 	c.eventually("it is aborted", func() bool {
 		lead = c.live[c.leader()]
-		later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTime), [][]byte{expire})
+		later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTimeout), [][]byte{expire})
 		_ = lead.currentRaft().Apply(later, 0).Error() // repeated if the leader changes
 		return lead.state.view().Restoring.ID == ""
 	})

@@ -22,8 +22,8 @@ type restoreSupervisor struct {
 	ownJob  chan struct{} // see Replica.OwnRestoreJob
 }
 
-// noticeJob is called when the state may have another job.
-func (s *restoreSupervisor) noticeJob(job *kernel.RestoreJob) {
+// onJobChanged is called when the state may have another job.
+func (s *restoreSupervisor) onJobChanged(job *kernel.RestoreJob) {
 	if !job.Running() || job.Member != s.cfg.ID {
 		return
 	}
@@ -52,7 +52,7 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 }
 
 // supervise runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
-// that has staged nothing for restoreIdleTime, which frees its memory and allows the next one. The age is replicated, so a
+// that has staged nothing for restoreIdleTimeout, which frees its memory and allows the next one. The age is replicated, so a
 // new leader does not start over.
 func (s *restoreSupervisor) supervise() {
 	s.state.mu.Lock()
@@ -66,7 +66,7 @@ func (s *restoreSupervisor) supervise() {
 	if staged.ID == "" {
 		return
 	}
-	if time.Duration(idle) < restoreIdleTime {
+	if time.Duration(idle) < restoreIdleTimeout {
 		s.batcher.expire() // only entries advance cluster time
 		return
 	}
@@ -74,7 +74,7 @@ func (s *restoreSupervisor) supervise() {
 		if err != nil {
 			s.cfg.Log.Warnf("restore: %v; will retry", err)
 		} else if result.Err == nil {
-			s.cfg.Log.Warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTime)
+			s.cfg.Log.Warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTimeout)
 		}
 	})
 }

@@ -54,7 +54,7 @@ func (g *servingGate) checkServing() error {
 	}
 	select {
 	case <-g.state.removed: // it may have confirmed writes that it has not applied, see forwarder.propose
-		return errRemovedStops
+		return errStoppedByRemoval
 	default:
 	}
 	if g.serving.Load() {

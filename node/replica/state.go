@@ -109,7 +109,7 @@ func (s *state) waitApplied(ctx context.Context, index kernel.LogIndex) error {
 	case <-s.stop:
 		return ErrStopped
 	case <-s.removed:
-		return errRemovedStops
+		return errStoppedByRemoval
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -236,7 +236,7 @@ func (h *Hub) add(w *Watcher, a *kernel.Access) error {
 	h.count++
 	h.trimQueues()
 	if h.expiry.access != a {
-		h.expectExpiry(a)
+		h.scheduleExpiry(a)
 	}
 	return nil
 }
@@ -319,7 +319,7 @@ func (h *Hub) AccessChanged(a *kernel.Access) {
 
 // endForbidden ends the watchers that have lost their permission, without an error. mu is held.
 func (h *Hub) endForbidden(a *kernel.Access) {
-	h.expectExpiry(a)
+	h.scheduleExpiry(a)
 	var ended []*Watcher
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {
 		for _, w := range list {

@@ -17,8 +17,8 @@ type tokenExpiry struct {
 	timer  *time.Timer
 }
 
-// expectExpiry sets the timer for the next token of a that expires. mu is held.
-func (h *Hub) expectExpiry(a *kernel.Access) {
+// scheduleExpiry sets the timer for the next token of a that expires. mu is held.
+func (h *Hub) scheduleExpiry(a *kernel.Access) {
 	e := &h.expiry
 	if e.access, e.next = a, 0; !a.Enabled || h.ended {
 		return // if the timer is still set, it finds nothing to do
@@ -44,5 +44,5 @@ func (h *Hub) expireTokens() {
 		h.endForbidden(h.expiry.access)
 		return
 	}
-	h.expectExpiry(h.expiry.access)
+	h.scheduleExpiry(h.expiry.access)
 }

@@ -49,7 +49,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxRestoreJobBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
 		"MinHistoryEvents", "MaxHistoryEvents", "MaxSecrets", "MaxAccessBytes", "MaxBatchEntryBytes", "Second", "maxTime", "maxDeadline"),
 	fixed("node/replica", uncompared, "maxOverlapDelay", "quickWrite"),
-	fixed("node/health", uncompared, "cacheTTL", "lagTime"),
+	fixed("node/health", uncompared, "cacheTTL", "lagThreshold"),
 	fixed("node/health", kind, "QuotaWarnPercent"),
 	fixed("node/watch", uncompared, "maxExpirySeconds"),
 	fixed("node/logs", uncompared, "idleTimeout", "maxProblems", "maxLineBytes", "maxWhatBytes"),
@@ -137,7 +137,7 @@ var ofReplica = []Limit{
 	{Package: "node/replica", Const: "maxPeerConns", Low: 12, High: 24, Unreached: absent},
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
 	{Package: "node/replica", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
-	{Package: "node/replica", Const: "restoreIdleTime", Type: "time.Duration", Low: second / 4, High: 4 * second},
+	{Package: "node/replica", Const: "restoreIdleTimeout", Type: "time.Duration", Low: second / 4, High: 4 * second},
 	{Package: "node/replica", Const: "maxLogFactor", Type: "uint64", Low: 1, High: 8},
 }
 
