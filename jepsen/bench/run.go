@@ -288,7 +288,11 @@ func (r *runner) clientTarget(ctx context.Context, s *store, follower bool) (t T
 		return t, nil
 	}
 	t.Authorization = basicAuth("root:" + rootPassword)
-	return t, errors.Join(command("--endpoints", m.ClientURL, "user", "add", "root"), command("--endpoints", m.ClientURL, "auth", "enable"))
+	client := []string{"--endpoints", m.ClientURL, "--timeout", recoveryTimeout.String()}
+	if err := command(append(client, "user", "add", "root")...); err != nil {
+		return t, err
+	}
+	return t, command(append(client, "auth", "enable")...)
 }
 
 func basicAuth(credentials string) string {
