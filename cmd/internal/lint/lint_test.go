@@ -127,7 +127,7 @@ func checkImports(p goPackage) (problems []string) {
 	}
 	for _, imported := range p.Imports {
 		to, ours := layerOf(imported)
-		if strings.HasPrefix(imported, module+"/") && (!ours || !slices.Contains(from.imports, to.path)) {
+		if strings.HasPrefix(imported, module+"/") && (!ours || !slices.Contains(from.imports, to.path) && !slices.Contains(from.imports, strings.TrimPrefix(imported, module+"/"))) {
 			problems = append(problems, fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
 				p.ImportPath, imported, from.path, from.imports))
 		}
