@@ -1,12 +1,9 @@
 package jepsen
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
-	"strings"
 
-	"holdfast/kernel"
+	"holdfast/jepsen/internal/access"
 )
 
 // checkAccess checks that each change of users and roles is what one client with permission asked for, that each confirmed
@@ -68,7 +65,7 @@ func (s accessState) empty() bool { return s.Is.Revision == 0 }
 
 // comesFrom reports whether the restore of an archive has put these users and roles in place.
 func (s accessState) comesFrom(archive accessState) bool {
-	return !archive.empty() && sameAccess(&archive.Is, &s.Is)
+	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
 }
 
 // causeOf returns the operation that turned one state into the next, or -1. Of several it is the confirmed one that
@@ -78,7 +75,7 @@ func (k *rightsCheck) causeOf(before, s *accessState, matched []bool) int {
 	for i := range k.run.Management {
 		o := &k.run.Management[i]
 		if matched[i] || o.Op == Manage || o.Outcome == Fail || o.Call > s.at || o.Outcome == OK && o.Return < s.at ||
-			!before.allows(o) || !o.turns(&before.Is, &s.Is) {
+			!before.allows(o) || !s.explains(o, *before) {
 			continue
 		}
 		if best < 0 || o.Outcome == OK && (k.run.Management[best].Outcome != OK || o.Return < k.run.Management[best].Return) {
@@ -96,63 +93,4 @@ func (k *rightsCheck) checkRestored(g *logged) {
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
 		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
 	}
-}
-
-// sameAccess compares all but the revision. A list that was never set equals an empty one.
-func sameAccess(a, b *kernel.Access) bool {
-	text := func(a *kernel.Access) string { return fmt.Sprint(a.Enabled, a.Users, a.Roles, a.Tokens) }
-	return text(a) == text(b)
-}
-
-// accessRequest is the body of a change of users and roles.
-type accessRequest struct {
-	Role, User                 string
-	Roles                      []string
-	Permissions, Grant, Revoke struct {
-		KV struct{ Read, Write []string }
-	}
-}
-
-// turns reports whether the operation turns one state into the next. To take away what is not there is a change, too, if
-// the list was never set, as in etcd.
-func (o *Operation) turns(from, to *kernel.Access) bool {
-	var in accessRequest
-	if o.Arg != "" && json.Unmarshal([]byte(o.Arg), &in) != nil {
-		return false
-	}
-	want := *from
-	switch {
-	case o.Key == "/enable":
-		if want.Enabled = o.Op == PutAccess; want.Enabled == from.Enabled {
-			return false
-		}
-		if want.Enabled && !from.WasEnabled && from.Role(kernel.GuestRole) == nil {
-			want = *want.WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}})
-		}
-	case o.Op == PostAccess:
-		i := slices.IndexFunc(to.Tokens, func(t kernel.Token) bool { return from.Token(t.ID) == nil })
-		return i >= 0 && to.Tokens[i].Role == in.Role && (o.Result == "" || o.Result == to.Tokens[i].ID) && sameAccess(from, to.WithoutToken(to.Tokens[i].ID))
-	case o.Op == DeleteAccess:
-		want = *from.WithoutToken(strings.TrimPrefix(o.Key, "/tokens/"))
-	case strings.HasPrefix(o.Key, "/users/"):
-		u := to.User(in.User)
-		if u == nil || u.Password == "" || from.User(in.User) != nil {
-			return false
-		}
-		want = *from.WithUser(kernel.User{Name: in.User, Password: u.Password, Roles: in.Roles})
-	default:
-		r := kernel.Role{Name: in.Role, Read: in.Permissions.KV.Read, Write: in.Permissions.KV.Write}
-		if old := from.Role(in.Role); old != nil {
-			r.Read, r.Write = changed(old.Read, in.Grant.KV.Read, in.Revoke.KV.Read), changed(old.Write, in.Grant.KV.Write, in.Revoke.KV.Write)
-		}
-		want = *from.WithRole(r)
-	}
-	return sameAccess(&want, to)
-}
-
-// changed returns a sorted list with more elements and without others.
-func changed(list, more, less []string) []string {
-	list = slices.DeleteFunc(slices.Concat(list, more), func(p string) bool { return slices.Contains(less, p) })
-	slices.Sort(list)
-	return slices.Compact(list)
 }

@@ -59,6 +59,8 @@ func misanswered(o *Operation) string {
 		return "received an inconsistent response: " + o.Odd
 	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // for these see checkBackups
 		return ""
+	case o.in(truncatedArchive) && o.Status == http.StatusBadRequest:
+		return ""
 	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkRights
 		return ""
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:

@@ -32,13 +32,15 @@ func checkInvariants(r *Run, _ Limits) Result {
 // checkLog checks that no value decreases along the log.
 func checkLog(entries []*Commit, c *collector) {
 	for i, k := range entries {
-		if n := uint64(len(k.Events)); n > 0 {
-			for j := range k.Events {
-				if want := k.StoreIndex - n + 1 + uint64(j); k.Events[j].Index != want {
-					c.add(k.Events[j].Key, k.At, "log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
-						k.LogIndex, k.Member, sec(k.At), k.StoreIndex, n, j+1, want, k.Events[j].Index)
-					break
-				}
+		want := k.StoreIndex
+		for j, e := range slices.Backward(k.Events) {
+			if e.Index != want {
+				c.add(e.Key, k.At, "log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
+					k.LogIndex, k.Member, sec(k.At), k.StoreIndex, len(k.Events), j+1, want, e.Index)
+				break
+			}
+			if want--; e.Action == actionRestore && j > 0 { // the index may have jumped, see indexFits
+				want = min(want, k.Events[j-1].Index)
 			}
 		}
 		if i == 0 {

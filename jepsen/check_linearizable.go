@@ -152,9 +152,8 @@ func resolve(r *Run, l *eventLog) History {
 		}
 		h = append(h, o)
 	}
-	for i := range m.of {
-		g := l.at(uint64(i) + 1)
-		if m.of[i] >= 0 || g == nil || g.Action == actionExpire || g.Action == actionInternal || g.Action == actionRestore {
+	for i, g := range l.events {
+		if m.cause(r, g.Index) != nil || g.Action == actionExpire || g.Action == actionInternal || g.Action == actionRestore {
 			continue
 		}
 		o := Operation{
@@ -200,8 +199,8 @@ func newApart(h History, l *eventLog) *apart {
 			a.dirs[o.Key] = true
 		}
 	}
-	for i := range l.events {
-		if g := l.at(uint64(i) + 1); g != nil && removes(g.Action) && (g.Dir || g.Action == actionExpire) {
+	for g := range l.all {
+		if removes(g.Action) && (g.Dir || g.Action == actionExpire) {
 			a.dirs[g.Key] = true
 		}
 	}

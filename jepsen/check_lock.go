@@ -11,8 +11,8 @@ func checkLock(r *Run, _ Limits) Result {
 	l := newEventLog(r, nil)
 	touched := map[string][]*logged{} // by key, in the order of the log
 	removals := map[string][]*logged{}
-	for i := uint64(1); i <= l.last(); i++ {
-		if g := l.at(i); g != nil && g.Action != actionInternal {
+	for g := range l.all {
+		if g.Action != actionInternal {
 			touched[g.Key] = append(touched[g.Key], g)
 			if removes(g.Action) {
 				removals[g.Key] = append(removals[g.Key], g)

@@ -3,13 +3,15 @@ package jepsen
 import (
 	"net/http"
 	"slices"
+
+	"holdfast/jepsen/internal/access"
 )
 
 // served reports whether the response shows that a management request was authorized. So do the errors that handlers return
 // for invalid requests.
 func (o *Operation) served() bool {
 	return o.Outcome == OK || o.SavedAccess != nil ||
-		slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusGone}, o.Status)
+		slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusGone}, o.Status)
 }
 
 // managed checks the response to a management request.
@@ -24,10 +26,10 @@ func (k *rightsCheck) managed(o *Operation) {
 	switch {
 	case o.Denied():
 		enabled := slices.ContainsFunc(k.rights, func(s accessState) bool { return s.Is.Enabled })
-		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return !s.allows(o) }) {
+		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return s.denies(o) }) {
 			k.c.add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run", k.run.describe(o), whoIs(o.User), o.Status)
 		}
-	case o.SavedAccess != nil && !(&Access{Is: *o.SavedAccess}).allows(o):
+	case o.SavedAccess != nil && !newAccessState(k.run, &Access{Is: *o.SavedAccess}).allows(o):
 		k.c.add("", o.Return, "%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
 			k.run.describe(o), whoIs(o.User), o.SavedAccess.Revision)
 	case o.served() && o.User != Root:
@@ -66,9 +68,11 @@ func (k *rightsCheck) pending(o *Operation) bool {
 			return false
 		}
 		archive := k.rights.between(c.ArchiveEntry, c.ArchiveEntry)[0]
-		return c.Op == DeleteAccess && c.Key == "/enable" || c.Op == Restore && !archive.empty() && archive.allows(o)
+		name, _ := access.SplitUser(o.User)
+		return c.Op == DeleteAccess && c.Key == "/enable" || c.Op == PutAccess && c.Key == "/users/"+name && name == manager ||
+			c.Op == Restore && !archive.empty() && archive.allows(o)
 	}
-	return slices.ContainsFunc(k.run.Management, func(c Operation) bool { return c.Op == DeleteAccess && opens(c) }) ||
+	return slices.ContainsFunc(k.run.Management, func(c Operation) bool { return changesAccess(c.Op) && opens(c) }) ||
 		slices.ContainsFunc(k.run.History, func(c Operation) bool { return c.Op == Restore && opens(c) })
 }
 

@@ -78,7 +78,7 @@ func TestManagementTellsApart(t *testing.T) {
 			o.User, o.Call, o.Outcome = "token t", 0, Unknown
 		}, "took effect"},
 		{"a change of roles by a guest", func(s *runBuilder) {
-			s.allow(&rights[0], true)
+			s.allow(true)
 			o := &s.r.Management[len(s.r.Management)-1]
 			o.User, o.Outcome = "", Unknown
 		}, "no authorized client requested this change"},

@@ -123,15 +123,14 @@ func (p *replay) answers(index uint64) {
 
 func (p *replay) run() {
 	p.answers(0)
-	for i := uint64(1); i <= p.log.last() && p.log.sure(i); i++ {
-		g := p.log.at(i)
+	for g := range p.log.known {
 		p.follow(g)
 		if g.Session != p.wall.session {
 			p.checkOpening(g)
 		}
 		p.wall.follow(g, p.c)
 		p.applyWithinQuota(g)
-		p.answers(i)
+		p.answers(g.Index)
 	}
 	if p.log.gap != 0 {
 		return // the state after the missing event is unknown
@@ -318,7 +317,7 @@ func (p *replay) askNodes(o *Operation, dir *leaf) {
 		}
 		last = shown.Key
 	}
-	if len(o.Nodes) == dir.size(all, deep) {
+	if len(o.Nodes) == dir.size(all, deep) || !deep && o.restricted() {
 		return
 	}
 	for _, path := range dir.paths(o.Key, all, deep) {
@@ -365,10 +364,10 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 	if p.c.full() {
 		return ""
 	}
-	for i := min(o.EtcdIndex, p.log.last()); i > 0; i-- {
-		g := p.log.at(i)
-		if g != nil && g.Action != actionInternal && (g.Key == key || removes(g.Action) && below(key, g.Key)) {
-			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(i) + ", first applied by " + g.Member + " at " + sec(g.At)
+	n, _ := p.log.position(o.EtcdIndex + 1)
+	for _, g := range slices.Backward(p.log.events[:n]) {
+		if g.Action != actionInternal && (g.Key == key || removes(g.Action) && below(key, g.Key)) {
+			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(g.Index) + ", first applied by " + g.Member + " at " + sec(g.At)
 		}
 	}
 	return ""

@@ -3,6 +3,7 @@ package jepsen
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // checkRights checks that the state which produced an answer allowed it. There are reports of members about the
@@ -89,7 +90,7 @@ func (k *rightsCheck) entriesOf(o *Operation) (from, to uint64) {
 	if g := k.log.at(o.EtcdIndex); g != nil {
 		from = max(from, g.LogIndex)
 	}
-	if g := k.log.at(o.EtcdIndex + 1); g != nil {
+	if g := k.log.after(o.EtcdIndex); g != nil {
 		to = min(to, g.LogIndex)
 	}
 	return from, max(from, to)
@@ -107,6 +108,9 @@ func (k *rightsCheck) tookPlace(o *Operation) {
 	}
 }
 
+// expiryDelay is how long a running member may take to end a watch whose token has expired.
+const expiryDelay = 300 * time.Millisecond
+
 func (k *rightsCheck) watched(o *Operation) {
 	if o.EtcdIndex == 0 || o.RaftIndex == 0 {
 		return // it has not begun
@@ -122,8 +126,15 @@ func (k *rightsCheck) watched(o *Operation) {
 		if g == nil || g.LogIndex <= o.RaftIndex {
 			continue
 		}
+		// A member that has delivered an event was running then, so it has noticed tokens that had expired before.
+		later := *o
+		if i > 0 && i <= len(o.EventsAt) && o.EventsAt[i-1]+int64(expiryDelay) < g.At {
+			if previous := k.log.at(o.Events[i-1].Index); previous != nil {
+				later.Call = max(o.Call, previous.At)
+			}
+		}
 		for _, s := range k.rights.between(o.RaftIndex, g.LogIndex-1) {
-			if !s.allows(o) {
+			if !s.allows(&later) {
 				k.c.add(o.Key, o.Return, "%s as %s received event %d (%s) from log index %d, but has not had permission since log index %d: %s",
 					k.run.describe(o), whoIs(o.User), g.Index, g.Event, g.LogIndex, s.from, s.Summary())
 				return
@@ -136,7 +147,7 @@ func (k *rightsCheck) refused(o *Operation) {
 	k.c.operations++
 	from, to := k.applied.span(k.run, o)
 	list := k.rights.between(from, to)
-	if !slices.ContainsFunc(list, func(s accessState) bool { return !s.allows(o) }) {
+	if !slices.ContainsFunc(list, func(s accessState) bool { return s.denies(o) }) {
 		k.c.add(o.Key, o.Return, "%s as %s was denied, although all permissions in effect from log index %d to %d allow it: %s",
 			k.run.describe(o), whoIs(o.User), from, to, list[0].Summary())
 	}

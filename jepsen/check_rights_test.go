@@ -1,11 +1,15 @@
 package jepsen
 
 import (
+	"encoding/base64"
 	"testing"
 	"time"
 
+	"holdfast/jepsen/internal/access"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/argon2"
 
 	"holdfast/kernel"
 )
@@ -38,19 +42,25 @@ func (s *runBuilder) prepare() {
 			next = *a.WithRole(kernel.Role{Name: "guest", Read: []string{"/rights/a"}})
 		default:
 			name := o.Key[len("/users/"):]
-			next = *a.WithUser(kernel.User{Name: name, Password: "hash of " + name, Roles: []string{name}})
+			next = *a.WithUser(kernel.User{Name: name, Password: hashOf(name), Roles: []string{name}})
 		}
 		s.ask(o, &next)
 	}
 }
 
-// allow gives the visitor a right, or takes it away.
-func (s *runBuilder) allow(r *right, grant bool) {
-	role := kernel.Role{Name: visitor}
+// hashOf returns a cheap argon2id hash.
+func hashOf(password string) string {
+	return "$argon2id$v=19$m=8,t=1,p=1$c2FsdA$" + base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), []byte("salt"), 1, 8, 1, 32))
+}
+
+// allow lets the visitor read and write /rights/a, or revokes that.
+func (s *runBuilder) allow(grant bool) {
+	role, both := kernel.Role{Name: visitor}, access.Keys(visitKeys[:1], visitKeys[:1])
+	request := access.RoleRequest{Role: visitor, Revoke: both}
 	if grant {
-		role.Read, role.Write = []string{r.pattern}, []string{r.pattern}
+		role.Read, role.Write, request = both.KV.Read, both.KV.Write, access.RoleRequest{Role: visitor, Grant: both}
 	}
-	s.ask(r.change(grant), s.k.Access().WithRole(role))
+	s.ask(putRole(request), s.k.Access().WithRole(role))
 }
 
 func (s *runBuilder) refuse(o Operation) {
@@ -65,7 +75,7 @@ func changesRights(s *runBuilder) {
 	before := s.archive()
 	s.prepare()
 	s.refuse(Operation{Op: Write, Key: "/rights/a", Arg: "1", User: visitor})
-	s.allow(&rights[0], true)
+	s.allow(true)
 	s.do(Operation{Op: Write, Key: "/rights/a", Arg: "2", User: visitor})
 	s.do(Operation{Op: LocalRead, Key: "/rights/a", User: visitor})
 	s.do(Operation{Op: LocalRead, Key: "/rights/a"})
@@ -80,7 +90,7 @@ func changesRights(s *runBuilder) {
 	s.ask(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
 	s.refuse(Operation{Op: Read, Key: "/rights/a", User: "token t"})
 	with := s.archive()
-	s.allow(&rights[0], false)
+	s.allow(false)
 	s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor})
 	s.refuse(Operation{Op: Read, Key: "/rights/a", User: absent})
 	s.restore(before)
@@ -108,12 +118,25 @@ func TestRightsTellsApart(t *testing.T) {
 		{"a read with a revoked token", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: "token t"}) }, "do not allow it"},
 		{"who does not exist learns that there is no key", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/x", User: absent}) }, "do not allow it"},
 		{"a listing of more than may be seen", func(s *runBuilder) { s.do(Operation{Op: List, Key: "/rights", User: visitor}) }, "do not allow it"},
+		{"a read with an old password", func(s *runBuilder) {
+			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf(otherPassword), Roles: []string{visitor}}))
+			s.do(Operation{Op: Read, Key: "/rights/a", User: visitor})
+		}, "do not allow it"},
+		{"a change that sets another password", func(s *runBuilder) {
+			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf("x"), Roles: []string{visitor}}))
+		}, "no authorized client"},
+		{"a deleted role that its user keeps", func(s *runBuilder) {
+			next := s.k.Access().WithoutRole(visitor)
+			next.Users = s.k.Access().Users
+			s.ask(Operation{Op: DeleteAccess, Key: "/roles/" + visitor}, next)
+		}, "no authorized client"},
+		{"a write with permission to read", func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/a", Arg: "9"}) }, "do not allow it"},
 		{"a watch without the right", func(s *runBuilder) { at(s, Watch, visitor).User = absent }, "started at"},
 		{"an event after the right was taken away", func(s *runBuilder) {
 			log := uint64(s.log)
 			s.poll(Operation{Key: "/rights/a", User: visitor, RaftIndex: log}, func() {
-				s.allow(&rights[0], false)
-				s.allow(&rights[0], true)
+				s.allow(false)
+				s.allow(true)
 				s.do(Operation{Op: Write, Key: "/rights/a", Arg: "9", User: worker})
 				s.watched = []Event{s.last[0].visible()}
 			})
@@ -139,7 +162,7 @@ func TestChangeInTheEntryOfARestore(t *testing.T) {
 	s.prepare()
 	s.restore(old)
 	swap, reported := uint64(s.log)-1, len(s.r.Access)
-	s.allow(&rights[0], true)
+	s.allow(true)
 	for i := reported; i < len(s.r.Access); i++ {
 		s.r.Access[i].LogIndex = swap
 	}
@@ -183,10 +206,10 @@ func TestLateReaderLosesItsRight(t *testing.T) {
 	for user, found := range map[string]int{visitor: 0, worker: 1} {
 		s := newRunBuilder(t)
 		s.prepare()
-		s.allow(&rights[0], true)
+		s.allow(true)
 		s.chat("", 50*time.Millisecond)
 		i := s.poll(Operation{Key: "/rights/a", User: user, RaftIndex: uint64(s.log)}, func() {
-			s.allow(&rights[0], false)
+			s.allow(false)
 			s.do(Operation{Op: Write, Key: "/rights/a", Arg: "1", User: worker})
 			s.chat("", time.Second)
 		})

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
@@ -25,7 +27,7 @@ func (s *runBuilder) answerSave() *fasthttp.Response {
 // savesStates makes changes and saves the states between them.
 func savesStates(s *runBuilder) {
 	s.do(Operation{Op: Save, Key: "/"})
-	s.do(Operation{Op: Write, Key: "/a/k", Arg: longForm("p1-1", 3000)})
+	s.do(Operation{Op: Write, Key: "/a/k", Arg: values.Long("p1-1", 3000)})
 	s.do(Operation{Op: Write, Key: "/a/_x/t", Arg: "p1-2", TTL: 9})
 	s.do(Operation{Op: Save, Key: "/"})
 	for i := range ringFor {

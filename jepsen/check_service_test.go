@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -258,13 +260,13 @@ func TestAnswersTellsApart(t *testing.T) {
 			refused(Read, 202)(s)
 			s.r.History[0].Ways = "prevIndex=-1"
 		}, "invalid parameter prevIndex=-1, but returned code 202"},
-		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = longForm("a", longestSent) }, "has a value that is too long, but returned status 0 and code 0"},
+		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = values.Long("a", values.MaxBytes) }, "has a value that is too long, but returned status 0 and code 0"},
 		{"a value that is too long is refused for its key", func(s *runBuilder) {
 			refused(Write, 102)(s)
-			s.r.History[0].Arg = longForm("a", longestSent)
+			s.r.History[0].Arg = values.Long("a", values.MaxBytes)
 		}, "status 0 and code 102"},
 		{"a URI that is too long is accepted", func(s *runBuilder) {
-			s.r.History[0].Op, s.r.History[0].Prev = CAD, longForm("a", 20_000)
+			s.r.History[0].Op, s.r.History[0].Prev = CAD, values.Long("a", 20_000)
 		}, "has a URI that is too long"},
 		{"a watch of what is missing", refused(Watch, 100), "code 100, which is not defined"},
 		{"a refusal with the status of a member in trouble", func(s *runBuilder) {

@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -74,4 +75,19 @@ func (p *replay) termFault(o *Operation, k *Commit) string {
 		return fmt.Sprintf("the highest term was %d", p.newestTerm)
 	}
 	return ""
+}
+
+// wallTolerance bounds the error of a member's wall clock at time 0, if Run.Epoch is known.
+const wallTolerance = 550 * time.Millisecond
+
+// wallTimes returns the range of Unix times, in nanoseconds, that the wall clock of a member can show at a time.
+func (r *Run) wallTimes(at int64) (earliest, latest int64) {
+	if r.Epoch == 0 {
+		return 0, math.MaxInt64
+	}
+	off := int64(wallTolerance) + int64(r.Rho*float64(at))
+	for _, s := range r.Stalls {
+		off += s.To - s.From
+	}
+	return r.Epoch + at - off, r.Epoch + at + off
 }

@@ -143,9 +143,9 @@ func (t *ttlCheck) checkClock() {
 // checkLives follows every deadline until the key ends.
 func (t *ttlCheck) checkLives() {
 	v := newLifetimes(t.log)
-	for i := uint64(1); i <= t.log.last() && t.log.sure(i); i++ {
-		t.follow(v, t.log.at(i))
-		v.passed(i)
+	for g := range t.log.known {
+		t.follow(v, g)
+		v.passed(g.Index)
 	}
 	if t.log.gap != 0 {
 		return

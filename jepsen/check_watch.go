@@ -51,12 +51,11 @@ type watchCheck struct {
 
 func (w *watchCheck) index() {
 	w.exact, w.under, w.gone = map[string][]*logged{}, map[string][]*logged{}, map[string][]*logged{}
-	for i := uint64(1); i <= w.log.last(); i++ {
-		g := w.log.at(i)
-		if g != nil && g.Action == actionRestore {
+	for g := range w.log.all {
+		if g.Action == actionRestore {
 			w.restored = append(w.restored, g)
 		}
-		if g == nil || g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/" {
+		if g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/" {
 			continue
 		}
 		w.exact[g.Key] = append(w.exact[g.Key], g)
@@ -240,7 +239,10 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 // authentication was off has not been checked, so it ends when that is switched on.
 func (w *watchCheck) lostRight(o *Operation, before *logged) bool {
 	list := newRightsLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
-	return slices.ContainsFunc(list, func(s accessState) bool { return !s.allows(o) || s.Is.Enabled && !list[0].Is.Enabled })
+	return slices.ContainsFunc(list, func(s accessState) bool {
+		// With a trailing slash, a watch also ends if it keeps access to the contents of its directory only.
+		return s.denies(o) || s.Is.Enabled && (!list[0].Is.Enabled || s.model.PasswordOf(o.User) != list[0].model.PasswordOf(o.User) || o.in(trailingSlash) && len(list) > 1)
+	})
 }
 
 // fellBehind reports whether a watch may have ended because its client had not read it for so long

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -251,7 +252,8 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	}
 	if !c.resp.StreamBody {
 		l.closes = c.resp.ConnectionClose()
-		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden) {
+		isV2 := changesAccess(o.Op) || strings.Contains(o.Key, " /v2/") // there, 403 has other meanings
+		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden && !isV2) {
 			o.ErrorCode = codeUnauthorized // each family of paths has its own form
 		}
 		switch {

@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
+
+	"holdfast/jepsen/internal/access"
 )
 
 // accessPath is where users and roles are.
@@ -13,7 +16,7 @@ const accessPath = "/v2/auth"
 // codeUnauthorized is the code of a refusal for lack of rights.
 const codeUnauthorized = 110
 
-// The users of runs with rights. Their names are their passwords, too.
+// The users of runs with rights. The password of a user is its name, unless another one follows after a colon.
 const (
 	// Root may do everything.
 	Root = "root"
@@ -24,29 +27,34 @@ const (
 	// absent does not exist.
 	absent = "absent"
 	// impostor sends the name root with a wrong password.
-	impostor = "impostor"
+	impostor = Root + ":wrong"
+	// manager has the root role at times.
+	manager = "manager"
 )
 
-// Authorization returns the header with which a user proves who it is. Members ignore it while authentication is
-// off.
+const (
+	// otherPassword is the password that the visitor and the manager have at times.
+	otherPassword = "other"
+	// extraRole is a second role of the visitor.
+	extraRole = "extra"
+)
+
+// Authorization returns the header with the credentials of a user. Members ignore it while authentication is off.
 func Authorization(user string) string {
-	name := user
-	if user == impostor {
-		name = Root
-	}
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+user))
+	name, password := access.SplitUser(user)
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password))
+}
+
+// restricted reports whether the client may lack read permission on the key or its children. The response then omits the
+// previous node or these children, and checkRights verifies that it shows no more than is permitted.
+func (o *Operation) restricted() bool {
+	return o.User != worker && strings.HasPrefix(o.Key, "/"+RightsWorkload)
 }
 
 // Token is a token as its client knows it.
-type Token struct {
-	ID   string `json:"id"`
-	Text string `json:"token"` // proves it
-}
+type Token = access.Token
 
-// user returns who the holder of the token is, in a history.
-func (t *Token) user() string { return tokenPrefix + t.ID }
-
-const tokenPrefix = "token "
+const tokenPrefix = access.TokenPrefix
 
 func changesAccess(k Kind) bool { return k == PutAccess || k == PostAccess || k == DeleteAccess }
 
@@ -56,7 +64,7 @@ func (c *Client) userFor(k Kind) string {
 		return c.Manager
 	}
 	if c.Token.Text != "" {
-		return c.Token.user()
+		return c.Token.User()
 	}
 	return c.User
 }
@@ -67,7 +75,7 @@ func (c *Client) appendAuthorization(user string) {
 	switch {
 	case user == "":
 		return
-	case user == c.Token.user():
+	case user == c.Token.User():
 		header = "Bearer " + c.Token.Text
 	}
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/valyala/fasthttp"
 )
 
@@ -112,7 +114,7 @@ func (o *Operation) answer(status int, body []byte) error {
 		}
 		return nil
 	}
-	if status != r.status() {
+	if status != r.status() && !(o.restricted() && r.Action == actionSet && status == fasthttp.StatusOK) {
 		o.Status = status
 	}
 	switch {
@@ -182,7 +184,7 @@ func (n *replyNode) shorten() (saved int) {
 	if n == nil {
 		return 0
 	}
-	short := shortened(n.Value)
+	short := values.Shorten(n.Value)
 	saved, n.Value = len(n.Value)-len(short), short
 	for i := range n.Nodes {
 		saved += n.Nodes[i].shorten()
@@ -237,13 +239,13 @@ func (o *Operation) refusal(r *reply) {
 // other.
 func (o *Operation) met(cause string) {
 	expected := strconv.FormatUint(o.PrevIndex, 10)
-	if rest, value := strings.CutPrefix(cause, "["+expanded(o.Prev)+" != "); value && o.Prev != "" {
+	if rest, value := strings.CutPrefix(cause, "["+values.Expand(o.Prev)+" != "); value && o.Prev != "" {
 		// No value of a workload ends like this. If one does, all of it is the value.
 		at := len(rest)
 		if i := strings.LastIndex(rest, "] ["+expected+" != "); i >= 0 && o.PrevIndex != 0 {
 			at = i + 1
 		}
-		o.Result, cause = shortened(strings.TrimSuffix(rest[:at], "]")), strings.TrimPrefix(rest[at:], " ")
+		o.Result, cause = values.Shorten(strings.TrimSuffix(rest[:at], "]")), strings.TrimPrefix(rest[at:], " ")
 	}
 	if actual, index := strings.CutPrefix(cause, "["+expected+" != "); index && o.PrevIndex != 0 {
 		o.PrevModified, _ = strconv.ParseUint(strings.TrimSuffix(actual, "]"), 10, 64) // zero, as if it were missing

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"holdfast/jepsen/internal/values"
 )
 
 // errNothingToCompare is the error for a compare without a condition, which etcd would apply
@@ -28,6 +30,9 @@ func (c *Client) build(o *Operation) error {
 		return fmt.Errorf("build request: key %q does not start with a slash", o.Key)
 	}
 	path := "/v2/keys" + (&url.URL{Path: o.Key}).EscapedPath()
+	if o.in(trailingSlash) {
+		path += "/"
+	}
 	if saves(o.Op) || o.Op == Restore {
 		path = savePath
 	}
@@ -51,7 +56,9 @@ func (c *Client) build(o *Operation) error {
 		query = append(append(bytes.Clone(query), "&token="...), c.Token.Text...)
 	}
 	if o.Op == Restore {
-		body = c.archive.body
+		if body, err = c.archive.upload(o); err != nil {
+			return fmt.Errorf("build request: %w", err)
+		}
 	}
 	if changesAccess(o.Op) {
 		body = []byte(o.Arg)
@@ -92,10 +99,10 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	method = "PUT"
 	switch o.Op {
 	case Write, Create, Update, CAS:
-		c.set("value", expanded(o.Arg))
+		c.set("value", values.Expand(o.Arg))
 	case InOrder:
 		method = "POST"
-		c.set("value", expanded(o.Arg))
+		c.set("value", values.Expand(o.Arg))
 	case Refresh:
 		c.set("refresh", "true")
 	case MakeDir, SetDir:
@@ -179,7 +186,7 @@ func (c *Client) compare(o *Operation) error {
 		return errNothingToCompare
 	}
 	if o.Prev != "" {
-		c.set("prevValue", expanded(o.Prev))
+		c.set("prevValue", values.Expand(o.Prev))
 	}
 	if o.PrevIndex != 0 {
 		c.set("prevIndex", strconv.FormatUint(o.PrevIndex, 10))

@@ -2,7 +2,10 @@ package jepsen
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
+
+	"holdfast/jepsen/internal/values"
 
 	"github.com/valyala/fasthttp"
 )
@@ -22,6 +25,11 @@ const (
 	comparesNot  = "prevValue"        // a creation with prevValue, which prevExist=false overrules
 	tokenAsKey   = "X-Consul-Token"   // a token in the header of Consul's clients
 	tokenInQuery = "token"            // a token in the URL
+
+	// Workloads choose the following ways, which do have an effect.
+	trailingSlash    = "slash"     // the path ends with a slash, which matters only for permissions
+	foreignArchive   = "foreign"   // the archive of a Restore is from another cluster
+	truncatedArchive = "truncated" // the archive of a Restore lacks its last bytes, and must be rejected
 )
 
 // ways says which operations can be asked in each way. shortForm is the length of a value that fits into a URL.
@@ -30,7 +38,7 @@ var ways = []struct {
 	fits func(o *Operation, token bool) bool
 }{
 	{inQuery, func(o *Operation, _ bool) bool {
-		return hasForm(o.Op) && len(expanded(o.Arg))+len(expanded(o.Prev)) < shortForm
+		return hasForm(o.Op) && len(values.Expand(o.Arg))+len(values.Expand(o.Prev)) < shortForm
 	}},
 	{expects, func(o *Operation, _ bool) bool { return hasForm(o.Op) }},
 	{closesAfter, func(o *Operation, _ bool) bool { return !restoring(o.Op) }},
@@ -66,7 +74,7 @@ func (o *Operation) takesInvalid() bool {
 	case Read, LocalRead, Head, List, LocalList:
 		return true
 	}
-	return (hasForm(o.Op) || takesAway(o.Op)) && len(expanded(o.Arg))+len(expanded(o.Prev)) < shortForm
+	return (hasForm(o.Op) || takesAway(o.Op)) && len(values.Expand(o.Arg))+len(values.Expand(o.Prev)) < shortForm
 }
 
 // invalidParameter returns the invalid parameter of a request, and the code with which it must be refused; "" and 0 if it
@@ -95,9 +103,9 @@ func hasForm(k Kind) bool {
 // anotherWayOneIn is how often an operation is asked in each of the ways that it has: one time in so many.
 const anotherWayOneIn = 12
 
-// drawWays draws the ways of an operation.
+// drawWays draws the ways of an operation, in addition to those that its workload has chosen.
 func drawWays(o *Operation, token bool, rng *rand.Rand) string {
-	var list []string
+	list := slices.DeleteFunc([]string{trailingSlash, foreignArchive, truncatedArchive}, func(way string) bool { return !o.in(way) })
 	for _, w := range ways {
 		if rng.IntN(anotherWayOneIn) == 0 && w.fits(o, token) {
 			list = append(list, w.name)

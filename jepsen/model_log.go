@@ -15,43 +15,68 @@ type logged struct {
 // eventLog is the committed log, merged from the commits of all members.
 type eventLog struct {
 	base    []Node    // see Run
-	events  []logged  // at i: store index i+1; without Event if no member reported it
+	events  []logged  // by store index, which jumps when an archive of another cluster is restored
 	entries []*Commit // the first commit of each log index, ordered by log index; no restored states
 	// restores has the events that restore an earlier state.
 	restores restores
 	// ringSizes caches the total size of the first i events at i: see ringStartBySize.
 	ringSizes []int64
-	gap       uint64 // the first store index below the highest that no member reported; 0: none
+	gap       uint64 // the first store index that no member reported although the store did not skip it; 0: none
 }
 
 // last returns the highest store index with a reported event.
-func (l *eventLog) last() uint64 { return uint64(len(l.events)) }
+func (l *eventLog) last() uint64 {
+	if len(l.events) == 0 {
+		return 0
+	}
+	return l.events[len(l.events)-1].Index
+}
+
+// position returns the number of events below a store index, and whether there is an event at that index.
+func (l *eventLog) position(index uint64) (int, bool) {
+	if i := index - 1; i < uint64(len(l.events)) && l.events[i].Index == index {
+		return int(i), true
+	}
+	return slices.BinarySearchFunc(l.events, index, func(g logged, index uint64) int { return cmp.Compare(g.Index, index) })
+}
 
 // at returns the event of a store index, nil if no member reported one.
 func (l *eventLog) at(index uint64) *logged {
-	if index == 0 || index > l.last() || l.events[index-1].Event == nil {
-		return nil
+	if i, found := l.position(index); found {
+		return &l.events[i]
 	}
-	return &l.events[index-1]
+	return nil
 }
 
-// sure reports whether the state at a store index is known.
-func (l *eventLog) sure(index uint64) bool {
-	return index <= l.last() && (l.gap == 0 || index < l.gap)
+// after returns the event that follows a store index, nil if no member reported one.
+func (l *eventLog) after(index uint64) *logged {
+	if i, found := l.position(index + 1); found || i < len(l.events) && l.events[i].Action == actionRestore {
+		return &l.events[i]
+	}
+	return nil
+}
+
+// known yields the events in order, as long as none is missing.
+func (l *eventLog) known(yield func(*logged) bool) {
+	for g := l.after(0); g != nil && yield(g); g = l.after(g.Index) {
+	}
+}
+
+// all yields every reported event in order.
+func (l *eventLog) all(yield func(*logged) bool) {
+	for i := 0; i < len(l.events) && yield(&l.events[i]); i++ {
+	}
 }
 
 // newEventLog merges the commits. If members disagree that is a finding of c.
 func newEventLog(r *Run, c *collector) *eventLog {
 	l := &eventLog{restores: restoresOf(r.Commits), base: r.base}
 	byLog := make(map[uint64]*Commit, len(r.Commits))
-	total, highest := uint64(0), uint64(0)
 	for i := range r.Commits {
 		k := &r.Commits[i]
 		if k.Restored {
-			highest = max(highest, k.StoreIndex)
 			continue
 		}
-		total += uint64(len(k.Events))
 		if first := byLog[k.LogIndex]; first == nil || k.At < first.At {
 			byLog[k.LogIndex] = k
 		}
@@ -65,30 +90,32 @@ func newEventLog(r *Run, c *collector) *eventLog {
 	slices.SortFunc(l.entries, func(a, b *Commit) int { return cmp.Compare(a.LogIndex, b.LogIndex) })
 	for i := range r.Commits {
 		for j := range r.Commits[i].Events {
-			l.add(&r.Commits[i].Events[j], &r.Commits[i], total+highest, c)
+			l.add(&r.Commits[i].Events[j], &r.Commits[i], c)
 		}
 	}
-	l.gap = uint64(slices.IndexFunc(l.events, func(e logged) bool { return e.Event == nil }) + 1)
+	end := uint64(0)
+	for g := range l.known {
+		end = g.Index
+	}
+	if end < l.last() {
+		l.gap = end + 1
+	}
 	return l
 }
 
-// add inserts an event. Indices have no gaps, so an index beyond limit is wrong and must not make
-// the log grow without bound.
-func (l *eventLog) add(e *Event, k *Commit, limit uint64, c *collector) {
-	if e.Index == 0 || e.Index > limit {
-		c.add(e.Key, k.At, "%s applied an event with store index %d at %s (log index %d), but at most %d indexes can have been assigned",
-			k.Member, e.Index, sec(k.At), k.LogIndex, limit)
-		return
-	}
-	for l.last() < e.Index {
-		l.events = append(l.events, logged{})
-	}
-	known := &l.events[e.Index-1]
+// add inserts an event.
+func (l *eventLog) add(e *Event, k *Commit, c *collector) {
+	i, found := l.position(e.Index)
 	switch {
-	case known.Event == nil:
-		*known = logged{e, k}
+	case e.Index == 0:
+		c.add(e.Key, k.At, "%s applied an event with store index 0 at %s (log index %d)", k.Member, sec(k.At), k.LogIndex)
 		return
-	case *known.Event != *e:
+	case !found:
+		l.events = slices.Insert(l.events, i, logged{e, k})
+		return
+	}
+	known := &l.events[i]
+	if *known.Event != *e {
 		c.add(e.Key, k.At, "members disagree on store index %d: %s applied %s at %s (log index %d), %s applied %s at %s (log index %d)", e.Index,
 			known.Member, known.Event, sec(known.At), known.LogIndex, k.Member, e, sec(k.At), k.LogIndex)
 	}

@@ -101,6 +101,11 @@ func misquote(o *Operation, g *logged) string {
 		key = o.Key
 	}
 	shows := !o.hides()
+	if shows && o.restricted() && o.PrevModified == 0 {
+		hidden := *e
+		hidden.PrevIndex, hidden.PrevValue, hidden.Rest = 0, "", Rest{Expires: e.Expires}
+		e = &hidden
+	}
 	switch {
 	case o.Action != e.Action:
 		return fmt.Sprintf("the response has action %q", o.Action)
@@ -135,28 +140,25 @@ func misquote(o *Operation, g *logged) string {
 
 // causes maps events to the operations that caused them, and back.
 type causes struct {
-	of    []int    // by store index - 1: an index of the history, -1 if none is known
-	event []uint64 // by index of the history: a store index, 0 if there is none
+	of    map[uint64]int // by store index: an index of the history
+	event []uint64       // by index of the history: a store index, 0 if there is none
 }
 
 // cause returns the operation that caused an event, nil if none is known.
 func (m *causes) cause(r *Run, index uint64) *Operation {
-	if at := m.of[index-1]; at >= 0 {
+	if at, ok := m.of[index]; ok {
 		return &r.History[at]
 	}
 	return nil
 }
 
-func (m *causes) pair(op int, index uint64) { m.of[index-1], m.event[op] = op, index }
+func (m *causes) pair(op int, index uint64) { m.of[index], m.event[op] = op, index }
 
 // findCauses finds the cause of each event of the log. Confirmed operations are found by the index
 // in their answer, unknown ones by their value or, without a value, by key, type and time.
 // Contradictions are findings of c.
 func findCauses(r *Run, l *eventLog, c *collector) *causes {
-	m := &causes{of: make([]int, l.last()), event: make([]uint64, len(r.History))}
-	for i := range m.of {
-		m.of[i] = -1
-	}
+	m := &causes{of: make(map[uint64]int, len(l.events)), event: make([]uint64, len(r.History))}
 	for i := range r.History {
 		if o := &r.History[i]; !o.Op.Reads() && o.Outcome == OK && o.ModifiedIndex != 0 {
 			m.claim(r, l, c, i)
@@ -164,9 +166,8 @@ func findCauses(r *Run, l *eventLog, c *collector) *causes {
 	}
 	byValue, byKey := candidates(r.History)
 	applied := map[string]uint64{} // by value: the first event with it
-	for i := range l.events {
-		g := l.at(uint64(i) + 1)
-		if g == nil || g.Action == actionInternal || g.Action == actionExpire {
+	for g := range l.all {
+		if g.Action == actionInternal || g.Action == actionExpire {
 			continue
 		}
 		if g.Action == actionRestore {
@@ -174,12 +175,12 @@ func findCauses(r *Run, l *eventLog, c *collector) *causes {
 			continue
 		}
 		if g.Refresh || removes(g.Action) || g.Value == "" {
-			if m.of[i] < 0 {
+			if m.cause(r, g.Index) == nil {
 				m.matchSilent(r, g, byKey[g.Key], c)
 			}
 			continue
 		}
-		if m.of[i] < 0 {
+		if m.cause(r, g.Index) == nil {
 			m.matchValue(r, g, byValue[g.Value], applied[g.Value], c)
 		}
 		if applied[g.Value] == 0 {
@@ -202,7 +203,7 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 		}
 		return
 	}
-	if other := m.of[o.ModifiedIndex-1]; other >= 0 {
+	if other, taken := m.of[o.ModifiedIndex]; taken {
 		c.add(o.Key, o.Return, "%s was acknowledged at index %d, and so was %s", r.describe(o), o.ModifiedIndex, r.describe(&r.History[other]))
 		return
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"sort"
 
+	"holdfast/jepsen/internal/values"
+
 	"holdfast/kernel"
 )
 
@@ -18,7 +20,7 @@ func (o *Operation) mayGrow() bool { return writes(o.Op) || o.Op == MakeDir || o
 
 // nodeSize returns what a node counts against the quota. value is in its short form.
 func nodeSize(path, value string) int64 {
-	return int64(kernel.ItemOverheadBytes + len(path) + expandedLength(value))
+	return int64(kernel.ItemOverheadBytes + len(path) + values.Len(value))
 }
 
 // bytes returns the size of the descendants of the node at path, which is "" for the root.
@@ -77,13 +79,14 @@ func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
 		}
 	}
 	limit := max(last.Quota/4, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
-	return 1 + uint64(sort.Search(int(index)-1, func(dropped int) bool { return l.ringSizes[index]-l.ringSizes[dropped] <= limit }))
+	i, _ := l.position(index)
+	return l.events[sort.Search(i, func(dropped int) bool { return l.ringSizes[i+1]-l.ringSizes[dropped] <= limit })].Index
 }
 
 // size returns what an event counts in the ring: its node and the previous one.
 func (e *Event) size() int64 {
 	switch {
-	case e == nil || e.Action == actionInternal || e.Action == actionRestore:
+	case e.Action == actionInternal || e.Action == actionRestore:
 		return 0
 	case e.PrevIndex == 0:
 		return nodeSize(e.Key, e.Value)

@@ -106,8 +106,8 @@ func showsNode(o *Operation, n *leaf, t *tree) bool {
 // treeOperations returns the operations for the model of the whole tree; false if there are none or
 // too many, or if there are some that it does not know.
 func treeOperations(h History, l *eventLog, limit int) (ops []porcupine.Operation, ok bool) {
-	for i := range l.events {
-		if g := l.at(uint64(i) + 1); g == nil || g.Action == actionExpire || g.Action == actionRestore || g.Dir && g.Action == actionSet {
+	for g := range l.all {
+		if l.gap != 0 || g.Action == actionExpire || g.Action == actionRestore || g.Dir && g.Action == actionSet {
 			return nil, false
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"holdfast/kernel"
 )
 
@@ -97,7 +99,7 @@ func Neglect(ctx context.Context, env Env) error {
 
 // neglectLong writes a value as long as the limit and reads it several times without looking at an answer.
 func (s *session) neglectLong(key string) {
-	value := longForm(fmt.Sprintf("p%d-long", s.client.Process), kernel.MaxValueBytes)
+	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), kernel.MaxValueBytes)
 	if o := s.perform(Operation{Op: Write, Key: key, Arg: value}); o.Outcome != OK {
 		return
 	}

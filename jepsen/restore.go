@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/jepsen/internal/forge"
 	"holdfast/kernel"
 )
 
@@ -28,6 +30,17 @@ func (c *Client) keep(o *Operation) {
 	if c.KeepArchive && o.Outcome == OK {
 		c.archive = archived{bytes.Clone(c.resp.Body()), o.EtcdIndex, o.RaftIndex}
 	}
+}
+
+// upload returns the body of a Restore.
+func (a *archived) upload(o *Operation) ([]byte, error) {
+	switch {
+	case o.in(truncatedArchive):
+		return a.body[:len(a.body)-1-int(a.index%64)], nil
+	case o.in(foreignArchive):
+		return forge.OtherLineage(a.body)
+	}
+	return a.body, nil
 }
 
 // restored fills in o from the answer to a Restore. An error means that it is unknown what was done.
@@ -127,7 +140,7 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 	var taken []int
 	for i := range r.History {
 		o := &r.History[i]
-		if !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At {
+		if !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At || !l.indexFits(r, o, g) {
 			continue
 		}
 		if k := l.upTo(o.ArchiveEntry); o.Op == Restore && k != nil && k.Now != g.Commit.Now {
@@ -158,10 +171,23 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 	return best >= 0
 }
 
+// foreignStep is how far the store index must exceed that of an archive from another cluster: see docs/guarantees.md.
+const foreignStep = 1_000_000_000
+
+// indexFits reports whether the event of a restore has the store index that an operation requires. The index increases by
+// one, unless the archive is from another cluster. It must then exceed every index that the other cluster may have issued.
+func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
+	if !o.in(foreignArchive) {
+		return g.Index == 1 || l.at(g.Index-1) != nil || l.gap != 0
+	}
+	earliest, _ := r.wallTimes(o.Call)
+	return g.Index > max(o.Archive+foreignStep, uint64(earliest/int64(time.Microsecond)))
+}
+
 // matchRestore checks that a restore has a cause, and a backup of one moment.
 func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
-		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event or was rejected",
+		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
 	}
 	if why := l.notOneMoment(g.Event, r.Tick); g.Table != "" && why != "" {
@@ -186,8 +212,7 @@ func (l *eventLog) addRestores(byKey map[string]History) {
 		return
 	}
 	t := l.newTree()
-	for i := uint64(1); l.sure(i); i++ {
-		g := l.at(i)
+	for g := range l.known {
 		t.apply(g.Event, g.nowAt())
 		if g.Action != actionRestore {
 			continue
@@ -196,7 +221,7 @@ func (l *eventLog) addRestores(byKey map[string]History) {
 			if !g.replaces(key, false) {
 				continue
 			}
-			o := Operation{Process: -1 - int(i), Call: g.At, Return: g.At, Op: Restore, Key: key, Outcome: OK, ModifiedIndex: i, Missing: true}
+			o := Operation{Process: -1 - int(g.Index), Call: g.At, Return: g.At, Op: Restore, Key: key, Outcome: OK, ModifiedIndex: g.Index, Missing: true}
 			if n := t.get(key); n != nil {
 				o.Arg, o.ModifiedIndex, o.Missing = n.value, n.modified, false
 			}

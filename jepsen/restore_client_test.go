@@ -2,6 +2,7 @@ package jepsen_test
 
 import (
 	"context"
+	"net/http"
 	"testing"
 	"time"
 
@@ -39,4 +40,12 @@ func TestClientRestores(t *testing.T) {
 	read := do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
 	require.Equal(t, "saved", read.Result)
 	require.Greater(t, read.EtcdIndex, saved.EtcdIndex+1)
+
+	restore.Ways = "truncated"
+	require.Equal(t, http.StatusBadRequest, do(restore).Status)
+	restore.Ways = "foreign"
+	require.Equal(t, jepsen.OK, do(restore).Outcome)
+	read = do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
+	require.Equal(t, "saved", read.Result)
+	require.Greater(t, read.EtcdIndex, uint64(start.UnixMicro()), "the member takes the archive for that of another cluster")
 }

@@ -27,6 +27,7 @@ func (s *runBuilder) restore(from archived) int {
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c kernel.Command) error {
 		s.now += 10 * ms
+		c.(kernel.Privileged).Authorize(s.k.Access().Revision)
 		require.Nil(s.t, s.entry(c)[0].Err)
 		return nil
 	})

@@ -6,15 +6,16 @@ import (
 	"reflect"
 	"slices"
 	"sort"
-	"strings"
 
-	"holdfast/kernel"
+	"holdfast/jepsen/internal/access"
 )
 
 // accessState has the users and roles from a log index on.
 type accessState struct {
-	from uint64
-	at   int64 // when a member first applied that entry
+	from  uint64
+	at    int64 // when a member first applied that entry
+	run   *Run
+	model *access.State
 	*Access
 }
 
@@ -36,9 +37,9 @@ func newRightsLog(r *Run, c *collector) rightsLog {
 			first[a.Is.Revision] = a
 		}
 	}
-	l := rightsLog{{Access: new(Access)}}
+	l := rightsLog{newAccessState(r, new(Access))}
 	for _, a := range first {
-		l = append(l, accessState{a.LogIndex, a.At, a})
+		l = append(l, newAccessState(r, a))
 	}
 	slices.SortFunc(l, func(a, b accessState) int { return cmp.Compare(a.Is.Revision, b.Is.Revision) })
 	return l
@@ -50,50 +51,6 @@ func (l rightsLog) between(from, to uint64) rightsLog {
 		return max(sort.Search(len(l), func(i int) bool { return l[i].from > index }), 1)
 	}
 	return l[at(from)-1 : at(max(from, to))]
-}
-
-// allows reports whether a user may do what an operation asks for. These rules are written anew here, so that a fault
-// in those of the store shows.
-func (a *Access) allows(o *Operation) bool {
-	if !a.Is.Enabled {
-		return true
-	}
-	roles, known := a.rolesOf(o.User)
-	if o.Op.Manages() {
-		return o.Key == healthRequest || o.Key == statusRequest && known || slices.Contains(roles, Root)
-	}
-	below := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll || o.Op == InOrder
-	for _, r := range a.Is.Roles {
-		patterns := r.Write
-		if o.Op.Reads() {
-			patterns = r.Read
-		}
-		if slices.Contains(roles, r.Name) && slices.ContainsFunc(patterns, func(p string) bool {
-			prefix, open := strings.CutSuffix(p, "*")
-			return open && strings.HasPrefix(o.Key, prefix) || !open && !below && p == o.Key
-		}) {
-			return true
-		}
-	}
-	return slices.Contains(roles, Root) || o.User == Root
-}
-
-// rolesOf returns the roles of the sender of a request, and whether it has valid credentials.
-func (a *Access) rolesOf(user string) (roles []string, known bool) {
-	for _, u := range a.Is.Users {
-		if u.Name == user {
-			return u.Roles, true
-		}
-	}
-	for _, t := range a.Is.Tokens {
-		if user == tokenPrefix+t.ID {
-			return []string{t.Role}, true
-		}
-	}
-	if user == "" {
-		roles = []string{kernel.GuestRole}
-	}
-	return roles, false
 }
 
 // Summary describes the rights of those for whom they change.

@@ -62,6 +62,8 @@ type Run struct {
 	// SmallLimits reports that members had smaller limits than in production, for example for the events that wait for a
 	// client.
 	SmallLimits bool
+	// PasswordKiB, if not 0, is the memory with which members hash passwords, whatever the hashes state.
+	PasswordKiB uint32
 	// Whole reports that the clients finished, so that History has every operation that was begun.
 	Whole bool
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
@@ -85,7 +87,7 @@ func (s *runBuilder) commit(entry []byte) kernel.EntryResult {
 	s.last = EventsOf(done.Events, done.Swapped)
 	for i, m := range memberNames {
 		if a := s.k.Access(); a.Revision > 0 && a != s.access {
-			s.r.Access = append(s.r.Access, Access{m, s.life[m], s.now + int64(i)*2*ms, uint64(s.log), *a})
+			s.r.Access = append(s.r.Access, Access{Member: m, Life: s.life[m], At: s.now + int64(i)*2*ms, LogIndex: uint64(s.log), Is: *a})
 		}
 		s.r.Commits = append(s.r.Commits, Commit{
 			Member: m, Life: s.life[m], At: s.now + int64(i)*2*ms, LogIndex: uint64(s.log), Term: s.session.Term, Hash: s.k.HistoryHash(),
@@ -117,7 +119,7 @@ func (s *runBuilder) pass(d time.Duration) {
 
 // command returns the command that the HTTP server makes of an operation.
 func command(o *Operation) *kernel.KeyCommand {
-	c := &kernel.KeyCommand{Path: o.Key, Value: expanded(o.Arg), PrevValue: expanded(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
+	c := &kernel.KeyCommand{Path: o.Key, Value: values.Expand(o.Arg), PrevValue: values.Expand(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
 	c.TTLSeconds, c.HasTTL = uint64(o.TTL), o.TTL != 0
 	switch o.Op {
 	case Write:
@@ -188,7 +190,7 @@ func (s *runBuilder) look(o *Operation) {
 	if o.Op == Head {
 		return
 	}
-	o.Result, o.Dir, o.ModifiedIndex, o.CreatedIndex = shortened(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created)
+	o.Result, o.Dir, o.ModifiedIndex, o.CreatedIndex = values.Shorten(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created)
 	left := func(n *kernel.Node) int64 {
 		if n.Deadline == 0 {
 			return 0
@@ -210,7 +212,7 @@ func (s *runBuilder) look(o *Operation) {
 	gather = func(dir string) {
 		v.Children(dir, func(n *kernel.Node) bool {
 			if !n.Hidden() {
-				o.Nodes = append(o.Nodes, Node{n.Path, shortened(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created), left(n), expires(n), 0})
+				o.Nodes = append(o.Nodes, Node{n.Path, values.Shorten(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created), left(n), expires(n), 0})
 				if deep {
 					gather(n.Path)
 				}

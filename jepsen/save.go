@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
@@ -81,7 +83,7 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 func allNodes(v *kernel.View, dir string, to []Node) []Node {
 	v.Children(dir, func(n *kernel.Node) bool {
 		to = append(to, Node{
-			Key: n.Path, Value: shortened(n.Value), Dir: n.Dir, ModifiedIndex: uint64(n.Modified), CreatedIndex: uint64(n.Created), Deadline: int64(n.Deadline),
+			Key: n.Path, Value: values.Shorten(n.Value), Dir: n.Dir, ModifiedIndex: uint64(n.Modified), CreatedIndex: uint64(n.Created), Deadline: int64(n.Deadline),
 		})
 		if n.Dir {
 			to = allNodes(v, n.Path, to)
@@ -102,12 +104,12 @@ func EventOf(e *kernel.Event) Event {
 		return secondsUp(int64(deadline - e.Clock.Now)), int64(deadline) + e.Clock.WallOffset
 	}
 	if n := e.Node; n != nil {
-		out.Key, out.Dir, out.Value = strings.Clone(n.Path), n.Dir, strings.Clone(shortened(n.Value))
+		out.Key, out.Dir, out.Value = strings.Clone(n.Path), n.Dir, strings.Clone(values.Shorten(n.Value))
 		out.CreatedIndex, out.Deadline = uint64(n.Created), int64(n.Deadline)
 		out.TTLLeft, out.Expires = lifetime(n.Deadline)
 	}
 	if n := e.Prev; n != nil {
-		out.PrevIndex, out.PrevValue = uint64(n.Modified), strings.Clone(shortened(n.Value))
+		out.PrevIndex, out.PrevValue = uint64(n.Modified), strings.Clone(values.Shorten(n.Value))
 		out.PrevDir, out.PrevCreated = n.Dir, uint64(n.Created)
 		out.PrevTTL, out.PrevExpires = lifetime(n.Deadline)
 	}

@@ -104,7 +104,7 @@ func (t *tree) hasTable(table string) bool {
 // notOneMoment returns why the backup of a restored table cannot be of its index and time; "" if it can. A
 // member takes it between two entries. It adds up to a tick to the cluster time of the last one.
 func (l *eventLog) notOneMoment(e *Event, tick time.Duration) string {
-	at, next := l.at(e.Archive), l.at(e.Archive+1)
+	at, next := l.at(e.Archive), l.after(e.Archive)
 	switch {
 	case at == nil:
 		return ""
@@ -133,7 +133,7 @@ func (o *Operation) caused(e *Event) bool {
 	if o.Op == RestoreTable {
 		return o.Table == e.Table && (o.Mode == overwrite) == e.Overwrite && (o.Archive == e.Archive || o.Archive == 0)
 	}
-	return o.Op == Restore && e.Table == "" && o.Archive == e.Archive
+	return o.Op == Restore && !o.in(truncatedArchive) && e.Table == "" && o.Archive == e.Archive
 }
 
 // describeSwap fills in the event of a restore.

@@ -161,10 +161,10 @@ func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
 		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},
 		{Op: RestoreTable, Table: "t", Outcome: OK, Return: 9},
 	}}
-	l, m := &eventLog{}, &causes{of: []int{-1, -1, -1}, event: make([]uint64, 2)}
+	l, m := &eventLog{}, &causes{of: map[uint64]int{}, event: make([]uint64, 2)}
 	for i, archive := range []uint64{25, 10, 25} {
 		l.events = append(l.events, logged{Event: &Event{Index: uint64(i + 1), Table: "t", Archive: archive}, Commit: &Commit{At: 5}})
 		require.Equal(t, i < 2, m.pairRestore(r, l, &l.events[i], map[int]bool{}), "two requests explain two events")
 	}
-	require.Equal(t, []int{0, 1, -1}, m.of)
+	require.Equal(t, map[uint64]int{1: 0, 2: 1}, m.of)
 }

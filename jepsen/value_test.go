@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/jepsen/internal/values"
+
 	"github.com/stretchr/testify/assert"
 
 	"holdfast/kernel"
@@ -11,25 +13,25 @@ import (
 
 // A short form stands for exactly one value, and damage of that value shows.
 func TestShortFormIsExact(t *testing.T) {
-	for _, length := range []int{20, 2000, kernel.MaxValueBytes, longestSent} {
-		short := longForm("p3-17", length)
-		value := expanded(short)
+	for _, length := range []int{20, 2000, kernel.MaxValueBytes, values.MaxBytes} {
+		short := values.Long("p3-17", length)
+		value := values.Expand(short)
 		assert.Len(t, value, length)
-		assert.Equal(t, short, shortened(value))
+		assert.Equal(t, short, values.Shorten(value))
 		for name, damaged := range map[string]string{
 			"cut to its name": short, "one byte less": value[:length-1], "one byte more": value + "p",
-			"a bit": value[:length/2] + "#" + value[length/2+1:], "another's": expanded(longForm("p3-18", length))[:length-1] + value[length-1:],
+			"a bit": value[:length/2] + "#" + value[length/2+1:], "another's": values.Expand(values.Long("p3-18", length))[:length-1] + value[length-1:],
 		} {
-			got := shortened(damaged)
+			got := values.Shorten(damaged)
 			assert.NotEqual(t, short, got, name)
-			assert.Less(t, len(got), maxForeignBytes+1, name)
+			assert.Less(t, len(got), values.MaxForeignBytes+1, name)
 		}
 	}
 	for _, plain := range []string{"", "p3-17", "a~b", "a~b~c", "~", "p1~4", strings.Repeat(".", 3000)} {
-		assert.Equal(t, plain, expanded(plain))
-		assert.Equal(t, plain, shortened(plain))
+		assert.Equal(t, plain, values.Expand(plain))
+		assert.Equal(t, plain, values.Shorten(plain))
 	}
-	assert.Equal(t, "p3-17", longForm("p3-17", 7))
+	assert.Equal(t, "p3-17", values.Long("p3-17", 7))
 }
 
 func TestTooLong(t *testing.T) {
@@ -37,9 +39,9 @@ func TestTooLong(t *testing.T) {
 		o    Operation
 		want bool
 	}{
-		{Operation{Arg: longForm("a", kernel.MaxValueBytes)}, false},
-		{Operation{Arg: longForm("a", longestSent)}, true},
-		{Operation{Prev: longForm("a", longestSent)}, true},
+		{Operation{Arg: values.Long("a", kernel.MaxValueBytes)}, false},
+		{Operation{Arg: values.Long("a", values.MaxBytes)}, true},
+		{Operation{Prev: values.Long("a", values.MaxBytes)}, true},
 	} {
 		assert.Equal(t, c.want, c.o.tooLong())
 	}

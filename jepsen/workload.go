@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/jepsen/internal/access"
 	"holdfast/kernel"
 )
 
@@ -58,6 +59,8 @@ type Env struct {
 	Backups string
 	// Users makes clients say who they are. The workload "rights" makes these users, and always has it.
 	Users bool
+	// Monitors makes clients request health, status and metrics every now and then.
+	Monitors bool
 	// RecordCluster makes clients set Operation.Cluster.
 	RecordCluster bool
 	// Pause is the longest time that a client waits before a step. The times are drawn evenly.
@@ -81,6 +84,8 @@ type Env struct {
 	Skip func(process, n int) bool
 	// Recorder records each operation when it has ended.
 	Recorder *Recorder
+
+	tokens *access.Pool // shared by the clients of one workload
 }
 
 // workload is one kind of work. Its clients work below the directory of its name.
@@ -167,7 +172,7 @@ func RunWorkload(ctx context.Context, name string, env Env) error {
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("workload %s: %w", name, err)
 	}
-	env.Users = env.Users || name == RightsWorkload
+	env.Users, env.tokens = env.Users || name == RightsWorkload, new(access.Pool)
 	errs := make([]error, env.Clients)
 	var wg sync.WaitGroup
 	for i := range env.Clients {

@@ -2,9 +2,14 @@ package jepsen
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/jepsen/internal/access"
+
+	"holdfast/kernel"
 )
 
 const (
@@ -31,39 +36,40 @@ const (
 	uploadDelay = 30 * time.Millisecond
 )
 
-// Management requests that need less than the role root.
 const (
-	statusRequest = "GET /api/v1/status" // any valid credentials
-	healthRequest = "GET /health"        // none
+	statusRequest = "GET /api/v1/status"
+	healthRequest = "GET /health"
 )
 
-// intrusions are the requests of intruders. The changes among the Manage operations are invalid, so that the status shows
-// whether they were authorized, and the cluster survives those that are.
-var intrusions = []Operation{
-	{Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: Save, Key: "/"},
-	{Op: DeleteAccess, Key: "/enable"}, rights[0].change(true),
-	{Op: Manage, Key: "GET /v2/auth/users"},
-	{Op: Manage, Key: "GET /v2/auth/roles"},
-	{Op: Manage, Key: "GET /v2/auth/tokens"},
-	{Op: Manage, Key: "DELETE /v2/members/1"},
-	{Op: Manage, Key: "POST /v2/members"},
-	{Op: Manage, Key: "PUT /v1/snapshot?dc=dc1"}, // the query keeps faults that wait for a restore from striking
-	{Op: Manage, Key: "GET /v1/agent/self"},
-	{Op: Manage, Key: "GET /v1/agent/members"},
-	{Op: Manage, Key: "GET /v1/operator/raft/configuration?stale"},
-	{Op: Manage, Key: "GET /v1/operator/autopilot/health"},
-	{Op: Manage, Key: "GET /api/v1/secrets"},
-	{Op: Manage, Key: "DELETE /api/v1/secrets/absent"},
-	{Op: Manage, Key: "GET /api/v1/restore"},
-	{Op: Manage, Key: "POST /db/v1/restore"},
-	{Op: Manage, Key: statusRequest},
-	{Op: Manage, Key: statusRequest},
-	{Op: Manage, Key: healthRequest},
+var manageRequests = slices.Concat(access.PublicRequests, access.UserRequests, access.UserRequests, access.RootRequests)
+
+// monitorRequests are the requests of monitoring systems.
+var monitorRequests = []string{
+	healthRequest, statusRequest + "?fresh=true", statusRequest, "GET /v1/agent/metrics", "GET /v2/stats/leader", "GET /v1/operator/autopilot/health",
 }
 
-// intruderUsers lists the credentials of intruders, each as often as it is used. tokenPrefix stands for the token with the
-// role root that was revoked last.
-var intruderUsers = []string{"", "", "", "", tokenPrefix, tokenPrefix, tokenPrefix, impostor, absent, worker, Root}
+// monitorOneIn is the chance that a client sends one of them before a step.
+const monitorOneIn = 60
+
+func (s *session) monitor() {
+	if s.env.Monitors && s.looks.IntN(monitorOneIn) == 0 {
+		s.perform(Operation{Op: Manage, Key: monitorRequests[s.looks.IntN(len(monitorRequests))]})
+	}
+}
+
+// intrusions are the requests of intruders besides manageRequests.
+var intrusions = []Operation{
+	{Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: Save, Key: "/"},
+	{Op: DeleteAccess, Key: "/enable"}, putRole(access.RoleRequest{Role: visitor, Grant: access.Keys(visitKeys[:1], nil)}),
+}
+
+// intruderUsers lists the credentials of intruders, each as often as it is used. revokedToken stands for the token with the
+// root role that was revoked last, and tokenPrefix for any recent token.
+var intruderUsers = []string{
+	"", "", "", "", revokedToken, revokedToken, revokedToken, tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
+}
+
+const revokedToken = "revoked token"
 
 // intruders are the clients that send management requests, mostly without permission, while admin changes users and roles.
 type intruders struct {
@@ -138,10 +144,14 @@ func (c *Client) portIsOpen() bool {
 
 // intrude sends one request.
 func (in *intruders) intrude(v *session) {
-	c, o := v.client, pick(v, intrusions)
+	c, o := v.client, Operation{Op: Manage, Key: pick(v, manageRequests)}
 	defer c.Close()
-	if c.Manager, c.Token = pick(v, intruderUsers), *in.revoked.Load(); c.Manager == tokenPrefix {
-		c.Manager = c.Token.user()
+	if v.oneIn(4) {
+		o = pick(v, intrusions)
+	}
+	if v.manageAs(pick(v, intruderUsers)); c.Manager == revokedToken {
+		c.Token = *in.revoked.Load()
+		c.Manager = c.Token.User()
 	}
 	if a := in.archive.Load(); a != nil && v.env.Restores && v.oneIn(intruderRestoreOneIn) {
 		c.archive, o = *a, Operation{Op: Restore, Key: "/"}
@@ -157,21 +167,38 @@ func (in *intruders) intrude(v *session) {
 func (in *intruders) reopen() {
 	s := in.admin
 	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK && s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
+		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // enabling depends on both
+			if s.oneIn(4) {
+				s.perform(Operation{Op: DeleteAccess, Key: path})
+			}
+		}
 		in.uploadDuring(Operation{Op: PutAccess, Key: "/enable"}, "")
 	}
 }
 
-// revoke revokes a token with the role root during an upload with it. It creates the next token now, so that snapshots
-// contain it.
+// revoke withdraws the root role from the manager or from a token during an upload. It creates the next token now, so that
+// snapshots contain it.
 func (in *intruders) revoke() {
+	if s := in.admin; s.oneIn(3) {
+		s.change(putUser(access.UserRequest{User: manager, Password: manager}))
+		s.change(putUser(access.UserRequest{User: manager, Grant: []string{Root}}))
+		s.client.Manager = manager
+		if s.client.Token = s.createToken(access.TokenRequest{Role: Root}); s.client.Token.Text != "" { // these depend on the manager
+			s.client.Manager = s.client.Token.User()
+			s.createToken(access.TokenRequest{Role: worker})
+		}
+		s.client.Manager, s.client.Token = Root, Token{}
+		in.uploadDuring(pick(s, withdrawals(manager, Root, manager)), manager)
+		return
+	}
 	if in.token.Text == "" {
-		in.token = in.admin.createToken(Root)
+		in.token = in.admin.createToken(access.TokenRequest{Role: Root})
 	}
 	if token := in.token; token.Text != "" {
 		in.uploader.client.Token = token
 		in.revoked.Store(&token)
-		in.uploadDuring(Operation{Op: DeleteAccess, Key: "/tokens/" + token.ID}, token.user())
-		in.token = in.admin.createToken(Root)
+		in.uploadDuring(Operation{Op: DeleteAccess, Key: "/tokens/" + token.ID}, token.User())
+		in.token = in.admin.createToken(access.TokenRequest{Role: Root})
 	}
 }
 

@@ -2,55 +2,69 @@ package jepsen
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"holdfast/jepsen/internal/access"
+
+	"holdfast/kernel"
 )
 
-// RightsWorkload is the name of the workload that makes users and roles, and changes their rights.
+// RightsWorkload is the name of the workload that changes users, roles and tokens while other clients use them.
 const RightsWorkload = "rights"
 
-// The chances of the client that changes rights, before a step: one in so many.
+// The chances of the administrator's steps: one in so many.
 const (
-	prepareOneIn  = 8 // to make all users and roles anew, because a restore may have taken them away
-	openOneIn     = 8 // to disable authentication for a while
-	revokeOneIn   = 6 // to revoke a token with the role root
-	tokenOneIn    = 4 // to make a token for the visitor, or to revoke it
-	overhearOneIn = 3 // to take a right away from a watch
+	prepareOneIn = 10 // re-create the basic users and roles, which a restore or a change may have removed
+	openOneIn    = 10 // disable authentication for a while
+	revokeOneIn  = 6  // withdraw the root role during an upload
+	outliveOneIn = 24 // use a token beyond its expiration
 )
 
 const (
-	// changesAtOnce is how many rights change in one step, at most.
-	changesAtOnce = 4
-	// rivalPlace and listenerPlace give the visitors that the first client sends along process numbers of their own, see
-	// Places.
+	// changesPerStep is the maximum number of random changes in one step.
+	changesPerStep = 5
+	// These places give the administrator's other sessions their own process numbers, see Places.
+	deputyPlace   = 9
 	rivalPlace    = 10
 	listenerPlace = 11
-	// overhearFor is how long a watch lasts before its right is taken away, and after the next event.
+	// overhearFor is how long a watch lasts before its permission is withdrawn, and after the next event.
 	overhearFor = 30 * time.Millisecond
+	// rivalDelay is the maximum time between the start of a change and a request that races with it.
+	rivalDelay = 8 * time.Millisecond
 )
 
-// rivalDelay is how long after a change of rights begins the visitor uses them, at most.
-const rivalDelay = 8 * time.Millisecond
+// The keys that visitors use, and the roles that they get. The paths in visitDirs never hold a value.
+var (
+	visitKeys  = []string{"/rights/a", "/rights/ab", "/rights/d/a", "/rights/d/b", "/rights/da"}
+	visitDirs  = []string{"/rights", "/rights/d", "/rights/d", "/rights/e"}
+	visitRoles = []string{visitor, visitor, extraRole, kernel.GuestRole}
+)
 
-// preparations makes all users and roles and switches authentication on. What there is already is refused, and stays
-// as it is. The last one comes last, so that nobody is locked out in between.
+// preparations creates the basic users and roles, and then enables authentication. Requests for existing ones are rejected.
 var preparations = []Operation{
-	putUser(Root, Root),
-	{Op: PutAccess, Key: "/roles/" + worker, Arg: `{"role":"worker","permissions":{"kv":{"read":["/*"],"write":["/*"]}}}`},
-	putUser(worker, worker),
-	{Op: PutAccess, Key: "/roles/" + visitor, Arg: `{"role":"visitor"}`},
-	putUser(visitor, visitor),
-	{Op: PutAccess, Key: "/roles/guest", Arg: `{"role":"guest","permissions":{"kv":{"read":["/rights/a"],"write":null}}}`},
+	putUser(access.UserRequest{User: Root, Password: Root, Roles: []string{Root}}),
+	putRole(access.RoleRequest{Role: worker, Permissions: access.Keys([]string{"/*"}, []string{"/*"})}),
+	putUser(access.UserRequest{User: worker, Password: worker, Roles: []string{worker}}),
+	putRole(access.RoleRequest{Role: visitor}),
+	putUser(access.UserRequest{User: visitor, Password: visitor, Roles: []string{visitor}}),
+	putRole(access.RoleRequest{Role: kernel.GuestRole, Permissions: access.Keys(visitKeys[:1], nil)}),
 	{Op: PutAccess, Key: "/enable"},
 }
 
-func putUser(name, role string) Operation {
-	return Operation{Op: PutAccess, Key: "/users/" + name, Arg: fmt.Sprintf(`{"user":%q,"password":%q,"roles":[%q]}`, name, name, role)}
+func putUser(r access.UserRequest) Operation { return accessRequest(PutAccess, "/users/"+r.User, r) }
+func putRole(r access.RoleRequest) Operation { return accessRequest(PutAccess, "/roles/"+r.Role, r) }
+
+func accessRequest(k Kind, path string, body any) Operation {
+	text, _ := json.Marshal(body) // cannot fail: strings and numbers only
+	return Operation{Op: k, Key: path, Arg: string(text)}
 }
 
-// prepare makes all users and roles. It returns false if a member did not answer.
+// prepare sends the preparations. It returns false if a member did not respond.
 func (s *session) prepare() bool {
 	for _, o := range preparations {
 		if o = s.perform(o); o.Outcome != OK && (o.Status < 400 || o.Status >= 500) {
@@ -61,51 +75,55 @@ func (s *session) prepare() bool {
 	return true
 }
 
-// prepareFor tries prepare until some member has answered everything, or the time is up.
+// prepareFor repeats prepare until it succeeds or the time is up.
 func (s *session) prepareFor(patience time.Duration) {
 	for until := s.env.Now() + int64(patience); s.err == nil && !s.prepare() && s.env.Now() < until && s.sleep(finalPause); {
 	}
 }
 
-// right is a part of the tree, with a key in it, that the visitor may use at times.
-type right struct {
-	pattern, key string
-	readOnly     bool
-}
-
-var rights = []right{
-	{pattern: "/rights/a", key: "/rights/a"},
-	{pattern: "/rights/d*", key: "/rights/d/a"},
-	{pattern: "/rights/r*", key: "/rights/r/a", readOnly: true},
-	{pattern: "/rights*", key: "/rights/b"}, // all of them
-}
-
-// change returns the operation that gives the right to the visitor's role, or takes it away. Whoever may write a key may
-// read it, too.
-func (r *right) change(grant bool) Operation {
-	what, write := "revoke", fmt.Sprintf("[%q]", r.pattern)
-	if grant {
-		what = "grant"
+// change sends a request to the auth API, and shares the token that it creates.
+func (s *session) change(o Operation) Operation {
+	switch o = s.perform(o); {
+	case o.Outcome == OK && o.Op == PostAccess:
+		s.env.tokens.Add(s.client.Made)
+	case o.Outcome != OK && o.Status == 0:
+		s.moveAway()
 	}
-	if r.readOnly {
-		write = "null"
-	}
-	return Operation{Op: PutAccess, Key: "/roles/" + visitor, Arg: fmt.Sprintf(`{"role":"visitor",%q:{"kv":{"read":[%q],"write":%s}}}`, what, r.pattern, write)}
+	return o
 }
 
-// workRights gives rights and takes them away, with the first client, which also runs the intruders. The others try what the
-// visitor may do, and what it may not.
+// createToken returns a new token, or the zero value if that fails.
+func (s *session) createToken(r access.TokenRequest) Token {
+	if s.change(accessRequest(PostAccess, "/tokens", r)).Outcome != OK {
+		return Token{}
+	}
+	return s.client.Made
+}
+
+// administrator changes users, roles and tokens while its other sessions race with it.
+type administrator struct {
+	*session
+	rival  *session // uses keys
+	deputy *session // makes concurrent changes, with credentials that may be revoked
+	// readable is the last key that the rival could read.
+	readable string
+}
+
+// workRights runs the administrator and the intruders in the first client. The other clients are visitors.
 func workRights(s *session) {
 	if s.index > 0 {
-		s.visit()
+		for last := map[string]*seen{}; s.next(); {
+			s.switchUser()
+			s.visit(visitKinds, last)
+		}
 		return
 	}
-	rival := s.visitor(s.ctx, rivalPlace)
-	defer rival.client.Close()
-	s.careless = careless{} // who hangs up changes little
+	s.careless = careless{} // a client that hangs up changes little
+	a := &administrator{session: s, rival: s.visitor(s.ctx, rivalPlace), deputy: s.visitor(s.ctx, deputyPlace), readable: visitKeys[0]}
+	defer a.rival.client.Close()
+	defer a.deputy.client.Close()
 	intruders := s.startIntruders()
-	ready, granted := false, make([]bool, len(rights))
-	for s.next() {
+	for ready, outlived := false, false; s.next(); {
 		switch {
 		case !ready || s.oneIn(prepareOneIn):
 			ready = s.prepare()
@@ -114,126 +132,181 @@ func workRights(s *session) {
 			ready = false
 		case s.oneIn(revokeOneIn):
 			intruders.revoke()
-		case s.oneIn(tokenOneIn):
-			s.changeToken(rival)
+		case !outlived && s.oneIn(outliveOneIn): // once, because it takes seconds
+			outlived = true
+			a.outliveToken()
 		default:
-			for n := 1 + s.rng.IntN(changesAtOnce); ready && n > 0; n-- {
-				i := s.rng.IntN(len(rights))
-				if granted[len(rights)-1] { // it hides all others
-					i = len(rights) - 1
-				}
-				if granted[i] = !granted[i]; !granted[i] && s.oneIn(overhearOneIn) {
-					s.overhear(&rights[i])
-					continue
-				}
-				ready = s.whileUsed(rights[i].change(granted[i]), &rights[i], rival).Outcome != Fail // there may be other users and roles then
+			for range 1 + s.rng.IntN(changesPerStep) {
+				a.race(s.drawChange())
+			}
+			if s.oneIn(2) {
+				a.overhear()
 			}
 		}
 	}
-	s.err = errors.Join(s.err, rival.err, intruders.stop())
+	s.err = errors.Join(s.err, a.rival.err, a.deputy.err, intruders.stop())
 }
 
-// visitor returns another client, which is the visitor.
+// visitor returns another session, with the visitor's credentials.
 func (s *session) visitor(ctx context.Context, place int) *session {
 	v := newSession(ctx, &workload{name: RightsWorkload}, s.env, s.index+place*Places)
 	v.client.User, v.careless = visitor, careless{}
 	return v
 }
 
-// overhear takes a right away while the visitor watches a key with it. Then it changes the key, which the visitor must not
-// learn.
-func (s *session) overhear(r *right) {
-	ctx, stop := context.WithCancel(s.ctx)
-	listener := s.visitor(ctx, listenerPlace)
+// drawChange returns a random request to the auth API. Some are invalid. None affects the worker or the password of root.
+func (s *session) drawChange() Operation {
+	role, user, userRole := pick(s, visitRoles), visitor, []string{pick(s, visitRoles)}
+	if s.oneIn(2) {
+		user, userRole = manager, []string{pick(s, []string{Root, Root, Root, extraRole})}
+	}
+	method, path, body := access.Draw(s.rng, access.Subjects{
+		Role: role, User: user, UserRoles: userRole, Password: pick(s, []string{user, otherPassword}), TokenID: s.env.tokens.Pick(s.rng).ID,
+	})
+	if method == "DELETE" {
+		return Operation{Op: DeleteAccess, Key: path}
+	}
+	return accessRequest(Kind(strings.ToLower(method)+"-access"), path, body)
+}
+
+// race makes a change while the rival uses keys, and sometimes while the deputy makes another change.
+func (a *administrator) race(o Operation) {
 	var wg sync.WaitGroup
-	wg.Go(func() { listener.perform(Operation{Op: []Kind{Watch, Stream}[s.values%2], Key: r.key}) })
-	s.sleep(overhearFor)
-	s.perform(r.change(false))
-	s.perform(Operation{Op: Write, Key: r.key, Arg: s.fresh()})
-	s.sleep(overhearFor)
+	wg.Go(func() {
+		a.rival.sleep(time.Duration(a.rival.rng.Int64N(int64(rivalDelay))))
+		a.probe()
+	})
+	if d := a.deputy; d.oneIn(3) {
+		d.move()
+		d.manageAs(pick(d, []string{Root, manager, manager + ":" + otherPassword, tokenPrefix}))
+		wg.Go(func() { d.change(d.drawChange()) })
+	}
+	a.change(o)
+	wg.Wait()
+	a.probe()
+}
+
+// probe sends one request as the rival, which mostly keeps credentials that work and a member that has cached them.
+func (a *administrator) probe() {
+	r := a.rival
+	if r.oneIn(4) {
+		r.move()
+	}
+	switch o := r.visit(probeKinds, map[string]*seen{}); {
+	case o.Denied() && r.oneIn(2), r.oneIn(8):
+		r.switchUser()
+	case o.Outcome == OK && o.Op.Reads() && slices.Contains(visitKeys, o.Key):
+		a.readable = o.Key
+	}
+}
+
+// listen watches a key with some credentials while during runs.
+func (a *administrator) listen(k Kind, key, user string, token Token, during func()) {
+	ctx, stop := context.WithCancel(a.ctx)
+	l := a.visitor(ctx, listenerPlace)
+	l.client.User, l.client.Token, l.client.WatchTimeout = user, token, 2*a.env.WatchTimeout
+	var wg sync.WaitGroup
+	wg.Go(func() { l.perform(Operation{Op: k, Key: key}) })
+	a.sleep(overhearFor)
+	during()
+	a.perform(Operation{Op: Write, Key: key, Arg: a.fresh()})
+	a.sleep(overhearFor)
 	stop()
 	wg.Wait()
-	listener.client.Close()
-	s.err = errors.Join(s.err, listener.err)
+	l.client.Close()
+	a.err = errors.Join(a.err, l.err)
 }
 
-// whileUsed changes users and roles while the rival uses a right.
-func (s *session) whileUsed(o Operation, r *right, rival *session) Operation {
-	var wg sync.WaitGroup
-	wg.Go(func() { rival.use(r) })
-	o = s.perform(o)
-	wg.Wait()
-	if o.Outcome != OK && o.Status == 0 {
-		s.moveAway()
-	}
-	return o
-}
-
-// changeToken makes a token for the rival, or revokes the one that it has while it uses it.
-func (s *session) changeToken(rival *session) {
-	if token := &rival.client.Token; token.Text != "" {
-		s.whileUsed(Operation{Op: DeleteAccess, Key: "/tokens/" + token.ID}, &rights[s.rng.IntN(len(rights))], rival)
-		*token = Token{}
+// overhear withdraws a permission of the rival's credentials during a watch, which must not receive the next event.
+func (a *administrator) overhear() {
+	c, role := a.rival.client, pick(a.session, visitRoles)
+	ways := []Operation{putRole(access.RoleRequest{Role: role, Revoke: access.Keys(access.Patterns, nil)}), {Op: DeleteAccess, Key: "/roles/" + role}}
+	if c.Token.Text != "" {
+		ways = append(ways, Operation{Op: DeleteAccess, Key: "/tokens/" + c.Token.ID})
 	} else {
-		*token = s.createToken(visitor)
+		ways = append(ways, withdrawals(visitor, role, c.User)...)
+	}
+	a.listen(pick(a.session, []Kind{Watch, Stream}), a.readable, c.User, c.Token, func() { a.change(pick(a.session, ways)) })
+}
+
+// withdrawals returns the changes that take a role away from a client that has the credentials of a user.
+func withdrawals(user, role, credentials string) []Operation {
+	password := otherPassword
+	if credentials != user {
+		password = user
+	}
+	return []Operation{
+		putUser(access.UserRequest{User: user, Password: password}), putUser(access.UserRequest{User: user, Revoke: []string{role}}), {Op: DeleteAccess, Key: "/users/" + user},
 	}
 }
 
-// createToken returns a new token with a role, or the zero value if that fails.
-func (s *session) createToken(role string) Token {
-	if s.perform(Operation{Op: PostAccess, Key: "/tokens", Arg: fmt.Sprintf(`{"role":%q}`, role)}).Outcome != OK {
-		return Token{}
+// outliveToken streams and reads with a token until well after its expiration. It changes no permissions in the meantime,
+// because every change makes members check their watches.
+func (a *administrator) outliveToken() {
+	token, key := a.createToken(access.TokenRequest{Role: worker, TTL: 1}), visitKeys[0]
+	if token.Text == "" {
+		return
 	}
-	return s.client.Made
+	a.listen(Stream, key, "", token, func() {
+		a.sleep(time.Second + 2*wallTolerance)
+		a.perform(Operation{Op: Write, Key: key, Arg: a.fresh()})
+		a.rival.client.Token = token
+		a.probe()
+		a.sleep(expiryDelay + overhearFor)
+	})
 }
 
-// use uses a right while it changes.
-func (s *session) use(r *right) {
-	s.move()
-	s.sleep(time.Duration(s.rng.Int64N(int64(rivalDelay))))
-	o := Operation{Op: s.choose([]chosen{{Write, 6}, {Read, 1}, {LocalRead, 1}}), Key: r.key}
-	if o.Op == Write {
+var (
+	probeKinds = []chosen{
+		{Write, 20}, {Create, 3}, {Update, 3}, {CAS, 5}, {InOrder, 4}, {Delete, 3}, {RemoveAll, 3}, {MakeDir, 5}, {Refresh, 5}, {Read, 10}, {LocalRead, 20}, {List, 4}, {LocalList, 6},
+	}
+	visitKinds = append([]chosen{{Watch, 6}, {Stream, 6}, {Head, 2}}, probeKinds...)
+	// visitors lists the credentials of visitors, each as often as it is used. tokenPrefix stands for a recent token.
+	visitors = []string{visitor, visitor, visitor, visitor + ":" + otherPassword, visitor + ":" + otherPassword, tokenPrefix, tokenPrefix, tokenPrefix, worker, "", "", absent}
+)
+
+// switchUser draws the credentials for keys.
+func (s *session) switchUser() {
+	if s.client.User, s.client.Token = pick(s, visitors), (Token{}); s.client.User == tokenPrefix {
+		s.client.Token = s.env.tokens.Pick(s.rng)
+	}
+}
+
+// manageAs sets the credentials for management requests. tokenPrefix stands for a recent token.
+func (s *session) manageAs(user string) {
+	if s.client.Manager = user; user == tokenPrefix {
+		s.client.Token = s.env.tokens.Pick(s.rng)
+		s.client.Manager = s.client.Token.User()
+	}
+}
+
+// visit performs one random operation. last has what the client has seen of each key.
+func (s *session) visit(kinds []chosen, last map[string]*seen) Operation {
+	o := Operation{Op: s.choose(kinds), Key: pick(s, visitKeys)}
+	onDir := slices.Contains([]Kind{InOrder, RemoveAll, MakeDir, List, LocalList}, o.Op) || (o.Op.Reads() || o.Op == Refresh) && s.oneIn(2)
+	if onDir {
+		o.Key = pick(s, visitDirs)
+	}
+	if (onDir && (o.Op.Reads() || o.Op == InOrder) || o.Op == LocalRead) && o.Op != Head && s.oneIn(3) {
+		o.Ways = trailingSlash
+	}
+	if last[o.Key] == nil {
+		last[o.Key] = &seen{}
+	}
+	switch {
+	case watches(o.Op):
+		if o.Recursive = onDir; s.latest > 0 && s.oneIn(4) {
+			o.WaitIndex = s.latest - min(s.rng.Uint64N(20), s.latest-1)
+		}
+	case o.Op == Refresh, o.Op == MakeDir && s.oneIn(2):
+		o.TTL = 60
+	case o.Op == CAS && !s.condition(&o, *last[o.Key]):
+		o.Prev = "guess"
+	}
+	if writes(o.Op) {
 		o.Arg = s.fresh()
 	}
-	s.perform(o)
-}
-
-var visitKinds = []chosen{
-	{Write, 20}, {CAS, 6}, {Create, 5}, {InOrder, 3}, {Delete, 4}, {RemoveAll, 2}, {Read, 14}, {LocalRead, 14}, {List, 6}, {LocalList, 6}, {Watch, 8}, {Stream, 12},
-}
-
-var visitPaths = []string{"/rights/a", "/rights/b", "/rights/d/a", "/rights/d/b", "/rights/r/a"}
-
-// visitors says how often a client is who.
-var visitors = []string{visitor, visitor, visitor, visitor, visitor, worker, worker, worker, "", absent}
-
-// visit reads, changes and watches keys as one user after the other.
-func (s *session) visit() {
-	last := map[string]*seen{}
-	for s.next() {
-		s.client.User = pick(s, visitors)
-		o := Operation{Op: s.choose(visitKinds), Key: pick(s, visitPaths)}
-		switch o.Op {
-		case InOrder, RemoveAll, List, LocalList:
-			o.Key = pick(s, []string{"/rights", "/rights/d", "/rights/r"})
-		case Watch, Stream:
-			if o.Recursive = s.oneIn(2); o.Recursive {
-				o.Key = pick(s, []string{"/rights", "/rights/d", "/rights/r"})
-			}
-			if s.latest > 0 && s.oneIn(4) {
-				o.WaitIndex = s.latest - min(s.rng.Uint64N(20), s.latest-1)
-			}
-		}
-		if last[o.Key] == nil {
-			last[o.Key] = &seen{}
-		}
-		if o.Op == CAS && !s.condition(&o, *last[o.Key]) {
-			o.Op = Create
-		}
-		if writes(o.Op) {
-			o.Arg = s.fresh()
-		}
-		o = s.do(o)
-		last[o.Key].learn(&o)
-	}
+	o = s.do(o)
+	last[o.Key].learn(&o)
+	return o
 }

@@ -42,6 +42,7 @@ func TestRightsWorkload(t *testing.T) {
 	refused, allowed := map[string]int{}, map[string]int{}
 	for i := range keys {
 		switch o := &keys[i]; {
+		case o.Op.Manages(): // intruders request snapshots with all credentials
 		case o.ErrorCode == 110:
 			refused[o.User]++
 		case o.Outcome == jepsen.OK:

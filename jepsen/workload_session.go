@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"holdfast/jepsen/internal/values"
 )
 
 // The chance of a client to switch to another member: one in so many.
@@ -89,6 +91,7 @@ func (s *session) next() bool {
 	}
 	s.neglect()
 	s.restore()
+	s.monitor()
 	s.useBackups()
 	pause := time.Duration(s.rng.Int64N(int64(s.env.Pause) + 1))
 	if round := s.env.Round; round > 0 {
@@ -120,7 +123,7 @@ func (s *session) perform(o Operation) Operation {
 		o.Outcome = Fail
 		return o
 	}
-	o.Ways = drawWays(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.user(), s.looks)
+	o.Ways = drawWays(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.User(), s.looks)
 	ops, at := s.together(o)
 	ops[0].Conduct = s.careless.conduct()
 	s.send(ops)
@@ -194,7 +197,7 @@ func (s *session) restore() {
 			s.perform(Operation{Op: Save, Key: "/"})
 		}
 	case s.looks.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
-		s.perform(Operation{Op: Restore, Key: "/"})
+		s.perform(Operation{Op: Restore, Key: "/", Ways: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive})})
 	}
 }
 
@@ -218,9 +221,9 @@ func (s *session) fresh() string {
 	v := fmt.Sprintf("p%d-%d", s.client.Process, s.values-1)
 	switch {
 	case s.env.Longest && s.oneIn(longestOneIn):
-		return longForm(v, longestSent-min(1, s.rng.IntN(4)))
+		return values.Long(v, values.MaxBytes-min(1, s.rng.IntN(4)))
 	case s.env.Bulk > 0 && s.oneIn(2):
-		return longForm(v, len(v)+s.rng.IntN(s.env.Bulk))
+		return values.Long(v, len(v)+s.rng.IntN(s.env.Bulk))
 	}
 	return v
 }

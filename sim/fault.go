@@ -137,6 +137,8 @@ var kinds = []kind{
 		strike: writeError, downs: true, armed: true, share: oftenShare, exclusive: perMember},
 	{name: "revoke-kill", about: "host calls between the revocation and the crash", weight: 40, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2, hi: 60,
 		strike: revokeKill, downs: true, armed: true, share: changeShare, needsUsers: true},
+	{name: "recover", about: "host calls until the recovery loses power; 300 or more: it does not", weight: 8, hi: 2 * maxDrillCalls, strike: recoverCopy},
+	{name: "transfer-leader", weight: 10, strike: transferLeader, leads: true},
 	{name: "creator-kill", about: "host calls until the crash", shortest: 2 * time.Second, longest: 10 * time.Second, hi: 600, strike: creatorKill, armed: true, formation: atStart},
 	{name: "dns-outage", shortest: 500 * time.Millisecond, longest: 4 * time.Second, strike: dnsOutage, formation: anyTime},
 	{name: "leave", about: "odd: leave by request instead of SIGINT; n/2 selects one server, two servers, or any node", shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 6,

@@ -112,7 +112,7 @@ func (f *Formation) String() string {
 // formationFaults are the kinds of faults that runs with a formation share with other runs.
 var formationFaults = []string{
 	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
-	"slow-disk", "aimed-kill", "aimed-cut", "stop",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover",
 }
 
 // fits reports whether a kind of fault can strike in a run with or without a formation.

@@ -78,3 +78,14 @@ func LimitProbes() []string {
 	}
 	return out
 }
+
+// chunkBytes is the limit on the size of one log entry of a restore.
+const chunkBytes = "kernel.ChunkBytes"
+
+// drawChunks splits restores into several log entries in three runs of four. No simulated store fills a real chunk.
+func (p *Plan) drawChunks(d draws) {
+	which := forLimits + purpose(chunkBytes)
+	if (p.Restores || p.Backups) && !p.LongestValues && p.limit(chunkBytes) == 0 && d.at(which, 1, 0)%4 != 0 {
+		p.Limits = append(p.Limits, limits.Value{Limit: chunkBytes, Value: d.between(which, 1, 1, 256, 2<<10)})
+	}
+}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"holdfast/jepsen"
@@ -37,10 +38,12 @@ func revokeKill(n *nemesis, f *Fault) (string, func()) {
 	return "after it enables authentication or revokes a token with the root role", func() { undo() }
 }
 
-// revokes reports whether a change of users and roles enables authentication or revokes a token with the role root.
+// revokes reports whether a change enables authentication, or affects a token or a user with the root role.
 func revokes(before, after *kernel.Access) bool {
 	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
 		return t.Role == kernel.RootName && after.Token(t.ID) == nil
+	}) || slices.ContainsFunc(before.Users, func(u kernel.User) bool {
+		return slices.Contains(u.Roles, kernel.RootName) && !reflect.DeepEqual(&u, after.User(u.Name))
 	}))
 }
 

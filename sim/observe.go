@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"holdfast/jepsen"
@@ -46,6 +47,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedOperator(p, b)
 	case note.Access:
 		err = w.notedAccess(p, b)
+	case note.State:
+		err = w.notedState(p, string(b))
 	}
 	if err != nil {
 		w.violate("%s: cannot parse a note: %v", p.m.Name, err)
@@ -165,6 +168,27 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	}
 	w.access = append(w.access, a)
 	return nil
+}
+
+// reportedState is the first description of the kernel's state at a log index.
+type reportedState struct {
+	index        uint64
+	member, text string
+}
+
+// notedState checks that members have the same state at a log index, whether they have replayed the log or loaded a
+// snapshot. The history hash covers only the results of commands.
+func (w *world) notedState(p *process, text string) error {
+	number, text, _ := strings.Cut(strings.ReplaceAll(text, "[]", "null"), " ")
+	index, err := strconv.ParseUint(number, 10, 64)
+	switch first := &w.states[index/note.StateInterval%uint64(len(w.states))]; {
+	case err != nil || w.formation != nil || len(w.plan.Upgrades) > 0: // there may be several clusters, or versions
+	case index > first.index:
+		*first = reportedState{index, p.m.Name, text}
+	case index == first.index && text != first.text:
+		w.violate("%s and %s have different states at log index %d:\n%s\n%s", first.member, p.m.Name, index, first.text, text)
+	}
+	return err
 }
 
 // violate records something that must never happen, whatever the history says.

@@ -18,8 +18,15 @@ const (
 // operators is their number in runs with spare machines.
 const operators = 2
 
-func (s *scenario) addOperators() {
-	if s.w.plan.Spares == 0 && !s.w.plan.Forms() {
+// addOperators adds the machines that the plan and the faults need besides members and clients.
+func (s *scenario) addOperators(faults []Fault) {
+	has := func(kind string) bool {
+		return slices.ContainsFunc(faults, func(f Fault) bool { return f.Kind == kind })
+	}
+	if has("recover") {
+		s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, endsItself: true})
+	}
+	if s.w.plan.Spares == 0 && !s.w.plan.Forms() && !has("transfer-leader") {
 		return
 	}
 	for i := range operators {

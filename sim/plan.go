@@ -333,6 +333,7 @@ func Derive(o Options) Plan {
 		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0
 		asked = slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsBackups })
 		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
+		p.drawChunks(d)
 		p.drawUsers(d, &o)
 		p.drawQuota(d, &o)
 		theme.boost(&p)

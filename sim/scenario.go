@@ -37,7 +37,9 @@ type scenario struct {
 	client  *machine
 	// operators are the machines from which members are changed, in runs with spare machines.
 	operators []*machine
-	nemesis   *nemesis
+	// drill is the machine of the fault "recover", or nil in runs without it.
+	drill   *machine
+	nemesis *nemesis
 }
 
 // newScenario adds the machines and plans what will happen to them. Parameter memberArgs has
@@ -54,7 +56,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	}
 	w.recording.begin(s.members)
 	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)}, endsItself: true})
-	s.addOperators()
+	s.addOperators(faults)
 
 	patience := int64(readBackAfter)
 	if w.plan.Forms() {
@@ -158,6 +160,11 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	switch {
 	case m == s.client || slices.Contains(s.operators, m):
 		if e.Killed || e.Code != 0 {
+			w.crash(m, e.Text)
+		}
+		return
+	case m == s.drill:
+		if m.Panicked() || !e.Killed && e.Code != 0 {
 			w.crash(m, e.Text)
 		}
 		return

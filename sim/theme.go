@@ -22,7 +22,7 @@ type theme struct {
 
 const (
 	memberChanges = "add-member remove-member replace-member replace-disk unsafe-removal two-changes stray-member"
-	leaderChanges = "isolate blink stale-leader pause hiccup kill stop"
+	leaderChanges = "isolate blink stale-leader pause hiccup kill stop transfer-leader"
 	networkFaults = "one-way split bridge clog flaky reset slow-link"
 	diskFaults    = "power-cut blackout aimed-kill aimed-cut vote-kill write-error disk-error"
 
@@ -35,14 +35,14 @@ var allFormations = strings.Join(FormationModes(), " ")
 // themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts nothing.
 var themes = [16]theme{
 	1:  {name: "membership", always: "add-member remove-member replace-member", some: leaderChanges, workloads: strictWorkloads},
-	2:  {name: "restores", always: "restore-kill", some: leaderChanges, workloads: "ttl watch mixed dirs"},
+	2:  {name: "restores", always: "restore-kill recover", some: leaderChanges, workloads: "ttl watch mixed dirs"},
 	3:  {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch"},
 	4:  {name: "formation", formation: allFormations},
 	5:  {name: "forwarding", always: "slow-start reset", some: networkFaults + " stale-leader stop", workloads: strictWorkloads + " watch"},
 	6:  {name: "disks", always: "aimed-cut vote-kill", some: diskFaults, workloads: strictWorkloads},
 	8:  {name: "agents", always: "kill", some: "stop isolate flaky reset", workloads: "queue watch", formation: formBootstrap},
 	9:  {name: "membership", always: "replace-member remove-member", some: memberChanges, workloads: strictWorkloads},
-	10: {name: "backups", always: "backup-trouble restore-kill", some: leaderChanges},
+	10: {name: "backups", always: "backup-trouble restore-kill recover", some: leaderChanges},
 	12: {name: "formation", formation: allFormations},
 	13: {name: "elections", always: "short-leaderships", some: leaderChanges + " vote-kill", workloads: strictWorkloads + " ttl lock"},
 	14: {name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch"},

@@ -114,8 +114,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		History: keys, Management: management, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(engine.MaxDriftPPM) / 1e6, Tick: w.plan.Knobs.Tick,
 		QuietAt: w.plan.QuietAtNanos, End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
-		MinRingBytes: w.plan.limit(minHistoryBytes),
-		SmallLimits:  len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
+		MinRingBytes: w.plan.limit(minHistoryBytes), PasswordKiB: uint32(w.plan.limit(passwordMemory)),
+		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
 	}
 	run.Configurations, run.Tables, run.MemberRequests, run.Silences = w.reported, w.tables, w.memberRequests, w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
@@ -303,6 +303,10 @@ func (rep *Report) count(history jepsen.History) {
 	for i := range history {
 		if p := history[i].Client(); p < clients {
 			rep.Operations[p]++
+		}
+		// Clients provoke these rejections, so they say nothing about the availability of the cluster.
+		if o := &history[i]; o.Denied() || o.Op.Manages() && o.Status/100 == 4 {
+			continue
 		}
 		switch history[i].Outcome {
 		case jepsen.OK:

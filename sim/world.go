@@ -38,8 +38,9 @@ type world struct {
 	memberRequests []jepsen.MemberRequest
 	silences       []jepsen.Silence
 	access         []jepsen.Access
-	table          jepsen.Table // the newest of tables
-	onTable        func()       // called when there is a newer one
+	states         [64]reportedState // the latest ones, see notedState
+	table          jepsen.Table      // the newest of tables
+	onTable        func()            // called when there is a newer one
 	joined         []jepsen.Joined
 	// membersStep is called at each step of a change of members, see memberStep.
 	membersStep func(memberStep, *jepsen.Configuration)

@@ -76,13 +76,15 @@ type AppliedState struct {
 	Access *kernel.Access
 	// Quota is the quota in bytes, 0 without one.
 	Quota int64
+	// State is the state itself. It is valid only during the call, and must not be modified.
+	State *kernel.State
 }
 
 // newAppliedState describes the kernel's current state.
 func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) AppliedState {
 	return AppliedState{
 		Index: k.AppliedIndex(), Term: term, Hash: k.HistoryHash(), StoreIndex: k.Index(), Now: k.Now(), Session: k.ClockSession(),
-		Events: events, Members: k.Members(), Access: k.Access(), Quota: k.Settings().QuotaBytes,
+		Events: events, Members: k.Members(), Access: k.Access(), Quota: k.Settings().QuotaBytes, State: k,
 	}
 }
 

@@ -23,7 +23,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	rec, epoch := jepsen.NewRecorder(history), cfg.Epoch.UnixNano()
 	env := jepsen.Env{
 		Endpoints: cfg.Endpoints, Seed: cfg.Seed, Ring: cfg.Ring, Timeout: cfg.Timeout, Bulk: cfg.Bulk, Round: cfg.Round, Longest: cfg.Longest, Restores: cfg.Restores, Backups: cfg.Backups, Dial: network.Dial, Recorder: rec,
-		RestoreBoost: cfg.RestoreBoost, RecordCluster: cfg.RecordCluster, Now: func() int64 { return time.Now().UnixNano() - epoch },
+		RestoreBoost: cfg.RestoreBoost, Monitors: true, RecordCluster: cfg.RecordCluster, Now: func() int64 { return time.Now().UnixNano() - epoch },
 	}
 	if len(cfg.Skips) > 0 {
 		env.Skip = cfg.skips

@@ -21,13 +21,15 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("guest: missing role; expected member, node, client, or operator")
+		return fmt.Errorf("guest: missing role; expected member, node, recover, client, or operator")
 	}
 	switch args[0] {
 	case "member":
 		return member(args[1:])
 	case "node":
 		return gossipNode(args[1:])
+	case "recover":
+		return recoverCopy(args[1:])
 	case "client":
 		cfg, err := client.ParseArgs(args[1:])
 		if err != nil {
@@ -41,5 +43,5 @@ func run(args []string) error {
 		}
 		return operator.Run(simnet.Host(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
 	}
-	return fmt.Errorf("guest: unknown role %q; expected member, node, client, or operator", args[0])
+	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, client, or operator", args[0])
 }

@@ -79,6 +79,11 @@ func serve(ip string, cfg node.Config, run daemon.Config) error {
 	if err != nil {
 		return err
 	}
+	return serveUntil(ctx, ip, cfg, run)
+}
+
+// serveUntil runs a node until it exits by itself or ctx is done.
+func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Config) error {
 	if run.Log = cfg.Log.Module("agent"); run.Node == nil {
 		run.Node = node.New(cfg)
 	}
@@ -135,6 +140,12 @@ func (o *observer) Applied(a replica.AppliedState) {
 		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped, Quota: uint64(a.Quota),
 	})
 	note.SendBytes(note.Commit, o.buffer)
+	if a.Index%note.StateInterval == 0 {
+		s := a.State
+		deadline, _ := s.NextDeadline()
+		text, _ := json.Marshal([]any{s.View(), s.Settings(), deadline, s.StagingIdle(), s.Snapshot().EncodedSize(func([]byte) {})}) // cannot fail
+		note.Send(note.State, fmt.Sprintf("%d %s", a.Index, text))
+	}
 }
 
 // Role implements replica.Observer.

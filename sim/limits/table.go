@@ -45,7 +45,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("node/auth", kind, "alphabet", "tokenIDChars"),
 	fixed("node/bootstrap", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
 	fixed("kernel", kind, "OpSet", "OpCompareAndDelete", "accessFlagsEnd", "actionEnd", "nodeFlagsEnd", "eventFlagsEnd"),
-	fixed("kernel", format, "blockHeaderBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "ChunkBytes", "singleRecords", "keyFlagsEnd", "MaxValueBytes"),
+	fixed("kernel", format, "blockHeaderBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "singleRecords", "keyFlagsEnd", "MaxValueBytes"),
 	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxRestoreJobBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
 		"MinHistoryEvents", "MaxHistoryEvents", "MaxSecrets", "MaxAccessBytes", "MaxBatchEntryBytes", "Second", "maxTime", "maxDeadline"),
 	fixed("node/replica", uncompared, "maxOverlapDelay", "quickWrite"),
@@ -144,6 +144,7 @@ var ofReplica = []Limit{
 var ofKernel = []Limit{
 	{Package: "kernel", Const: "maxKeptCommands", Low: 1, High: 8},
 	{Package: "kernel", Const: "snapshotBlockBytes", Low: 64, High: 4 << 10},
+	{Package: "kernel", Const: "ChunkBytes", Low: 256, High: 8 << 10},
 	{Package: "kernel", Const: "MaxExpirePerCommand", Low: 1, High: 4},
 	{Package: "kernel", Const: "MinHistoryBytes", Type: "int64", Low: 24 << 10, High: 64 << 10},
 	{Package: "kernel", Const: "sampledFirst", Low: 1, High: 16},

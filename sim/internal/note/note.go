@@ -30,4 +30,9 @@ const (
 	Identity Kind = 11
 	// Connected reports that a client agent has found a server.
 	Connected Kind = 12
+	// State describes the state of the kernel at every StateInterval-th log index: the index, a space, and any text.
+	State Kind = 20
 )
+
+// StateInterval is the distance between the log indexes that have a State note.
+const StateInterval = 16

@@ -1,0 +1,220 @@
+package access
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+)
+
+// fact is one element of a set of users, roles and tokens, such as {"read", "guest", "/a*"}.
+type fact struct{ kind, subject, object string }
+
+// facts is the model in which users, roles and tokens change.
+type facts map[fact]bool
+
+func factsOf(a *kernel.Access) facts {
+	f := facts{}
+	f.set(a.Enabled, "enabled", "", "")
+	f.set(a.WasEnabled, "was enabled", "", "")
+	for _, u := range a.Users {
+		f.set(true, "user", u.Name, u.Password)
+		f.set(true, "member", u.Name, u.Roles...)
+	}
+	for _, r := range a.Roles {
+		f.set(true, "role", r.Name, "")
+		f.set(true, "read", r.Name, r.Read...)
+		f.set(true, "write", r.Name, r.Write...)
+	}
+	for i := range a.Tokens {
+		f.addToken(&a.Tokens[i])
+	}
+	return f
+}
+
+// set adds or removes one fact for each object.
+func (f facts) set(holds bool, kind, subject string, objects ...string) {
+	for _, object := range objects {
+		if delete(f, fact{kind, subject, object}); holds {
+			f[fact{kind, subject, object}] = true
+		}
+	}
+}
+
+func (f facts) addToken(t *kernel.Token) {
+	f.set(true, "token", t.ID, fmt.Sprint(*t))
+}
+
+// remove removes all facts of some kinds about a subject.
+func (f facts) remove(subject string, kinds ...string) {
+	maps.DeleteFunc(f, func(x fact, _ bool) bool { return x.subject == subject && slices.Contains(kinds, x.kind) })
+}
+
+// revoke removes the tokens of a that match.
+func (f facts) revoke(a *kernel.Access, match func(*kernel.Token) bool) {
+	for i := range a.Tokens {
+		if match(&a.Tokens[i]) {
+			f.remove(a.Tokens[i].ID, "token")
+		}
+	}
+}
+
+// Equal compares everything but the revision.
+func Equal(a, b *kernel.Access) bool { return maps.Equal(factsOf(a), factsOf(b)) }
+
+// Change is a request to the auth API.
+type Change struct {
+	// Path is relative to /v2/auth. User has the credentials, see TokenPrefix.
+	Method, Path, Body, User string
+	// TokenID is the ID of the token in the response, if any.
+	TokenID string
+	// Earliest and Latest bound the Unix time, in nanoseconds, that a member's clock showed while it served the request.
+	Earliest, Latest int64
+}
+
+// RoleRequest is the body of a PUT of a role.
+type RoleRequest struct {
+	Role        string      `json:"role"`
+	Permissions Permissions `json:"permissions,omitzero"`
+	Grant       Permissions `json:"grant,omitzero"`
+	Revoke      Permissions `json:"revoke,omitzero"`
+}
+
+// Permissions lists the patterns of keys that a role may read and write.
+type Permissions struct {
+	KV struct {
+		Read  []string `json:"read"`
+		Write []string `json:"write"`
+	} `json:"kv"`
+}
+
+// Keys returns the permissions with some patterns.
+func Keys(read, write []string) (p Permissions) {
+	p.KV.Read, p.KV.Write = read, write
+	return p
+}
+
+// UserRequest is the body of a PUT of a user.
+type UserRequest struct {
+	User     string   `json:"user"`
+	Password string   `json:"password,omitempty"`
+	Roles    []string `json:"roles,omitempty"`
+	Grant    []string `json:"grant,omitempty"`
+	Revoke   []string `json:"revoke,omitempty"`
+}
+
+// TokenRequest is the body of a POST that creates a token.
+type TokenRequest struct {
+	Role string `json:"role"`
+	TTL  int64  `json:"ttl,omitempty"` // in seconds
+}
+
+// Explains reports whether a change is valid in the state from and results in this state.
+func (a *State) Explains(o *Change, from *kernel.Access) bool {
+	want, valid := factsOf(from), false
+	switch collection, name, _ := strings.Cut(o.Path[1:], "/"); {
+	case collection == "enable":
+		valid = want.enable(from, o.Method == "PUT")
+	case collection == "roles":
+		valid = want.changeRole(from, o, name)
+	case collection == "users":
+		valid = a.changeUser(want, from, o, name)
+	case o.Method == "POST":
+		valid = a.createToken(want, from, o)
+	default:
+		valid = from.Token(name) != nil
+		want.remove(name, "token")
+	}
+	return valid && maps.Equal(want, factsOf(a.Access))
+}
+
+func (f facts) enable(from *kernel.Access, on bool) (valid bool) {
+	f.set(on, "enabled", "", "")
+	switch {
+	case !on:
+		f.set(true, "was enabled", "", "")
+	case !from.WasEnabled && from.Role(kernel.GuestRole) == nil:
+		f.set(true, "role", kernel.GuestRole, "")
+		f.set(true, "read", kernel.GuestRole, "/*")
+		f.set(true, "write", kernel.GuestRole, "/*")
+	}
+	return on != from.Enabled && from.User(kernel.RootName) != nil
+}
+
+func (f facts) changeRole(from *kernel.Access, o *Change, name string) (valid bool) {
+	exists := from.Role(name) != nil
+	if o.Method == "DELETE" {
+		f.remove(name, "role", "read", "write")
+		f.revoke(from, func(t *kernel.Token) bool { return t.Role == name })
+		for _, u := range from.Users {
+			f.set(false, "member", u.Name, name)
+		}
+		return exists
+	}
+	var in RoleRequest
+	err := json.Unmarshal([]byte(o.Body), &in)
+	f.set(true, "role", name, "")
+	f.set(true, "read", name, slices.Concat(in.Permissions.KV.Read, in.Grant.KV.Read)...)
+	f.set(true, "write", name, slices.Concat(in.Permissions.KV.Write, in.Grant.KV.Write)...)
+	f.set(false, "read", name, in.Revoke.KV.Read...)
+	f.set(false, "write", name, in.Revoke.KV.Write...)
+	updates := len(slices.Concat(in.Grant.KV.Read, in.Grant.KV.Write, in.Revoke.KV.Read, in.Revoke.KV.Write)) > 0
+	return err == nil && name != kernel.RootName && exists == updates
+}
+
+func (a *State) changeUser(f facts, from *kernel.Access, o *Change, name string) (valid bool) {
+	exists := from.User(name) != nil
+	defer func() {
+		if !f[fact{"member", name, kernel.RootName}] {
+			f.revoke(from, func(t *kernel.Token) bool { return t.Creator == name })
+		}
+	}()
+	if o.Method == "DELETE" {
+		f.remove(name, "user", "member")
+		f.set(from.WasEnabled && name != kernel.RootName, "was enabled", "", "")
+		return exists && (name != kernel.RootName || !from.Enabled)
+	}
+	var in UserRequest
+	u := a.User(name)
+	if json.Unmarshal([]byte(o.Body), &in) != nil || u == nil || in.Password != "" && !a.hashes(u.Password, in.Password) {
+		return false
+	}
+	if in.Password != "" {
+		f.remove(name, "user")
+		f.set(true, "user", name, u.Password)
+	}
+	granted := slices.Concat(in.Roles, in.Grant)
+	f.set(true, "member", name, granted...)
+	f.set(false, "member", name, in.Revoke...)
+	creates := in.Password != "" && len(in.Grant)+len(in.Revoke) == 0
+	return (exists && len(in.Roles) == 0 || !exists && creates) && !slices.ContainsFunc(granted, func(role string) bool { return !hasRole(from, role) })
+}
+
+func hasRole(a *kernel.Access, name string) bool {
+	return name == kernel.RootName || a.Role(name) != nil
+}
+
+// createToken adds the new token of this state to f, and drops the expired tokens that this state lacks.
+func (a *State) createToken(f facts, from *kernel.Access, o *Change) (valid bool) {
+	var in TokenRequest
+	i := slices.IndexFunc(a.Tokens, func(t kernel.Token) bool { return from.Token(t.ID) == nil })
+	if json.Unmarshal([]byte(o.Body), &in) != nil || i < 0 {
+		return false
+	}
+	t := a.Tokens[i]
+	t.Role, t.Creator = in.Role, ""
+	if parent := from.Token(strings.TrimPrefix(o.User, TokenPrefix)); from.Enabled && parent != nil {
+		t.Creator = parent.Creator
+	} else if name, _ := SplitUser(o.User); from.Enabled && name != kernel.RootName {
+		t.Creator = name
+	}
+	f.addToken(&t)
+	f.revoke(from, func(old *kernel.Token) bool { return expired(old, o.Latest) && a.Token(old.ID) == nil })
+	created := int64(t.Expires) - in.TTL
+	return hasRole(from, in.Role) && (o.TokenID == "" || o.TokenID == t.ID) && (in.TTL == 0) == (t.Expires == 0) &&
+		(in.TTL == 0 || o.Earliest/int64(time.Second) <= created && created <= o.Latest/int64(time.Second))
+}

@@ -1,0 +1,68 @@
+package access
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"holdfast/kernel"
+)
+
+// Management requests by the permission that they need. The changes are invalid, so that the status shows whether they were
+// authorized, and the cluster survives those that are.
+var (
+	PublicRequests = []string{
+		"GET /health", "GET /version", "GET /v2/members", "GET /v2/machines", "GET /v2/auth/enable?guest", "GET /v1/status/leader", "GET /v1/status/peers",
+		"GET /v2/stats/self", "GET /v2/stats/store",
+	}
+	UserRequests = []string{"GET /api/v1/status", "GET /v2/quota"}
+	RootRequests = []string{
+		"GET /v2/auth/users", "GET /v2/auth/users/root", "GET /v2/auth/roles", "GET /v2/auth/roles/worker", "GET /v2/auth/tokens",
+		"DELETE /v2/members/1", "POST /v2/members", "PUT /v2/members/1", "PUT /v2/quota", "GET /v2/usage",
+		"PUT /v1/snapshot?dc=dc1", // the query keeps faults that wait for a restore from striking
+		"GET /v1/agent/self", "GET /v1/agent/members", "GET /v1/agent/metrics", "GET /v1/operator/raft/configuration?stale",
+		"GET /v1/operator/autopilot/health", "DELETE /v1/operator/raft/peer", "GET /v1/cluster", "GET /v1/nodes", "GET /v1/bootstrap",
+		"GET /api/v1/secrets", "DELETE /api/v1/secrets/absent", "GET /api/v1/restore", "POST /db/v1/restore", "GET /api/v1/backups",
+	}
+)
+
+// Patterns are the patterns that Draw grants and revokes.
+var Patterns = []string{"/rights/a", "/rights/a*", "/rights/a/*", "/rights/d", "/rights/d/*", "/rights/d*", "/rights/d/a", "/rights/e", "/rights", "/rights/*", "/rights*"}
+
+// Subjects are what a random change may affect or set.
+type Subjects struct {
+	Role, User, Password, TokenID string
+	// UserRoles are granted to User, or revoked.
+	UserRoles []string
+}
+
+// Draw returns a random request to the auth API, which may be invalid. The path is relative to /v2/auth.
+func Draw(rng *rand.Rand, s Subjects) (method, path string, body any) {
+	some := func(oneIn int) []string {
+		return slices.DeleteFunc(slices.Clone(Patterns), func(string) bool { return rng.IntN(oneIn) > 0 })
+	}
+	role, user := "/roles/"+s.Role, "/users/"+s.User
+	switch n := rng.IntN(32); {
+	case n < 8:
+		one := Patterns[rng.IntN(len(Patterns)):][:1]
+		return "PUT", role, RoleRequest{Role: s.Role, Grant: []Permissions{Keys(one, one), Keys(one, one), Keys(one, nil), Keys(nil, one)}[n%4]}
+	case n < 11:
+		return "PUT", role, RoleRequest{Role: s.Role, Revoke: Keys(some(2), some(2))}
+	case n < 14:
+		return "PUT", role, RoleRequest{Role: s.Role, Permissions: Keys(some(4), some(4))}
+	case n < 16:
+		return "DELETE", role, nil
+	case n < 19:
+		return "PUT", user, UserRequest{User: s.User, Password: s.Password, Roles: s.UserRoles}
+	case n < 22:
+		return "PUT", user, UserRequest{User: s.User, Password: s.Password}
+	case n < 25:
+		return "PUT", user, UserRequest{User: s.User, Grant: s.UserRoles}
+	case n < 26:
+		return "PUT", user, UserRequest{User: s.User, Revoke: s.UserRoles}
+	case n < 27:
+		return "DELETE", []string{user, user, "/users/" + kernel.RootName}[rng.IntN(3)], nil
+	case n < 31:
+		return "POST", "/tokens", TokenRequest{Role: []string{s.Role, s.Role, kernel.RootName}[rng.IntN(3)], TTL: []int64{0, 0, 1, 60}[n%4]}
+	}
+	return "DELETE", "/tokens/" + s.TokenID, nil
+}

@@ -1,0 +1,102 @@
+package access
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/argon2"
+
+	"holdfast/kernel"
+)
+
+// TokenPrefix and the ID of a token are the credentials of a client that sends the token. Other credentials are "" for a
+// guest, "name:password", or a name that is also the password.
+const TokenPrefix = "token "
+
+// SplitUser returns the name and the password in the credentials of a user.
+func SplitUser(user string) (name, password string) {
+	name, password, _ = strings.Cut(user, ":")
+	return name, cmp.Or(password, name)
+}
+
+// State is one revision of the users, roles and tokens. It is not safe for concurrent use.
+type State struct {
+	*kernel.Access
+	// PasswordKiB, if not 0, is the memory with which passwords were hashed, whatever the hashes state.
+	PasswordKiB uint32
+
+	verified map[[2]string]bool // caches whether a hash belongs to a password
+}
+
+// Grants reports whether roles may read, or write, the node at a path and all of its descendants.
+func (a *State) Grants(roles []string, path string, write bool) (self, below bool) {
+	for _, r := range a.Roles {
+		patterns := r.Read
+		if write {
+			patterns = r.Write
+		}
+		for _, p := range patterns {
+			if prefix, wildcard := strings.CutSuffix(p, "*"); slices.Contains(roles, r.Name) {
+				self = self || p == path || wildcard && strings.HasPrefix(path, prefix)
+				below = below || wildcard && strings.HasPrefix(path+"/", prefix)
+			}
+		}
+	}
+	return self, below
+}
+
+// RolesOf returns the roles of the sender of a request at a Unix time in nanoseconds, and whether its credentials are valid.
+func (a *State) RolesOf(user string, now int64) (roles []string, authenticated bool) {
+	if user == "" {
+		return []string{kernel.GuestRole}, false
+	}
+	if t := a.Token(strings.TrimPrefix(user, TokenPrefix)); t != nil && !expired(t, now) {
+		return []string{t.Role}, true
+	}
+	name, password := SplitUser(user)
+	u := a.User(name)
+	switch {
+	case u == nil || !a.hashes(u.Password, password):
+		return nil, false
+	case name == kernel.RootName:
+		return []string{kernel.RootName}, true
+	}
+	return u.Roles, true
+}
+
+// PasswordOf returns the password hash for the name in some credentials, or "".
+func (a *State) PasswordOf(user string) string {
+	name, _ := SplitUser(user)
+	if u := a.User(name); u != nil {
+		return u.Password
+	}
+	return ""
+}
+
+func expired(t *kernel.Token, now int64) bool {
+	return t.Expires != 0 && int64(t.Expires) <= now/int64(time.Second)
+}
+
+// hashes reports whether hash, an argon2id hash in PHC string format, belongs to password.
+func (a *State) hashes(hash, password string) bool {
+	matches, cached := a.verified[[2]string{hash, password}]
+	if cached {
+		return matches
+	}
+	var memory, passes uint32
+	var threads uint8
+	if f := strings.Split(hash, "$"); len(f) == 6 {
+		_, err := fmt.Sscanf(f[3], "m=%d,t=%d,p=%d", &memory, &passes, &threads)
+		salt, _ := base64.RawStdEncoding.DecodeString(f[4]) // an invalid salt does not match
+		matches = err == nil && f[5] == base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), salt, passes, cmp.Or(a.PasswordKiB, memory), threads, 32))
+	}
+	if a.verified == nil {
+		a.verified = map[[2]string]bool{}
+	}
+	a.verified[[2]string{hash, password}] = matches
+	return matches
+}

@@ -1,0 +1,2 @@
+// Package forge builds snapshot archives that the cluster under test cannot produce itself.
+package forge

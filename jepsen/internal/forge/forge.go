@@ -1,0 +1,45 @@
+package forge
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+
+	"holdfast/kernel"
+	"holdfast/node/archive"
+)
+
+// OtherLineage returns an archive with the same contents that seems to come from another cluster. The checkers know its
+// keys, users and roles from the history of this cluster.
+func OtherLineage(original []byte) ([]byte, error) {
+	var raw []byte
+	meta, err := archive.Read(bytes.NewReader(original), func(_ archive.Meta, from io.Reader) (err error) {
+		raw, err = io.ReadAll(from)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	state, err := kernel.Restore(bytes.NewReader(raw))
+	if err != nil {
+		return nil, err
+	}
+	// After the header, each block has its length and its checksum: see docs/formats.md.
+	lineage := state.Lineage()
+	for block := raw[len("HOLDFAST")+1:]; len(block) > 0 && lineage != (kernel.Lineage{}); {
+		records := block[8:][:binary.BigEndian.Uint32(block)]
+		if i := bytes.Index(records, lineage[:]); i >= 0 {
+			records[i]++
+			binary.BigEndian.PutUint32(block[4:], crc32.Checksum(records, crc32.MakeTable(crc32.Castagnoli)))
+			break
+		}
+		block = block[8+len(records):]
+	}
+	if state, err = kernel.Restore(bytes.NewReader(raw)); err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	err = archive.Write(&out, state.Snapshot(), meta, nil)
+	return out.Bytes(), err
+}

@@ -1,0 +1,73 @@
+package jepsen
+
+import (
+	"slices"
+	"strings"
+
+	"holdfast/jepsen/internal/access"
+	"holdfast/kernel"
+)
+
+// allows reports whether the store may serve an operation, and return what it returned, under these users and roles.
+func (a accessState) allows(o *Operation) bool {
+	earliest, _ := a.run.wallTimes(o.Call)
+	return a.permits(o, earliest, false)
+}
+
+// denies reports whether the store may deny an operation. Both allows and denies are true around the expiration of a token,
+// and if the decision depends on whether the key is a directory.
+func (a accessState) denies(o *Operation) bool {
+	_, latest := a.run.wallTimes(o.Return)
+	return !a.permits(o, latest, true)
+}
+
+// permits decides a request at a Unix time in nanoseconds. With strict, it assumes the type of node that needs the most
+// permissions. Otherwise it uses the type in the response.
+func (a accessState) permits(o *Operation, now int64, strict bool) bool {
+	if !a.Is.Enabled {
+		return true
+	}
+	roles, authenticated := a.model.RolesOf(o.User, now)
+	switch {
+	case slices.Contains(roles, Root):
+		return true
+	case o.Op.Manages():
+		return slices.Contains(access.PublicRequests, o.Key) || authenticated && slices.Contains(access.UserRequests, o.Key)
+	}
+	readsKey, readsBelow := a.model.Grants(roles, o.Key, false)
+	recursive := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll
+	if o.Op.Reads() {
+		if readsKey && (readsBelow || !recursive) {
+			return !slices.ContainsFunc(o.Nodes, func(n Node) bool {
+				self, below := a.model.Grants(roles, n.Key, false)
+				return !self && !(below && n.Dir)
+			})
+		}
+		public, _ := a.model.Grants([]string{kernel.GuestRole}, o.Key, false)
+		showsKey := strict && !slices.Contains(visitDirs, o.Key) || o.Result != ""
+		return readsBelow && o.in(trailingSlash) && (public || !showsKey)
+	}
+	self, below := a.model.Grants(roles, o.Key, true)
+	switch {
+	case !readsKey && (o.Prev != "" || o.Op == Refresh || o.Outcome == OK && o.PrevModified != 0): // these reveal the value
+		return false
+	case o.Op == InOrder:
+		return below && (self || o.in(trailingSlash))
+	case recursive, (o.Op == MakeDir || o.Op == SetDir) && o.TTL != 0, // an expiring directory removes its children
+		(o.Op == Update || o.Op == Refresh) && !o.in(setsAnew) && (strict && slices.Contains(visitDirs, o.Key) || o.Dir):
+		return self && below
+	}
+	return self
+}
+
+// explains reports whether an operation is valid in the state before and results in this state.
+func (a accessState) explains(o *Operation, before accessState) bool {
+	c := access.Change{Method: strings.ToUpper(strings.TrimSuffix(string(o.Op), "-access")), Path: o.Key, Body: o.Arg, User: o.User, TokenID: o.Result}
+	c.Earliest, _ = a.run.wallTimes(o.Call)
+	_, c.Latest = a.run.wallTimes(a.at)
+	return a.model.Explains(&c, &before.Is)
+}
+
+func newAccessState(r *Run, a *Access) accessState {
+	return accessState{a.LogIndex, a.At, r, &access.State{Access: &a.Is, PasswordKiB: r.PasswordKiB}, a}
+}

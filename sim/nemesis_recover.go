@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/sim/operator"
+)
+
+const (
+	// drillName is the name of the machine on which recoveries run.
+	drillName = "d1"
+	// maxDrillCalls is about the number of host calls that a recovery takes.
+	maxDrillCalls = 300
+)
+
+// recoverCopy copies the disk of a member to the drill machine, which recovers a new cluster from it and checks the result:
+// see sim/guest/recover.go. Half of the drills lose power once and start over. A run has at most one, because it is costly.
+func recoverCopy(n *nemesis, f *Fault) (string, func()) {
+	w, m, d := n.s.w, n.machine(f.Member), n.s.drill
+	if d == nil || w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() || len(w.plan.Upgrades) > 0 {
+		return "", nil
+	}
+	applied := uint64(0)
+	for i := range w.commits {
+		// A leader may apply an entry that only its followers have stored.
+		if c := &w.commits[i]; c.Member == m.Name && c.Life == m.Incarnation && m != w.leader && m.node == nil && m.proc != nil {
+			applied = c.LogIndex
+		}
+	}
+	d.Disk = m.Disk.Copy()
+	d.Args = []string{"recover", m.Name, m.IP, w.plan.Knobs.Arg(), fmt.Sprint(applied)}
+	n.s.start(d)
+	if f.N < maxDrillCalls {
+		d.KillAfter(f.N, func() {
+			d.Disk.PowerCut(n.chance(f))
+			w.At(w.Now()+restartPause, func() { n.s.start(d) })
+		})
+	}
+	return "a copy of its disk becomes a new cluster", nil
+}
+
+// transferLeader makes an operator request a leadership transfer from one member.
+func transferLeader(n *nemesis, f *Fault) (string, func()) {
+	i := slices.IndexFunc(n.s.operators, func(m *machine) bool { return m.proc == nil })
+	if i < 0 || n.s.w.toys {
+		return "", nil
+	}
+	change := operator.Change{Op: operator.Request, Method: "POST", Path: "/v1/operator/raft/transfer-leader"}
+	n.s.operators[i].Args = []string{"operator", operator.Task{Endpoints: []string{clientURL(n.machine(f.Member))}, Changes: []operator.Change{change}, Patience: time.Millisecond}.Arg()}
+	n.s.start(n.s.operators[i])
+	return "an operator requests a new leader", nil
+}
