@@ -113,6 +113,8 @@ type fasthttpConn struct {
 	respondBy time.Time
 	// writeDeadlineStale reports that the write deadline belongs to the previous response, so Write must set a new one.
 	writeDeadlineStale bool
+	// readErr is the error of the most recent read.
+	readErr error
 }
 
 // Read implements io.Reader. On a hijacked connection it returns io.EOF, so that fasthttp's own
@@ -124,7 +126,7 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 	c.writeDeadlineStale = true
 	if len(c.normalized) == 0 {
 		n, err := c.readRaw(p)
-		if n == 0 {
+		if c.readErr = err; n == 0 {
 			return n, err
 		}
 		if !c.active.Load() {

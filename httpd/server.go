@@ -243,6 +243,9 @@ func (s *connections) logPanic(fault any) {
 func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	var tooLong *fasthttp.ErrSmallBuffer
 	var slow net.Error
+	if c, ok := ctx.Conn().(*fasthttpConn); ok && errors.As(err, new(fasthttp.ErrBrokenChunk)) {
+		err = errors.Join(err, c.readErr) // ErrBrokenChunk does not unwrap to its cause, which may be a timeout
+	}
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		s.setCORS(ctx)

@@ -96,6 +96,7 @@ func TestErrorsAfterIdleTime(t *testing.T) {
 		{"malformed", "GET /v2/keys HTTP/1.1\r\nHost: h\r\nno header\r\n\r\n", 400},
 		{"long head", "GET /v2/keys/" + strings.Repeat("k", MaxHeadBytes), 431},
 		{"slow head", "GET /v2/ke", 408},
+		{"slow chunk size", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r", 408},
 		{"slow body", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval", 408},
 		{"body to be asked for", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 7\r\n\r\n", 100},
 	} {
