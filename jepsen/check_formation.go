@@ -54,8 +54,6 @@ func (r *Run) FirstWrite() (first *Operation) {
 	return first
 }
 
-func (o *Operation) acknowledged() bool { return o.Outcome == OK && !o.Op.Reads() && o.Cluster != "" }
-
 // checkOneCluster checks that the servers meant for one cluster serve clients in only one, and acknowledge no write before the
 // expected number of them has started. Servers meant for different clusters never end up in the same one.
 func checkOneCluster(r *Run, _ Limits) Result {

@@ -7,13 +7,6 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// served reports whether the response shows that a management request was authorized. So do the errors that handlers return
-// for invalid requests.
-func (o *Operation) served() bool {
-	return o.Outcome == OK || o.SavedAccess != nil ||
-		slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusGone}, o.Status)
-}
-
 // managed checks the response to a management request.
 //
 //   - A snapshot must contain users and roles that allow the request for it.

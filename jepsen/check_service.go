@@ -55,14 +55,6 @@ func checkService(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// answered reports whether the member handled the request. A refusal counts too.
-func (o *Operation) answered() bool {
-	if watches(o.Op) && o.EtcdIndex != 0 {
-		return true
-	}
-	return o.Outcome == OK && !watches(o.Op) || o.ErrorCode != 0 && !internal(o.ErrorCode)
-}
-
 type serviceCheck struct {
 	run *Run
 	c   *collector

@@ -253,8 +253,6 @@ func (w *watchCheck) fellBehind(o *Operation, t *memberTimes, from uint64) bool 
 	return o.readsLate() && w.run.Ring > 0 && most >= from+uint64(w.run.Ring) || from < w.log.ringStartBySize(w.run, most)
 }
 
-func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }
-
 // memberTimes has the events of one member in the order of time.
 type memberTimes struct {
 	commits []*Commit

@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/values"
+	"holdfast/kernel"
+	"holdfast/node/archive"
 
 	"github.com/valyala/fasthttp"
 )
@@ -344,4 +347,73 @@ func (r *reply) event() Event {
 		e.PrevIndex, e.PrevValue = r.PrevNode.ModifiedIndex, r.PrevNode.Value
 	}
 	return e
+}
+
+// asked notes whether a member has accepted the request. An error status means that nothing was done, unless it
+// says something else.
+func (o *Operation) asked(c *Client, err error) {
+	var refusal *refusedTables
+	switch {
+	case err == nil:
+		o.Outcome = OK
+	case errors.As(err, &refusal) && !strings.Contains(refusal.why, outcomeUnknown):
+		o.Outcome, o.Status = Fail, refusal.status
+	case c.unreached:
+		o.Outcome = Fail
+	default:
+		o.GaveUp = true
+	}
+	if err != nil {
+		o.Error = err.Error()
+	}
+}
+
+// restored fills in o from the answer to a Restore. An error means that it is unknown what was done.
+func (o *Operation) restored(answer *fasthttp.Response) error {
+	if status := answer.StatusCode(); status != fasthttp.StatusOK {
+		o.Status = status
+		return denied(status, 0, string(answer.Body()))
+	}
+	o.Outcome = OK
+	return nil
+}
+
+// saved fills in o from a complete answer to a Save. The archive is checked as by "holdfast
+// snapshot inspect", and then restored. The error wraps [ErrAnswer].
+func (o *Operation) saved(answer *fasthttp.Response) error {
+	o.Status = answer.StatusCode()
+	if o.Status != fasthttp.StatusOK {
+		return fmt.Errorf("%w: status %d: %s", ErrAnswer, o.Status, answer.Body())
+	}
+	about, found, err := archive.Verify(bytes.NewReader(answer.Body()))
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrAnswer, err)
+	}
+	if shown := string(answer.Header.Peek("X-Consul-Index")); shown != uintString(uint64(about.Index)) {
+		return fmt.Errorf("%w: X-Consul-Index is %q, and the archive has log index %d", ErrAnswer, shown, about.Index)
+	}
+	var state *kernel.State
+	if _, err = archive.Read(bytes.NewReader(answer.Body()), func(_ archive.Meta, from io.Reader) (err error) {
+		state, err = kernel.Restore(from)
+		return err
+	}); err != nil {
+		return fmt.Errorf("%w: %w", ErrAnswer, err)
+	}
+	if o.Status = 0; o.User != Root {
+		o.SavedAccess = state.Access()
+	}
+	if string(answer.Header.Peek("X-Consul-KnownLeader")) == "false" {
+		return errNoLeader
+	}
+	o.Outcome, o.Action, o.Dir = OK, actionGet, true
+	o.EtcdIndex, o.RaftIndex, o.RaftTerm = uint64(about.StoreIndex), uint64(about.Index), about.Term
+	o.Nodes = allNodes(state.View(), "/", nil)
+	first := about.StoreIndex + 1 - kernel.StoreIndex(found.Events.Count)
+	if refused := state.Replay(first, func(e *kernel.Event) bool {
+		o.Events = append(o.Events, EventOf(e))
+		return true
+	}); refused != nil {
+		return fmt.Errorf("%w: %w", ErrAnswer, refused)
+	}
+	return nil
 }

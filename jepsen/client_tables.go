@@ -3,10 +3,8 @@ package jepsen
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -85,25 +83,6 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 
 // outcomeUnknown is in errors of the API after which a change may take place.
 const outcomeUnknown = "outcome unknown"
-
-// asked notes whether a member has accepted the request. An error status means that nothing was done, unless it
-// says something else.
-func (o *Operation) asked(c *Client, err error) {
-	var refusal *refusedTables
-	switch {
-	case err == nil:
-		o.Outcome = OK
-	case errors.As(err, &refusal) && !strings.Contains(refusal.why, outcomeUnknown):
-		o.Outcome, o.Status = Fail, refusal.status
-	case c.unreached:
-		o.Outcome = Fail
-	default:
-		o.GaveUp = true
-	}
-	if err != nil {
-		o.Error = err.Error()
-	}
-}
 
 // awaitRestore asks how far a restore is until it has ended. If its member is killed, it goes on after its restart.
 // What is not known in time remains unknown.

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"slices"
 	"sort"
+	"strings"
 	"sync"
 
 	"holdfast/kernel"
@@ -401,4 +404,56 @@ func (r *Recorder) Record(o Operation) error {
 		r.err = fmt.Errorf("record operation: %w", err)
 	}
 	return r.err
+}
+
+func (o *Operation) acknowledged() bool { return o.Outcome == OK && !o.Op.Reads() && o.Cluster != "" }
+
+// served reports whether the response shows that a management request was authorized. So do the errors that handlers return
+// for invalid requests.
+func (o *Operation) served() bool {
+	return o.Outcome == OK || o.SavedAccess != nil ||
+		slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusGone}, o.Status)
+}
+
+// answered reports whether the member handled the request. A refusal counts too.
+func (o *Operation) answered() bool {
+	if watches(o.Op) && o.EtcdIndex != 0 {
+		return true
+	}
+	return o.Outcome == OK && !watches(o.Op) || o.ErrorCode != 0 && !internal(o.ErrorCode)
+}
+
+func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }
+
+// String describes the operation in one line for reports.
+func (o Operation) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "p%d [%d,%d] %s", o.Process, o.Call, o.Return, o.Op)
+	switch o.Op {
+	case Write, Create, Update:
+		fmt.Fprintf(&b, " %q", o.Arg)
+	case CAS, CAD:
+		expected := fmt.Sprintf("%q", o.Prev)
+		switch {
+		case o.PrevIndex != 0 && o.Prev == "":
+			expected = fmt.Sprintf("@%d", o.PrevIndex)
+		case o.PrevIndex != 0:
+			expected += fmt.Sprintf("@%d", o.PrevIndex)
+		}
+		fmt.Fprintf(&b, " %s to %q", expected, o.Arg)
+	}
+	fmt.Fprintf(&b, " %s", o.Outcome)
+	switch {
+	case o.Missing:
+		b.WriteString(", absent")
+	case o.Result != "" || (o.Op == Read && o.Outcome == OK):
+		fmt.Fprintf(&b, ", saw %q", o.Result)
+	}
+	if o.ModifiedIndex != 0 {
+		fmt.Fprintf(&b, " @%d", o.ModifiedIndex)
+	}
+	if o.ErrorCode != 0 {
+		fmt.Fprintf(&b, " code %d", o.ErrorCode)
+	}
+	return b.String()
 }

@@ -60,7 +60,7 @@ func Neglect(ctx context.Context, env Env) error {
 		}
 	}
 	if env.Longest {
-		s.neglectLong(final.root() + "/long")
+		neglectLong(s, final.root()+"/long")
 	}
 	neglect(0)
 	var wg sync.WaitGroup
@@ -98,7 +98,7 @@ func Neglect(ctx context.Context, env Env) error {
 }
 
 // neglectLong writes a value as long as the limit and reads it several times without looking at an answer.
-func (s *session) neglectLong(key string) {
+func neglectLong(s *session, key string) {
 	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), kernel.MaxValueBytes)
 	if o := s.perform(Operation{Op: Write, Key: key, Arg: value}); o.Outcome != OK {
 		return

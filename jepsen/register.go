@@ -323,39 +323,6 @@ func (r register) String() string {
 	return fmt.Sprintf("%q (index %s %d)", r.value, sign, r.index)
 }
 
-// String describes the operation in one line for reports.
-func (o Operation) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "p%d [%d,%d] %s", o.Process, o.Call, o.Return, o.Op)
-	switch o.Op {
-	case Write, Create, Update:
-		fmt.Fprintf(&b, " %q", o.Arg)
-	case CAS, CAD:
-		expected := fmt.Sprintf("%q", o.Prev)
-		switch {
-		case o.PrevIndex != 0 && o.Prev == "":
-			expected = fmt.Sprintf("@%d", o.PrevIndex)
-		case o.PrevIndex != 0:
-			expected += fmt.Sprintf("@%d", o.PrevIndex)
-		}
-		fmt.Fprintf(&b, " %s to %q", expected, o.Arg)
-	}
-	fmt.Fprintf(&b, " %s", o.Outcome)
-	switch {
-	case o.Missing:
-		b.WriteString(", absent")
-	case o.Result != "" || (o.Op == Read && o.Outcome == OK):
-		fmt.Fprintf(&b, ", saw %q", o.Result)
-	}
-	if o.ModifiedIndex != 0 {
-		fmt.Fprintf(&b, " @%d", o.ModifiedIndex)
-	}
-	if o.ErrorCode != 0 {
-		fmt.Fprintf(&b, " code %d", o.ErrorCode)
-	}
-	return b.String()
-}
-
 // explain describes the longest order and what could not follow.
 func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	longest := longestOrder(info)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen/internal/forge"
 	"holdfast/kernel"
 )
@@ -41,16 +39,6 @@ func (a *archived) upload(o *Operation) ([]byte, error) {
 		return forge.OtherLineage(a.body)
 	}
 	return a.body, nil
-}
-
-// restored fills in o from the answer to a Restore. An error means that it is unknown what was done.
-func (o *Operation) restored(answer *fasthttp.Response) error {
-	if status := answer.StatusCode(); status != fasthttp.StatusOK {
-		o.Status = status
-		return denied(status, 0, string(answer.Body()))
-	}
-	o.Outcome = OK
-	return nil
 }
 
 // restoring reports whether operations of this type have an event for all that they change.

@@ -1,19 +1,13 @@
 package jepsen
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
 	"holdfast/jepsen/internal/values"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/kernel"
-	"holdfast/node/archive"
 )
 
 // savePath is where a member sends its whole state.
@@ -38,46 +32,6 @@ func (c *Client) saveParameters(o *Operation) {
 // errNoLeader is the error of a saved snapshot of a member without a leader. It has all entries of the log,
 // also those that will never be committed. So it says nothing about the store.
 var errNoLeader = errors.New("the member knew no leader, so the snapshot may have entries that are not committed")
-
-// saved fills in o from a complete answer to a Save. The archive is checked as by "holdfast
-// snapshot inspect", and then restored. The error wraps [ErrAnswer].
-func (o *Operation) saved(answer *fasthttp.Response) error {
-	o.Status = answer.StatusCode()
-	if o.Status != fasthttp.StatusOK {
-		return fmt.Errorf("%w: status %d: %s", ErrAnswer, o.Status, answer.Body())
-	}
-	about, found, err := archive.Verify(bytes.NewReader(answer.Body()))
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, err)
-	}
-	if shown := string(answer.Header.Peek("X-Consul-Index")); shown != uintString(uint64(about.Index)) {
-		return fmt.Errorf("%w: X-Consul-Index is %q, and the archive has log index %d", ErrAnswer, shown, about.Index)
-	}
-	var state *kernel.State
-	if _, err = archive.Read(bytes.NewReader(answer.Body()), func(_ archive.Meta, from io.Reader) (err error) {
-		state, err = kernel.Restore(from)
-		return err
-	}); err != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, err)
-	}
-	if o.Status = 0; o.User != Root {
-		o.SavedAccess = state.Access()
-	}
-	if string(answer.Header.Peek("X-Consul-KnownLeader")) == "false" {
-		return errNoLeader
-	}
-	o.Outcome, o.Action, o.Dir = OK, actionGet, true
-	o.EtcdIndex, o.RaftIndex, o.RaftTerm = uint64(about.StoreIndex), uint64(about.Index), about.Term
-	o.Nodes = allNodes(state.View(), "/", nil)
-	first := about.StoreIndex + 1 - kernel.StoreIndex(found.Events.Count)
-	if refused := state.Replay(first, func(e *kernel.Event) bool {
-		o.Events = append(o.Events, EventOf(e))
-		return true
-	}); refused != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, refused)
-	}
-	return nil
-}
 
 // allNodes appends everything below a directory, hidden nodes too, in the order of the paths.
 func allNodes(v *kernel.View, dir string, to []Node) []Node {

@@ -52,7 +52,7 @@ func workMixed(s *session) {
 		}
 		k := s.rng.IntN(len(mixedPaths))
 		o := Operation{Op: s.choose(mixedKinds), Key: s.root + mixedPaths[k]}
-		s.mixedDetails(&o, last[k])
+		mixedDetails(s, &o, last[k])
 		o = s.do(o)
 		if o.Key == s.root+mixedPaths[k] {
 			last[k].learn(&o)
@@ -60,7 +60,7 @@ func workMixed(s *session) {
 	}
 }
 
-func (s *session) mixedDetails(o *Operation, last seen) {
+func mixedDetails(s *session, o *Operation, last seen) {
 	switch o.Op {
 	case CAS, CAD:
 		if !s.condition(o, last) {

@@ -21,13 +21,13 @@ func workQueue(s *session) {
 		list = s.do(list)
 		length = len(list.Nodes)
 		if length > 0 {
-			s.take(&list.Nodes[0])
+			take(s, &list.Nodes[0])
 			length--
 		}
 	}
 }
 
-func (s *session) take(head *Node) {
+func take(s *session, head *Node) {
 	o := Operation{Op: CAD, Key: head.Key}
 	switch p := s.rng.IntN(100); {
 	case p < 45:

@@ -140,7 +140,7 @@ type serverHealth struct {
 	StableSince time.Time
 }
 
-// health answers 429 if a server is not healthy, as Consul does.
+// health responds with status 429 if any server is unhealthy, as Consul does.
 func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	m := r.Member
 	servers, voters := m.Servers()

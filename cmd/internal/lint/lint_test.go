@@ -41,7 +41,7 @@ func TestRepository(t *testing.T) {
 	t.Run("imports", func(t *testing.T) {
 		for _, p := range listPackages(t) {
 			assert.Empty(t, checkImports(p))
-			assert.Empty(t, withoutPending(checkBoundaries(p)))
+			assert.Empty(t, checkBoundaries(p))
 			assert.Empty(t, checkReach(p))
 		}
 	})
@@ -53,7 +53,7 @@ func TestRepository(t *testing.T) {
 		assert.Empty(t, checkTopLevel(t))
 		assert.Empty(t, checkPackageDocs(files))
 		assert.Empty(t, checkLeaks(files))
-		assert.Empty(t, withoutPending(checkMethodFiles(files)))
+		assert.Empty(t, checkMethodFiles(files))
 		assert.Empty(t, checkLinks(os.DirFS("."), files))
 		for name, content := range files {
 			assert.Empty(t, checkText(name, content))
