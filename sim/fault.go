@@ -155,6 +155,7 @@ var kinds = []kind{
 		strike: asProcedure("another cluster starts at the address of a removed server", (*formation).neighbor), armed: true, formation: procedure},
 	{name: "strand", strike: asProcedure("a server is permanently cut off from the other servers, but not from the client agents", (*formation).strand), armed: true, formation: procedure},
 	{name: "slow-cluster", shortest: time.Second, longest: 6 * time.Second, strike: slowCluster, armed: true, formation: atStart},
+	{name: "hung-followers", about: "0: one follower, otherwise all", weight: 3, shortest: 700 * time.Millisecond, longest: 2200 * time.Millisecond, hi: 2, strike: hungFollowers},
 }
 
 // FaultKinds lists the names of all kinds of faults.
@@ -190,7 +191,7 @@ const (
 // random weights, and a random pace. So some runs have much of one kind, and others a little of
 // all.
 func Schedule(o Options, p *Plan) []Fault {
-	o.applyTheme()
+	theme := o.applyTheme()
 	if p.Forms() {
 		return scheduleFormation(&o, p)
 	}
@@ -201,8 +202,8 @@ func Schedule(o Options, p *Plan) []Fault {
 	}
 	out, total := drawDestructions(d, mix, p), int64(0)
 	last := p.QuietAtNanos - lastFault
-	if o.Faults == nil || p.Theme != "" && d.at(forFaults, closingID, 11)%2 == 0 {
-		out = withClosing(out, drawClosing(d, p), p)
+	if o.Faults == nil || theme.closing != "" || p.Theme != "" && d.at(forFaults, closingID, 11)%3 == 0 {
+		out = withClosing(out, drawClosing(d, p, theme.closing), p)
 		last = min(last, out[len(out)-1].At) // the closing fault overlaps with no other
 	}
 	mix = slices.DeleteFunc(mix, func(m mixed) bool { return m.destroys })
@@ -237,8 +238,10 @@ func Schedule(o Options, p *Plan) []Fault {
 func drawPace(d draws, n uint64, p *Plan) int64 {
 	const fastest, slowestThemed, slowest = 450_000_000, 1_100_000_000, 2_100_000_000
 	switch {
-	case n%70 >= 50:
+	case n%70 >= 50, p.Spares > 0 && n%70 >= 40:
 		return slowest
+	case p.Theme != "" && p.Spares > 0: // membership changes are cheap, and are skipped while the operators are busy
+		return d.between(forFaults, 0, 0, fastest, slowestThemed) / 2
 	case p.Theme != "":
 		return d.between(forFaults, 0, 0, fastest, slowestThemed)
 	}
@@ -267,11 +270,15 @@ func withClosing(destructions []Fault, closing Fault, p *Plan) []Fault {
 
 // drawClosing draws the last fault of a run. A deposed leader comes back, or in one run of eight a
 // member that was down for long, or in another one the disk of a leader hangs. If the clients fall
-// silent at that moment, the cluster has no new entries to send to who comes back.
-func drawClosing(d draws, p *Plan) Fault {
+// silent at that moment, the cluster has no new entries to send to who comes back. A theme may
+// specify "absence" or "stale-leader".
+func drawClosing(d draws, p *Plan, kind string) Fault {
 	pick := func(which uint64, of int64) int64 { return d.between(forFaults, closingID, which, 0, of) }
-	if which := pick(9, 8); which == 0 || which == 1 && !p.silent() {
-		k := faultKind([]string{"absence", "hung-leader"}[which])
+	if which := pick(9, 8); kind == "" && (which == 0 || which == 1 && !p.silent()) {
+		kind = []string{"absence", "hung-leader"}[which]
+	}
+	if kind != "" && kind != "stale-leader" {
+		k := faultKind(kind)
 		f := drawFault(d, k, closingID, 0, p)
 		f.For = min(d.between(forFaults, closingID, 10, int64(k.shortest), int64(k.longest)), p.QuietAtNanos-firstFault)
 		f.At = p.QuietAtNanos - f.For

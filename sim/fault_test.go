@@ -74,7 +74,7 @@ func TestScheduleOfADay(t *testing.T) {
 
 // The faults of a seed do not depend on the duration of the run, as far as it goes.
 func TestScheduleIsAPrefix(t *testing.T) {
-	o := Options{Seed: 11, Nodes: 5, Duration: 30 * time.Second}
+	o := Options{Seed: 7, Nodes: 5, Duration: 30 * time.Second}
 	p := Derive(o)
 	short := Schedule(o, &p)
 	o.Duration = time.Minute

@@ -35,6 +35,8 @@ type Formation struct {
 	// JoinByName makes the join lists one DNS name for all servers. AdvertiseNames puts DNS names in the peer URLs.
 	JoinByName     bool `json:"join_by_name,omitempty"`
 	AdvertiseNames bool `json:"advertise_names,omitempty"`
+	// PreferAgents makes clients send most requests through client agents.
+	PreferAgents bool `json:"prefer_agents,omitempty"`
 	// The gossip interval, and the time after which gossip reports a silent node as failed.
 	GossipNanos    int64 `json:"gossip"`
 	FailAfterNanos int64 `json:"fail_after"`
@@ -112,7 +114,7 @@ func (f *Formation) String() string {
 // formationFaults are the kinds of faults that runs with a formation share with other runs.
 var formationFaults = []string{
 	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
-	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers",
 }
 
 // fits reports whether a kind of fault can strike in a run with or without a formation.
@@ -152,7 +154,7 @@ func scheduleFormation(o *Options, p *Plan) (out []Fault) {
 	pace := cmp.Or(int64(o.Pace), d.between(forFormation, 4, 0, 700e6, 4e9))
 	for at, n := d.between(forFormation, 4, 1, 0, 1e9), uint64(0); at < last && len(faults) > 0; n++ {
 		add(faults[d.at(forFormation, 5, n)%uint64(len(faults))], at)
-		if p.Theme != "" && o.Faults != nil {
+		if p.Theme != "" && len(procedures) == 0 { // procedures wait for a settled cluster
 			pace = drawPace(d, n, p)
 		}
 		at += d.between(forFormation, 6, n, pace/4, pace*7/4) + 1

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/sim/disk"
@@ -54,7 +55,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	since -= int64(time.Second)
 	return len(n.s.w.plan.Upgrades) == 0 && len(n.changes) == 0 &&
 		!slices.ContainsFunc(n.struck, func(f Fault) bool {
-			hangs := f.Kind == "hung-disk" || f.Kind == "hung-leader" // a hanging fsync outlasts the end of its fault
+			hangs := strings.HasPrefix(f.Kind, "hung-") // a hanging fsync outlasts the end of its fault
 			switch {
 			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name, f.Kind == "hung-leader" && f.At == n.healedAt:
 				return false
@@ -351,6 +352,19 @@ func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 	}
 	m.cond.hungUntil = n.s.w.Now() + f.For
 	return "fsync blocks", nil
+}
+
+// hungFollowers blocks fsync on one follower or on all of them. Forwarded writes then stay in flight, until they time out or the
+// leader steps down, and most of them are committed afterwards.
+func hungFollowers(n *nemesis, f *Fault) (string, func()) {
+	detail := ""
+	for _, m := range n.s.members {
+		if m != n.s.w.leader && (f.N > 0 || detail == "") && n.member(&Fault{Member: m.Name}) != nil {
+			m.cond.hungUntil = max(m.cond.hungUntil, n.s.w.Now()+f.For)
+			detail = cmp.Or(detail, "fsync blocks on") + " " + m.Name
+		}
+	}
+	return detail, nil
 }
 
 // hungLeader ends all other faults, so that nothing prevents an election, and lets the disk of the leader hang a little

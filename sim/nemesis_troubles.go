@@ -65,7 +65,8 @@ var allTroubles = [...]trouble{
 	{stepStored, changedMember, killed}, {stepStored, changedMember, cutOff},
 	{stepApplied, theLeader, killed}, {stepApplied, changedMember, killed}, {stepApplied, changedMember, cutOff},
 	{stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff},
-	{stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff}, {stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
+	{stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff},
+	{stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
 	{stepPublished, theLeader, turnsStale}, {stepPublished, theLeader, turnsStale}, {stepPublished, changedMember, cutOff},
 }
 

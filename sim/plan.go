@@ -247,7 +247,7 @@ func Derive(o Options) Plan {
 	}
 	// In two runs of five the clients stop with the last fault. A member that is behind then gets
 	// no further write, and no snapshot caused by one, that would help it to catch up.
-	silent := d.at(forOptions, drawSilent, 0)%5 < 2
+	silent := theme.silent || d.at(forOptions, drawSilent, 0)%5 < 2
 	if silent {
 		p.QuietAtNanos = max(p.QuietAtNanos, whole-silentTail)
 		p.EndNanos = p.QuietAtNanos
@@ -336,11 +336,13 @@ func Derive(o Options) Plan {
 		p.drawChunks(d)
 		p.drawUsers(d, &o)
 		p.drawQuota(d, &o)
-		theme.boost(&p)
 	}
 	if o.Formation != "" {
 		p.drawFormation(d, &o)
 		p.Workloads = theme.drawWork(d, o.Workloads) // without users
+	}
+	if theme.tune != nil {
+		theme.tune(&p)
 	}
 	return p
 }

@@ -29,3 +29,9 @@ func (p *Plan) limit(name string) int64 {
 	}
 	return 0
 }
+
+// setLimit replaces the drawn value of a limit.
+func (p *Plan) setLimit(name string, value int64) {
+	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name })
+	p.Limits = append(p.Limits, limits.Value{Limit: name, Value: value})
+}

@@ -67,6 +67,9 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		if m.node == nil || !m.absent() {
 			urls = append(urls, clientURL(m))
 		}
+		if f := &w.plan.Formation; f.PreferAgents && i == f.Servers {
+			urls = append(urls, slices.Repeat([]string{clientURL(m)}, f.Servers)...)
+		}
 		m.Args = append(s.memberArgs(m, s.members[:w.plan.Nodes]), memberArgs...)
 		if ppm := w.plan.RatePPM; ppm > 0 {
 			m.basePPM = w.draws.between(forClockRate, uint64(m.Index), 0, -ppm, ppm+1)

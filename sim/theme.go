@@ -3,53 +3,86 @@ package sim
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/jepsen"
+	"holdfast/sim/limits"
 )
 
 // theme restricts a run to a few related kinds of faults and operations, which then occur often. A bug that needs two or three
 // of them to coincide is found much sooner than in a run that mixes all kinds (Groce et al., "Swarm Testing", 2012).
 type theme struct {
 	name string
-	// A run has each kind of fault in always, and up to three of those in some. The kinds also determine whether it has spare
-	// machines, restores, backups and users. Names are separated by spaces. If both are empty, the seed chooses from all kinds.
+	// A run has the kinds of faults in always, and up to three of those in some at half the rate.
+	// The kinds also determine whether it has spare machines, restores, backups and users. Names are
+	// separated by spaces. If always is empty, the seed chooses from all kinds.
 	always, some string
-	// A run has up to two of these workloads; empty: the seed chooses from all of them.
+	// closing is the kind of the last fault, see drawClosing; empty: a third of the runs have one, of any kind.
+	closing string
+	// A run has the first of these workloads, and one or two of the others; empty: the seed chooses from all workloads.
 	workloads string
 	// formation lists the modes in which the cluster may form; empty: the cluster is static.
 	formation string
+	// silent makes the clients stop with the last fault.
+	silent bool
+	// tune, if set, adjusts the drawn plan.
+	tune func(*Plan)
 }
 
 const (
-	memberChanges = "add-member remove-member replace-member replace-disk unsafe-removal two-changes stray-member"
-	leaderChanges = "isolate blink stale-leader pause hiccup kill stop transfer-leader"
-	networkFaults = "one-way split bridge clog flaky reset slow-link"
-	diskFaults    = "power-cut blackout aimed-kill aimed-cut vote-kill write-error disk-error"
+	memberChanges = "replace-disk unsafe-removal two-changes stray-member"
+	leaderChanges = "isolate blink stale-leader hiccup kill stop power-cut transfer-leader"
+	networkFaults = "one-way split ring bridge clog flaky slow-link lossy"
+	diskFaults    = "power-cut blackout aimed-kill write-error disk-error full-disk slow-disk"
 
 	// Every write of these workloads is visible in later reads, so a lost, repeated or stale operation is detected.
 	strictWorkloads = "register cas queue"
 )
 
-var allFormations = strings.Join(FormationModes(), " ")
-
 // themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts nothing.
-var themes = [16]theme{
-	1:  {name: "membership", always: "add-member remove-member replace-member", some: leaderChanges, workloads: strictWorkloads},
-	2:  {name: "restores", always: "restore-kill recover", some: leaderChanges, workloads: "ttl watch mixed dirs"},
-	3:  {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch"},
-	4:  {name: "formation", formation: allFormations},
-	5:  {name: "forwarding", always: "slow-start reset", some: networkFaults + " stale-leader stop", workloads: strictWorkloads + " watch"},
-	6:  {name: "disks", always: "aimed-cut vote-kill", some: diskFaults, workloads: strictWorkloads},
-	8:  {name: "agents", always: "kill", some: "stop isolate flaky reset", workloads: "queue watch", formation: formBootstrap},
-	9:  {name: "membership", always: "replace-member remove-member", some: memberChanges, workloads: strictWorkloads},
-	10: {name: "backups", always: "backup-trouble restore-kill recover", some: leaderChanges},
-	12: {name: "formation", formation: allFormations},
-	13: {name: "elections", always: "short-leaderships", some: leaderChanges + " vote-kill", workloads: strictWorkloads + " ttl lock"},
-	14: {name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch"},
+var themes = [19]theme{
+	1: {name: "membership", always: "add-member remove-member replace-member", some: leaderChanges, workloads: strictWorkloads},
+	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
+	3: {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch", tune: boostPermissions},
+	4: {
+		name: "forwarding", always: "hung-followers slow-start reset", some: networkFaults + " kill stop", workloads: strictWorkloads + " watch",
+		tune: shortenRequestTimeout,
+	},
+	5: {name: "disks", always: "aimed-cut rot", some: diskFaults, workloads: strictWorkloads},
+	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
+	8: {
+		name: "agents", always: "kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
+		tune: func(p *Plan) { p.Formation.PreferAgents = true },
+	},
+	9:  {name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, workloads: strictWorkloads},
+	10: {name: "backups", always: "backup-trouble power-cut", some: leaderChanges + " restore-kill recover blackout"},
+	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
+	12: {name: "restarts", always: "slow-start", some: "kill stop vote-kill aimed-kill write-error", closing: "absence", workloads: "register watch mixed"},
+	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, workloads: strictWorkloads},
+	15: {name: "identities", always: "foreign clone clock-step", some: leaderChanges + " wipe", workloads: "ttl register mixed"},
+	16: {
+		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch",
+		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
+	},
+	17: {name: "growth", always: "slow-cluster leave new-addresses usurp", some: "kill isolate force-leave strand", formation: formGrow + " " + formBootstrap},
 }
 
-// themeBoost is the factor by which a theme increases the rate of its restores and permission changes.
+// themeBoost is the factor by which a theme increases the rate of an operation.
 const themeBoost = 3
+
+func boostRestores(p *Plan) { p.RestoreBoost = themeBoost }
+
+func boostPermissions(p *Plan) {
+	p.Workloads[slices.IndexFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })].Boost = themeBoost
+}
+
+// shortenRequestTimeout makes requests time out in the members while their clients still wait.
+func shortenRequestTimeout(p *Plan) {
+	p.setLimit(requestTimeout, limits.All()[limits.ByName(requestTimeout)].Low)
+	p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Second))
+}
+
+const requestTimeout = "node/replica.baseRequestTimeout"
 
 // applyTheme sets the faults and the formation for the seed's theme, and returns the theme. It returns the zero theme if the
 // options already constrain the run.
@@ -60,7 +93,7 @@ func (o *Options) applyTheme() theme {
 	}
 	var faults []string
 	if t.always != "" {
-		faults = draws(o.Seed).subset(drawTheme, strings.Fields(t.always), t.some, 3)
+		faults = draws(o.Seed).subset(drawTheme, slices.Repeat(strings.Fields(t.always), 2), strings.Fields(t.some), 3)
 	}
 	if o.Nodes == MaxNodes && slices.ContainsFunc(faults, func(name string) bool { return faultKind(name).changesMembers }) {
 		return theme{} // there is no spare machine
@@ -74,28 +107,14 @@ func (o *Options) applyTheme() theme {
 
 // drawWork chooses the workloads of a run with this theme, unless they are given.
 func (t *theme) drawWork(d draws, given []string) []Work {
-	if t.workloads != "" {
-		given = d.subset(drawThemeWorkloads, nil, t.workloads, 2)
+	if names := strings.Fields(t.workloads); len(names) > 0 {
+		given = d.subset(drawThemeWorkloads, names[:1:1], names[1:], 2)
 	}
 	return drawWork(d, given)
 }
 
-// boost increases the rates of the operations that the theme's faults wait for.
-func (t *theme) boost(p *Plan) {
-	for _, name := range strings.Fields(t.always) {
-		k := faultKind(name)
-		if k.needsRestores {
-			p.RestoreBoost = themeBoost
-		}
-		if i := slices.IndexFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload }); k.needsUsers && i >= 0 {
-			p.Workloads[i].Boost = themeBoost
-		}
-	}
-}
-
-// subset draws n times from the space-separated names, and appends those that are not yet in the list.
-func (d draws) subset(which uint64, list []string, names string, n uint64) []string {
-	all := strings.Fields(names)
+// subset draws n times from all names, and appends those that are not yet in the list.
+func (d draws) subset(which uint64, list, all []string, n uint64) []string {
 	for i := range n {
 		if name := all[d.at(forOptions, which, i)%uint64(len(all))]; !slices.Contains(list, name) {
 			list = append(list, name)

@@ -35,7 +35,7 @@ func TestThemes(t *testing.T) {
 }
 
 func TestThemeBoostsOperations(t *testing.T) {
-	p := Derive(Options{Seed: 14, Nodes: 3, Duration: 20 * time.Second})
+	p := Derive(Options{Seed: 16, Nodes: 3, Duration: 20 * time.Second})
 	assert.True(t, p.Restores && p.hasUsers())
 	assert.Equal(t, themeBoost, p.RestoreBoost)
 	assert.Equal(t, themeBoost, p.Workloads[len(p.Workloads)-1].Boost)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
-	"holdfast/sim/limits"
 )
 
 // passwordMemory is the limit that says how much memory the hash of a password takes, in KiB, and leastMemory the least
@@ -26,8 +25,7 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
 	}
 	if p.hasUsers() {
-		p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == passwordMemory })
-		p.Limits = append(p.Limits, limits.Value{Limit: passwordMemory, Value: leastMemory})
+		p.setLimit(passwordMemory, leastMemory)
 	}
 }
 

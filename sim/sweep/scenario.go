@@ -60,7 +60,7 @@ func (s Scenario) with(seed uint64) Scenario {
 }
 
 // clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each size.
-var clusterSizes = [...]int{3, 3, 5, 3, 4, 3, 3, 5, 3, 3, 5, 3, 7}
+var clusterSizes = [...]int{3, 3, 5, 3, 3, 4, 3, 3, 5, 3, 3, 3, 7, 3, 3, 5, 3}
 
 func formationMode(n uint64) string {
 	modes := sim.FormationModes()
