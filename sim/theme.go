@@ -55,7 +55,7 @@ var themes = [19]theme{
 		tune: func(p *Plan) { p.Formation.PreferAgents = true },
 	},
 	9:  {name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, workloads: strictWorkloads},
-	10: {name: "backups", always: "backup-trouble power-cut", some: leaderChanges + " restore-kill recover blackout"},
+	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
 	12: {name: "restarts", always: "slow-start", some: "kill stop vote-kill aimed-kill write-error", closing: "absence", workloads: "register watch mixed"},
 	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, workloads: strictWorkloads},

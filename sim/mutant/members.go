@@ -55,9 +55,6 @@ var members = []Mutant{
 		ID:    "M85",
 		Fault: "a membership change with an unknown outcome is reported as successful",
 		Known: "synthetic: responses of the members API",
-		Hard: "The request must go to a leader that is deposed before it replicates the change, and only one run in six " +
-			"changes membership. With `--faults add-member,remove-member,replace-member,stale-leader`, the second seed " +
-			"from 0x26900000 caught the mutant.",
 		Edits: []patch.Edit{{
 			File: "node/member.go",
 			Old:  "	if err == nil && result.Err != nil {",
@@ -94,6 +91,36 @@ var members = []Mutant{
 			File: "node/node.go",
 			Old:  "n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved)",
 			New:  "n.cfg.Fatal == nil",
+		}},
+	},
+	{
+		ID:    "M120",
+		Fault: "a leader accepts a membership change although only half of the resulting voters are reachable",
+		Known: "synthetic: an off-by-one error in the quorum check",
+		Edits: []patch.Edit{{
+			File: "node/members/quorum.go",
+			Old:  "responding <= size/2 {",
+			New:  "responding < size/2 {",
+		}},
+	},
+	{
+		ID:    "M121",
+		Fault: "a learner is promoted before it has published its client URLs",
+		Known: "synthetic: promotion of new members",
+		Edits: []patch.Edit{{
+			File: "node/members/plan.go",
+			Old:  "len(table[i].ClientURLs) > 0 && caughtUp(&s):",
+			New:  "caughtUp(&s):",
+		}},
+	},
+	{
+		ID:    "M122",
+		Fault: "a membership change with an unknown outcome is reported as not applied",
+		Known: "synthetic: responses of the members API",
+		Edits: []patch.Edit{{
+			File: "httpd/etcdv2/errors.go",
+			Old:  "sendMessage(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())",
+			New:  "sendMessage(ctx, fasthttp.StatusServiceUnavailable, node.ErrNoLeader.Error())",
 		}},
 	},
 }
