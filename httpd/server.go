@@ -195,9 +195,6 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 		if ok {
 			c.writesKey.Store(!ctx.IsGet()) // until the router has found another route
 		}
-		if ok && !c.beginRequest() {
-			return
-		}
 		defer func() {
 			if fault := recover(); fault != nil {
 				s.logPanic(fault)
@@ -221,7 +218,8 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			counts.count(ctx)
 			ctx.Request.ReleaseBody(maxKeptBody) // the body is no longer counted once the response is being sent
 		}()
-		if ok && !c.setOrigin(proxy.OriginOf(&ctx.Request.Header)) {
+		// An evicted connection may not be closed yet, so the client could still receive fasthttp's default response, 200.
+		if ok && (!c.beginRequest() || !c.setOrigin(proxy.OriginOf(&ctx.Request.Header))) {
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return

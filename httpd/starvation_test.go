@@ -119,6 +119,21 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 	}
 }
 
+// A request that arrives between the eviction and the close of its connection is not executed, and must not succeed.
+func TestEvictedConnectionRejectsWrites(t *testing.T) {
+	f := newFixture(t, Limits{})
+	c := f.dial()
+	c.ask("GET", "/version", "")
+	f.server.mu.Lock()
+	for _, open := range f.server.sortedConns() {
+		open.evicted.Store(true)
+	}
+	f.server.mu.Unlock()
+	resp, _ := c.ask("PUT", "/v2/keys/k", "value=v")
+	require.Equal(t, 503, resp.StatusCode)
+	require.False(t, f.stored("/k"))
+}
+
 // Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
 func TestClientAgentServesOthers(t *testing.T) {
 	c := newTrio(t)
