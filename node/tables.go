@@ -63,7 +63,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 		case <-m.replica.OwnRestoreJob():
 		case <-retry:
 		}
-		switch err := m.restores.CarryOn(ctx, tableStore{m.replica}); {
+		switch err := m.restores.Resume(ctx, tableStore{m.replica}); {
 		case err == nil:
 			failure = ""
 		case err.Error() != failure && ctx.Err() == nil:

@@ -30,7 +30,7 @@ var (
 	// ErrOtherSecret means that the two ends of a connection have different secrets.
 	ErrOtherSecret = errors.New("the peer uses a different --encrypt key; start both nodes with the same --encrypt KEY")
 	// ErrPassedOn means that both ends know the secret, and somebody is between them.
-	ErrPassedOn = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
+	ErrRelayed = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
 	// ErrAgentCertificate means that the certificate of a client agent was used for something that only members may do.
 	ErrAgentCertificate = errors.New("a client agent certificate cannot be used by a member; issue server certificates without --agent")
 	// ErrNoLineage is wrapped together with ErrForeign if the cluster ids are equal and one of the

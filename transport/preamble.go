@@ -57,7 +57,7 @@ const (
 	needsSecret   = 3
 	withoutSecret = 4
 	otherSecret   = 5
-	passedOn      = 6
+	relayed       = 6
 	withoutTLS    = 7
 	onlyMembers   = 8
 )
@@ -65,7 +65,7 @@ const (
 // refusals are the answers to who has not said yet to which cluster it belongs.
 var rejections = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
-	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, passedOn: ErrPassedOn,
+	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, relayed: ErrRelayed,
 	onlyMembers: ErrAgentCertificate,
 }
 
@@ -122,7 +122,7 @@ func readPreamble(r io.Reader) (preamble, error) {
 // returns io.EOF. A peer with an agent certificate may serve only gossip; for other protocols the error
 // wraps [ErrAgentCertificate].
 func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
-	c, err = dialAndShake(ctx, nw, addr, func(c net.Conn) (err error) {
+	c, err = dialAndHandshake(ctx, nw, addr, func(c net.Conn) (err error) {
 		if proto != ProtoGossip && IsAgent(c) {
 			return ErrAgentCertificate
 		}
@@ -138,7 +138,7 @@ func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self C
 }
 
 // dialAndShake opens a connection and calls handshake, which has PreambleTimeout.
-func dialAndShake(ctx context.Context, nw Network, addr string, handshake func(net.Conn) error) (net.Conn, error) {
+func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake func(net.Conn) error) (net.Conn, error) {
 	c, err := nw.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -171,16 +171,16 @@ func dialAndShake(ctx context.Context, nw Network, addr string, handshake func(n
 }
 
 func readPreambleResponse(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
-	answer, err := readPreamble(c)
+	response, err := readPreamble(c)
 	switch {
 	case err != nil:
 		return ClusterIdentity{}, err
-	case rejections[answer.proto] != nil:
-		return ClusterIdentity{}, rejections[answer.proto]
-	case answer.proto != served && answer.proto != refused:
-		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", answer.proto, ErrPreamble)
-	case answer.proto == refused:
-		return answer.peer, self.foreignError(answer.peer)
+	case rejections[response.proto] != nil:
+		return ClusterIdentity{}, rejections[response.proto]
+	case response.proto != served && response.proto != refused:
+		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", response.proto, ErrPreamble)
+	case response.proto == refused:
+		return response.peer, self.foreignError(response.peer)
 	}
-	return answer.peer, nil
+	return response.peer, nil
 }

@@ -50,7 +50,7 @@ func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	if len(key) == 0 {
 		return n.under.Dial(ctx, addr)
 	}
-	return dialAndShake(ctx, n.under, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
+	return dialAndHandshake(ctx, n.under, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
 }
 
 // proveAsDialer exchanges proofs on a connection that this end has dialled.
@@ -70,8 +70,8 @@ func proveAsDialer(c net.Conn, key []byte) error {
 	if _, err := c.Write(proof(key, byDialer, hello, challenge)); err != nil {
 		return err
 	}
-	answer, err := readSecretResponse(c)
-	if err == nil && !hmac.Equal(answer, proof(key, byListener, hello, challenge)) {
+	response, err := readSecretResponse(c)
+	if err == nil && !hmac.Equal(response, proof(key, byListener, hello, challenge)) {
 		err = ErrOtherSecret
 	}
 	return err
@@ -96,8 +96,8 @@ func isSecretMessage(head []byte) bool {
 
 // readSecretResponse reads the field of an answer. If the listener refuses this end, that is the error.
 func readSecretResponse(r io.Reader) ([]byte, error) {
-	answer := make([]byte, headBytes+secretBytes)
-	head, field := answer[:headBytes], answer[headBytes:]
+	response := make([]byte, headBytes+secretBytes)
+	head, field := response[:headBytes], response[headBytes:]
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func digest(key []byte, parts ...[]byte) []byte {
 // channelOf returns what identifies a connection for both ends, and is different if somebody is between them. With TLS
 // it is that of RFC 9266. Without TLS it is the address of the listener.
 func channelOf(c net.Conn, listener net.Addr) ([]byte, error) {
-	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsShaken {
+	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsEstablished {
 		state := t.ConnectionState()
 		return state.ExportKeyingMaterial("EXPORTER-Channel-Binding", []byte{}, secretBytes)
 	}

@@ -59,7 +59,7 @@ func (c *secretConn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (c *secretConn) Write(p []byte) (int, error) {
 	if !c.admitted.Load() {
-		return 0, errBeforeShake
+		return 0, errBeforeHandshake
 	}
 	return c.Conn.Write(p)
 }
@@ -79,11 +79,11 @@ func (c *secretConn) admit() error {
 	key := slices.IndexFunc(c.cfg.Keys, isNone)
 	switch proves := isSecretMessage(head); {
 	case !proves && key < 0:
-		return c.refuse(needsSecret, ErrWithoutSecret)
+		return c.reject(needsSecret, ErrWithoutSecret)
 	case !proves:
 		c.first = head
 	case !slices.ContainsFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) }):
-		return c.refuse(withoutSecret, ErrNeedsSecret)
+		return c.reject(withoutSecret, ErrNeedsSecret)
 	default:
 		var err error
 		if key, err = c.verify(head); err != nil {
@@ -112,24 +112,24 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 	}
 	key = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) && hmac.Equal(claim, proof(k, byDialer, hello, nonce)) })
 	if key < 0 {
-		return 0, c.refuse(otherSecret, ErrOtherSecret)
+		return 0, c.reject(otherSecret, ErrOtherSecret)
 	}
 	channel, err := channelOf(c.Conn, c.LocalAddr())
 	if err != nil {
 		return 0, err
 	}
 	if !hmac.Equal(channel, hello[headBytes+secretBytes:]) {
-		return 0, c.refuse(passedOn, ErrPassedOn)
+		return 0, c.reject(relayed, ErrRelayed)
 	}
 	_, err = c.Conn.Write(appendSecretMessage(nil, proof(c.cfg.Keys[key], byListener, hello, nonce)))
 	return key, err
 }
 
 // refuse tells the peer why it is refused, and returns the cause.
-func (c *secretConn) refuse(answer Proto, cause error) error {
+func (c *secretConn) reject(response Proto, cause error) error {
 	if c.cfg.Refused != nil {
 		c.cfg.Refused(c.RemoteAddr(), cause)
 	}
-	sendFinalResponse(c.Conn, appendPreamble(nil, answer, ClusterIdentity{}))
+	sendFinalResponse(c.Conn, appendPreamble(nil, response, ClusterIdentity{}))
 	return cause
 }

@@ -156,9 +156,9 @@ func TestSecretPassedOn(t *testing.T) {
 		over    func(Network) Network
 		want    error
 	}{
-		{"another address", "n3:2380", func(nw Network) Network { return nw }, ErrPassedOn},
-		{"another address, TLS", "n3:2380", selfSigned, ErrPassedOn},
-		{"the same address, TLS", "n1:2380", selfSigned, ErrPassedOn},
+		{"another address", "n3:2380", func(nw Network) Network { return nw }, ErrRelayed},
+		{"another address, TLS", "n3:2380", selfSigned, ErrRelayed},
+		{"the same address, TLS", "n1:2380", selfSigned, ErrRelayed},
 		{"the same address", "n1:2380", func(nw Network) Network { return nw }, nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {

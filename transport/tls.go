@@ -76,7 +76,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
 	secured.peerPort = n.cfg.PeerPort
-	err = secured.shake(ctx)
+	err = secured.doHandshake(ctx)
 	if err == nil {
 		return secured, nil
 	}

@@ -16,11 +16,11 @@ import (
 )
 
 var (
-	errPlainHTTP      = errors.New("the client sent a plain HTTP request to a TLS port")
-	errPlainMember    = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
-	errNoCertificate  = errors.New("no TLS certificate is configured")
-	errBeforeShake    = errors.New("cannot write before the TLS handshake is complete")
-	errUnreadResponse = errors.New("the peer is sending TLS messages without reading the responses")
+	errPlainHTTP       = errors.New("the client sent a plain HTTP request to a TLS port")
+	errPlainMember     = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
+	errNoCertificate   = errors.New("no TLS certificate is configured")
+	errBeforeHandshake = errors.New("cannot write before the TLS handshake is complete")
+	errUnreadResponse  = errors.New("the peer is sending TLS messages without reading the responses")
 )
 
 // maxRecordBytes is how much is encrypted at a time. It is the largest payload of a TLS record.
@@ -45,9 +45,9 @@ type tlsConn struct {
 
 // The states of a tlsConn.
 const (
-	tlsNew    = iota // before the handshake
-	tlsShaken        // after it
-	tlsPlain         // the peer speaks without TLS
+	tlsNew         = iota // before the handshake
+	tlsEstablished        // after it
+	tlsPlain              // the peer speaks without TLS
 )
 
 func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
@@ -58,7 +58,7 @@ func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
 // PeerName returns the common name of the verified certificate of a connection's peer. It is empty without
 // TLS, without a certificate, before the handshake, and for member and agent certificates, which are not users.
 func PeerName(c net.Conn) string {
-	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsShaken {
+	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsEstablished {
 		return t.name
 	}
 	return ""
@@ -67,7 +67,7 @@ func PeerName(c net.Conn) string {
 // IsTLS reports whether a connection comes from a network of [TLS] and has completed its handshake.
 func IsTLS(c net.Conn) bool {
 	t, ok := c.(*tlsConn)
-	return ok && t.state.Load() == tlsShaken
+	return ok && t.state.Load() == tlsEstablished
 }
 
 // agentAddr is the remote address of a peer with an agent certificate. The address carries this mark because every
@@ -76,7 +76,7 @@ type agentAddr struct{ net.Addr }
 
 // RemoteAddr implements net.Conn.
 func (c *tlsConn) RemoteAddr() net.Addr {
-	if c.state.Load() == tlsShaken && c.agent {
+	if c.state.Load() == tlsEstablished && c.agent {
 		return agentAddr{c.Conn.RemoteAddr()}
 	}
 	return c.Conn.RemoteAddr()
@@ -90,7 +90,7 @@ func IsAgent(c net.Conn) bool {
 }
 
 // shake makes the handshake.
-func (c *tlsConn) shake(ctx context.Context) error {
+func (c *tlsConn) doHandshake(ctx context.Context) error {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (c *tlsConn) shake(ctx context.Context) error {
 		}
 	}
 	c.out.established.Store(true)
-	c.state.Store(tlsShaken)
+	c.state.Store(tlsEstablished)
 	return nil
 }
 
@@ -123,20 +123,20 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 // begin finds out whether the peer speaks TLS, and makes the handshake.
 func (c *tlsConn) begin() error {
 	if c.optional {
-		speaksTLS, err := c.out.peek()
+		usesTLS, err := c.out.peek()
 		if err != nil {
 			return err
 		}
-		if !speaksTLS {
+		if !usesTLS {
 			c.state.Store(tlsPlain)
 			return nil
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
 	defer cancel()
-	err := c.shake(ctx)
+	err := c.doHandshake(ctx)
 	if err != nil {
-		c.refuse(err)
+		c.reject(err)
 	}
 	return err
 }
@@ -148,36 +148,36 @@ const plainHTTP = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request t
 var httpStarts = []string{"GET /", "HEAD ", "POST ", "PUT /", "OPTIO", "DELET", "PATCH"}
 
 // refuse reports a failed handshake, and answers a client or member that speaks without TLS.
-func (c *tlsConn) refuse(cause error) {
+func (c *tlsConn) reject(cause error) {
 	var header tls.RecordHeaderError
-	var answer []byte
+	var response []byte
 	if errors.As(cause, &header) {
 		switch first := string(header.RecordHeader[:]); {
 		case slices.Contains(httpStarts, first):
-			cause, answer = errPlainHTTP, []byte(plainHTTP)
+			cause, response = errPlainHTTP, []byte(plainHTTP)
 		case strings.HasPrefix(first, preambleMagic):
-			cause, answer = errPlainMember, appendPreamble(nil, needsTLS, ClusterIdentity{})
+			cause, response = errPlainMember, appendPreamble(nil, needsTLS, ClusterIdentity{})
 		}
 	}
 	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // as a check of the port does
 	if c.refused != nil && !ended {
 		c.refused(c.RemoteAddr(), cause)
 	}
-	if answer != nil {
-		sendFinalResponse(c.out.Conn, answer)
+	if response != nil {
+		sendFinalResponse(c.out.Conn, response)
 	}
 }
 
 // lastResponseTime limits the answer to a peer that is refused.
-const lastResponseTime = time.Second
+const finalResponseTimeout = time.Second
 
 // sendFinalResponse tells a peer why it is refused, and waits until it closes the connection. Otherwise it could lose the
 // answer.
-func sendFinalResponse(c net.Conn, answer []byte) {
-	if c.SetDeadline(time.Now().Add(lastResponseTime)) != nil {
+func sendFinalResponse(c net.Conn, response []byte) {
+	if c.SetDeadline(time.Now().Add(finalResponseTimeout)) != nil {
 		return
 	}
-	if _, err := c.Write(answer); err != nil {
+	if _, err := c.Write(response); err != nil {
 		return
 	}
 	if w, ok := c.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
@@ -196,7 +196,7 @@ func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, fa
 func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
 	switch c.state.Load() {
 	case tlsNew:
-		return 0, errBeforeShake
+		return 0, errBeforeHandshake
 	case tlsPlain:
 		return c.out.writePlain(p, mayWait)
 	}
@@ -223,8 +223,8 @@ func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
 func (c *tlsConn) CloseWrite() error {
 	switch c.state.Load() {
 	case tlsNew:
-		return errBeforeShake
-	case tlsShaken:
+		return errBeforeHandshake
+	case tlsEstablished:
 		if err := c.Conn.CloseWrite(); err != nil {
 			return err
 		}
@@ -237,7 +237,7 @@ func (c *tlsConn) CloseWrite() error {
 
 // Close implements net.Conn.
 func (c *tlsConn) Close() error {
-	if c.state.Load() != tlsShaken {
+	if c.state.Load() != tlsEstablished {
 		return c.out.Close() // without an alert, which could wait for a handshake
 	}
 	// Any other error is that the peer does not get TLS's last message.
@@ -267,7 +267,7 @@ const maxWaitingBytes = 4 * maxRecordBytes
 const handshakeRecord = 0x16
 
 // peek reads the first byte, and reports whether TLS begins with it. Read returns it again.
-func (o *tlsOut) peek() (speaksTLS bool, err error) {
+func (o *tlsOut) peek() (usesTLS bool, err error) {
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(o.Conn, first); err != nil {
 		return false, err

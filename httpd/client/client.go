@@ -31,7 +31,7 @@ const (
 	MaxResponseBytes = 256 << 20
 	// maxDial is the timeout of one connection attempt. A host that drops packets must not use
 	// up the time for the other endpoints.
-	maxDial = 2 * time.Second
+	dialTimeout = 2 * time.Second
 	// defaultSlowTimeout is the minimum default of Client.SlowTimeout.
 	defaultSlowTimeout = 20 * time.Second
 	// snippetBytes is how much of an unexpected response an error shows.
@@ -81,9 +81,9 @@ func ForURL(server *url.URL, timeout time.Duration) *Client {
 }
 
 func newClient(endpoints []string, timeout time.Duration) *Client {
-	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTime, SlowTimeout: max(timeout, defaultSlowTimeout)}
+	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTimeout, SlowTimeout: max(timeout, defaultSlowTimeout)}
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, min(maxDial, timeout/time.Duration(len(endpoints))))
+		ctx, cancel := context.WithTimeout(ctx, min(dialTimeout, timeout/time.Duration(len(endpoints))))
 		defer cancel()
 		conn, err := transport.TCP().Dial(ctx, addr)
 		return conn, cmp.Or(errors.Unwrap(err), err) // the cause already contains the address

@@ -16,7 +16,7 @@ import (
 )
 
 // stallTime is the longest time without progress after a snapshot has begun.
-const stallTime = time.Minute
+const stallTimeout = time.Minute
 
 // maxErrorBytes is how much of an error in plain text is read.
 const maxErrorBytes = 4 << 10

@@ -83,7 +83,7 @@ func (w *creation) begin() error {
 			return err
 		}
 	}
-	return refuse("backup %q: %d previous attempts were interrupted; delete the files in %s whose names contain the backup ID, or choose another backup_id",
+	return reject("backup %q: %d previous attempts were interrupted; delete the files in %s whose names contain the backup ID, or choose another backup_id",
 		w.BackupID, maxAttempts, w.location)
 }
 

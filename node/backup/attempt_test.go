@@ -115,8 +115,8 @@ func TestTwoWriters(t *testing.T) {
 			}
 			complete = f.files()
 		})
-		var refusal *Refusal
-		require.ErrorAs(t, err, &refusal)
+		var rejection *Refusal
+		require.ErrorAs(t, err, &rejection)
 		assert.ErrorContains(t, err, "n-cluster-metadata.json already exists")
 		assert.Equal(t, complete, f.files())
 		nodes, err := f.read("n")

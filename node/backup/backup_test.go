@@ -185,8 +185,8 @@ func TestNothingIsOverwritten(t *testing.T) {
 			f := newFixture(t)
 			require.NoError(t, os.WriteFile(filepath.Join(f.dir, taken), []byte("precious"), 0o600))
 			_, err := f.create("b-c", someView(t))
-			var refusal *Refusal
-			require.ErrorAs(t, err, &refusal)
+			var rejection *Refusal
+			require.ErrorAs(t, err, &rejection)
 			assert.ErrorContains(t, err, taken+" already exists in "+f.location)
 			assert.Equal(t, map[string]string{taken: "precious"}, f.files())
 		})
@@ -280,10 +280,10 @@ func TestCredentialsInLocation(t *testing.T) {
 		"s3://KEY:S@RET@bucket/x", "s3://KEY@bucket/x", "KEY:SECRET@bucket/x", "s3://bucket/x?secret=SECRET", "file://KEY:SECRET@localhost/x",
 	} {
 		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: location}, nil)
-		var refusal *Refusal
-		require.ErrorAs(t, err, &refusal, location)
+		var rejection *Refusal
+		require.ErrorAs(t, err, &rejection, location)
 		_, listErr := f.List(t.Context(), location)
-		require.ErrorAs(t, listErr, &refusal, location)
+		require.ErrorAs(t, listErr, &rejection, location)
 		for _, part := range []string{"KEY", "SEC", "RET"} {
 			assert.NotContains(t, err.Error()+listErr.Error()+f.logged.String(), part, location)
 		}
@@ -327,8 +327,8 @@ func TestDamage(t *testing.T) {
 			require.Equal(t, manifestName("n"), name)
 			require.Equal(t, whole, nodes, "%s", content)
 		} else {
-			var refusal *Refusal
-			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &refusal), "%s: %v", name, err)
+			var rejection *Refusal
+			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &rejection), "%s: %v", name, err)
 		}
 		require.NoError(t, os.WriteFile(path, []byte(files[name]), 0o600))
 	}
@@ -367,8 +367,8 @@ func TestDamage(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName("n")), content, 0o600))
 		_, err = f.read("n")
-		var refusal *Refusal
-		assert.True(t, errors.Is(err, errDamaged) || errors.As(err, &refusal), "%s: %v", name, err)
+		var rejection *Refusal
+		assert.True(t, errors.Is(err, errDamaged) || errors.As(err, &rejection), "%s: %v", name, err)
 	}
 }
 
@@ -406,8 +406,8 @@ func TestLocations(t *testing.T) {
 			require.NoError(t, s.Close())
 			continue
 		}
-		var refusal *Refusal
-		require.ErrorAs(t, err, &refusal, c.location)
+		var rejection *Refusal
+		require.ErrorAs(t, err, &rejection, c.location)
 		assert.ErrorContains(t, err, c.refused)
 	}
 	left, err := os.ReadDir(outside)
@@ -431,14 +431,14 @@ func TestNameIsWrong(t *testing.T) {
 	defer root.Close()
 	for _, name := range []string{"loop", strings.Repeat("n", 300), "none", "../x"} {
 		_, err := root.Stat(name)
-		assert.True(t, nameIsWrong(err), "%s: %v", name, err)
+		assert.True(t, isInvalidPath(err), "%s: %v", name, err)
 	}
 	// A directory that leads nowhere does not keep anybody from the others.
 	s, err := (&Locations{Dirs: []string{filepath.Join(f.dir, "loop"), f.dir}}).open(t.Context(), f.location, "")
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.EACCES, syscall.ENOSPC, syscall.EMFILE} {
-		assert.False(t, nameIsWrong(&fs.PathError{Op: "stat", Path: f.dir, Err: errno}), "%v", errno)
+		assert.False(t, isInvalidPath(&fs.PathError{Op: "stat", Path: f.dir, Err: errno}), "%v", errno)
 	}
 }
 

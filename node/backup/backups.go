@@ -67,7 +67,7 @@ func (b *Backups) begin(r Request) error {
 		return ErrBusy
 	}
 	b.before = b.progress
-	b.progress = Progress{BackupID: r.BackupID, Location: shown(r.Location), Status: Running, Started: time.Now().UTC()}
+	b.progress = Progress{BackupID: r.BackupID, Location: redacted(r.Location), Status: Running, Started: time.Now().UTC()}
 	return nil
 }
 
@@ -82,8 +82,8 @@ func (b *Backups) end(status string, err error) {
 	now := time.Now().UTC()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var refusal *Refusal
-	if errors.As(err, &refusal) {
+	var rejection *Refusal
+	if errors.As(err, &rejection) {
 		b.progress = b.before
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // CarryOn restores the remaining tables of the cluster's job, if that is the job of this member. Each table
 // changes at one moment. It returns nil when there is nothing more to do here. After an error the job may
 // still be that of this member, and CarryOn is to be called again.
-func (r *Restores) CarryOn(ctx context.Context, store Store) error {
+func (r *Restores) Resume(ctx context.Context, store Store) error {
 	view, err := store.View(ctx)
 	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
 		return err
@@ -104,7 +104,7 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
 		}, unread
 	})
-	var refusal *kernel.Error
+	var rejection *kernel.Error
 	switch {
 	case err == nil:
 		return Completed, "", nil
@@ -112,9 +112,9 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 		return "", "", err
 	case unread != nil:
 		return Failed, fmt.Sprintf("read the backup: %v", unread), nil
-	case !errors.As(err, &refusal) || refusal.Code == kernel.CodeRestoreEnded || refusal.Code == kernel.CodeRestoreRunning:
+	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded || rejection.Code == kernel.CodeRestoreRunning:
 		return "", "", err
-	case mode == SkipIfExists && refusal.Code == kernel.CodeNodeExist && refusal.Cause == t.part().swapName():
+	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.part().swapName():
 		return Skipped, "", nil // it was made since the restore began
 	}
 	return Failed, err.Error(), nil

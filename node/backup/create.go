@@ -61,7 +61,7 @@ func (b *Backups) Create(ctx context.Context, member string, r Request, view Vie
 	result, err := b.create(ctx, member, r, view)
 	if err != nil {
 		b.end(Failed, err)
-		b.Logf("backup %q to %.200s: %v", r.BackupID, shown(r.Location), err)
+		b.Logf("backup %q to %.200s: %v", r.BackupID, redacted(r.Location), err)
 		return nil, err
 	}
 	b.end(result.Status, nil)
@@ -84,7 +84,7 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	if len(tables) == 0 {
-		return nil, refuse("table_names: none of the specified tables exists; omit the list to back up all tables")
+		return nil, reject("table_names: none of the specified tables exists; omit the list to back up all tables")
 	}
 	b.update(func(p *Progress) { p.Tables, p.NodesTotal = len(tables), uint64(v.Len()) })
 	w := &creation{

@@ -24,7 +24,7 @@ type directory struct {
 func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	name = filepath.Clean(name)
 	if len(allowed) == 0 {
-		return nil, refuse("location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s", name, name)
+		return nil, reject("location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s", name, name)
 	}
 	var unknown error // where a directory leads to
 	for _, dir := range allowed {
@@ -45,8 +45,8 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 			err = root.MkdirAll(relative, 0o700)
 		}
 		if err != nil {
-			if nameIsWrong(err) {
-				err = refuse("location %.200s: %v; specify a directory under one of the --backup-dirs: %s", name, plain(err), strings.Join(allowed, ", "))
+			if isInvalidPath(err) {
+				err = reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s", name, plain(err), strings.Join(allowed, ", "))
 			} else {
 				err = fmt.Errorf("location %s: %w", name, plain(err))
 			}
@@ -63,7 +63,7 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	if unknown != nil {
 		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible", name, unknown)
 	}
-	return nil, refuse("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
+	return nil, reject("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
 		name, strings.Join(allowed, ", "))
 }
 
@@ -91,7 +91,7 @@ func plain(err error) error {
 
 // nameIsWrong reports whether an error of os.Root means that a directory has a name that cannot be right. Else its
 // disk fails, or this member may not use it, and another member or a later request may succeed.
-func nameIsWrong(err error) bool {
+func isInvalidPath(err error) bool {
 	var errno syscall.Errno
 	return !errors.As(err, &errno) || errno == syscall.ENOENT || errno == syscall.ENOTDIR || errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
 }

@@ -126,7 +126,7 @@ func shardName(number int, table, part string) string {
 // checkID refuses an id that makes no file name.
 func checkID(id string) error {
 	if id == "" || len(url.PathEscape(id)) > MaxIDBytes {
-		return refuse("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID", id, MaxIDBytes)
+		return reject("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID", id, MaxIDBytes)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		request.Mode = FailIfExists
 	case FailIfExists, SkipIfExists, Overwrite:
 	default:
-		return nil, refuse("restore_mode %.100q: unknown mode; use %s, %s or %s", request.Mode, FailIfExists, SkipIfExists, Overwrite)
+		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s", request.Mode, FailIfExists, SkipIfExists, Overwrite)
 	}
 	if !r.checking.TryLock() {
 		return nil, ErrRestoring
@@ -71,15 +71,15 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 	}
 	err = job.record(ctx, store, kernel.RestoreStep{Anywhere: !isFile(request.Location)}, step{Begun: p}, len(p.Tables)+1)
 	result.Revision = job.Revision
-	var refusal *kernel.Error
+	var rejection *kernel.Error
 	switch {
-	case errors.As(err, &refusal) && refusal.Code == kernel.CodeRestoreRunning:
+	case errors.As(err, &rejection) && rejection.Code == kernel.CodeRestoreRunning:
 		return nil, ErrRestoring
-	case refusal != nil && refusal.Code == kernel.CodeRestoreEnded:
+	case rejection != nil && rejection.Code == kernel.CodeRestoreEnded:
 		// The step had been made, but this was unknown, so it was repeated. The job has gone on meanwhile.
 		return result, nil
-	case errors.Is(err, kernel.ErrLimit) || refusal != nil:
-		return nil, refuse("cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
+	case errors.Is(err, kernel.ErrLimit) || rejection != nil:
+		return nil, reject("cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
 	case err != nil:
 		return nil, err
 	}
@@ -164,15 +164,15 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 
 // A restore whose tables are all in place ends within endTime, unless the member that carries it out is away.
 const (
-	endTime = 5 * time.Second
-	endPoll = 5 * time.Millisecond
+	endTimeout = 5 * time.Second
+	endPoll    = 5 * time.Millisecond
 )
 
 // waitForEnd returns a state with all acknowledged writes, in which no restore is under way. For clients that read
 // the last table of a restore, the restore has ended. So its end is waited for. While tables are missing, the error is
 // ErrRestoring.
 func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
-	for deadline := time.Now().Add(endTime); ; time.Sleep(endPoll) {
+	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
 		view, err := store.View(ctx)
 		if err != nil {
 			return nil, err
@@ -201,7 +201,7 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
 		exists := t.part().exists(v)
 		if exists && p.Mode == FailIfExists {
-			return refuse("table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s", t.Name, SkipIfExists, Overwrite)
+			return reject("table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s", t.Name, SkipIfExists, Overwrite)
 		}
 		one := TableProgress{Name: t.Name, State: Waiting}
 		if exists && p.Mode == SkipIfExists {
@@ -231,27 +231,27 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 				return nil
 			}
 			if present, err := v.Get(n.Path); err == nil && present.Dir != n.Dir {
-				return refuse("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
+				return reject("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
 					t.Name, n.Path, kindOf(present), kindOf(n))
 			}
 			return nil
 		})
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
-			return refuse("%v; nothing was changed; choose another backup", err)
+			return reject("%v; nothing was changed; choose another backup", err)
 		}
-		var refusal *Refusal
-		if errors.As(err, &refusal) {
-			return refusal // without the name of the file
+		var rejection *Refusal
+		if errors.As(err, &rejection) {
+			return rejection // without the name of the file
 		}
 		if err != nil {
 			return err
 		}
 		if over := usage.Check(growth); over != nil {
-			return refuse("table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE", t.Name, over.Cause)
+			return reject("table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE", t.Name, over.Cause)
 		}
 		usage.Size += growth
 		if r.MaxBytes > 0 && size > r.MaxBytes {
-			return refuse("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
+			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
 		}
 	}
 	return nil

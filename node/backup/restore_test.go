@@ -81,8 +81,8 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 	if s.swap = w; err == nil {
 		err = to.Swap(w)
 	}
-	var refusal *kernel.Error
-	if err != nil && !errors.As(err, &refusal) {
+	var rejection *kernel.Error
+	if err != nil && !errors.As(err, &rejection) {
 		_ = s.do(&kernel.AbortRestore{RestoreID: id}) // there may be nothing to end
 	}
 	return err
@@ -103,7 +103,7 @@ func (f *fixture) restore(s *singleStore, mode string, tables ...string) (*Resto
 	if before != nil {
 		assert.Greater(f.t, result.Revision, before.Revision)
 	}
-	for r.CarryOn(f.t.Context(), s) != nil {
+	for r.Resume(f.t.Context(), s) != nil {
 		require.Less(f.t, s.restores, 10)
 	}
 	return LastRestore(s.state.View()), nil
@@ -213,8 +213,8 @@ func TestRestoreRefused(t *testing.T) {
 	assert.ErrorContains(t, err, "shard-1-users-n.tar.zst: corrupt")
 	require.NoError(t, os.Remove(path))
 	_, err = f.restore(s, Overwrite)
-	var refusal *Refusal
-	require.ErrorAs(t, err, &refusal, "a missing file is a fault of the backup, too")
+	var rejection *Refusal
+	require.ErrorAs(t, err, &rejection, "a missing file is a fault of the backup, too")
 	assert.ErrorContains(t, err, "; nothing was changed; choose another backup")
 	assert.Zero(t, s.restores)
 }
@@ -259,9 +259,9 @@ func TestRestoreIsCarriedOn(t *testing.T) {
 		_, err := r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
 		require.NoError(t, err)
 		s.killed = killed
-		ended = r.CarryOn(t.Context(), s) == nil
+		ended = r.Resume(t.Context(), s) == nil
 		s.killed = -1
-		require.NoError(t, r.CarryOn(t.Context(), s))
+		require.NoError(t, r.Resume(t.Context(), s))
 		assert.Equal(t, "completed: _root completed, a completed, a-b completed, users completed", states(LastRestore(s.state.View())), "killed before command %d", killed)
 		assert.Len(t, allNodes(s.state.View()), len(all))
 		assert.Zero(t, s.state.Restoring())
@@ -295,12 +295,12 @@ func TestRestoreAfterRestore(t *testing.T) {
 		s := newStore(t)
 		_, err := r.Start(t.Context(), request, s)
 		require.NoError(t, err)
-		if s.killed = killed; r.CarryOn(t.Context(), s) == nil {
+		if s.killed = killed; r.Resume(t.Context(), s) == nil {
 			break
 		}
 		s.killed = -1
 		inPlace := len(allNodes(s.state.View())) == all
-		_, err = r.Start(t.Context(), request, &endingStore{singleStore: s, end: func() { assert.NoError(t, r.CarryOn(t.Context(), s)) }})
+		_, err = r.Start(t.Context(), request, &endingStore{singleStore: s, end: func() { assert.NoError(t, r.Resume(t.Context(), s)) }})
 		if !inPlace {
 			require.ErrorIs(t, err, ErrRestoring)
 			continue
@@ -336,9 +336,9 @@ func TestCancel(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
 	require.ErrorIs(t, err, ErrRestoring)
-	var refusal *kernel.Error
-	require.ErrorAs(t, r.CarryOn(t.Context(), s), &refusal)
-	require.NoError(t, r.CarryOn(t.Context(), s), "there is nothing more to do")
+	var rejection *kernel.Error
+	require.ErrorAs(t, r.Resume(t.Context(), s), &rejection)
+	require.NoError(t, r.Resume(t.Context(), s), "there is nothing more to do")
 	p, err := f.restore(s, SkipIfExists)
 	require.NoError(t, err)
 	assert.Equal(t, "completed: _root skipped, a completed, a-b completed, users completed", states(p))
@@ -367,7 +367,7 @@ func TestCancelFastJob(t *testing.T) {
 	require.NoError(t, err)
 	p, err := Cancel(t.Context(), busyStore{s, func() {
 		s.killed = s.commands + 3 // a step, a chunk and a swap
-		require.ErrorIs(t, r.CarryOn(t.Context(), s), errKilled)
+		require.ErrorIs(t, r.Resume(t.Context(), s), errKilled)
 		s.killed = -1
 	}})
 	require.NoError(t, err)
@@ -439,7 +439,7 @@ func TestRestoreBeginsLate(t *testing.T) {
 	require.NoError(t, err)
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
 	s := &lateStore{singleStore: newStore(t)}
-	s.meanwhile = func() { require.NoError(t, r.CarryOn(t.Context(), s)) }
+	s.meanwhile = func() { require.NoError(t, r.Resume(t.Context(), s)) }
 	result, err := r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, Overwrite}, s)
 	require.NoError(t, err)
 	assert.Equal(t, LastRestore(s.state.View()).JobID, result.JobID)

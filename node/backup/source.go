@@ -33,9 +33,9 @@ func (l *Locations) openSource(ctx context.Context, location, id string) (*sourc
 	case err == nil:
 		return &source{s, m}, nil
 	case errors.Is(err, fs.ErrNotExist):
-		err = refuse("backup %q not found in %s; list the available backups with: holdfast backup list --location %s", id, location, location)
+		err = reject("backup %q not found in %s; list the available backups with: holdfast backup list --location %s", id, location, location)
 	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
-		err = refuse("%s: %v; choose another backup", manifestName(id), err)
+		err = reject("%s: %v; choose another backup", manifestName(id), err)
 	}
 	return nil, errors.Join(err, s.Close())
 }
@@ -57,7 +57,7 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	}
 	for _, name := range names {
 		if missing[name] {
-			return nil, refuse("table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables", name, s.manifest.BackupID)
+			return nil, reject("table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables", name, s.manifest.BackupID)
 		}
 	}
 	return tables, nil

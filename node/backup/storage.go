@@ -41,7 +41,7 @@ type File struct {
 const MaxFound = 100_000
 
 // ErrTooMany is returned in place of a listing that is too large.
-var ErrTooMany = refuse("the location contains too many files to list; specify a subdirectory, or delete old backups")
+var ErrTooMany = reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
 
 // Locations opens the storage of a location, which is a URL.
 type Locations struct {
@@ -63,11 +63,11 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	case u.Scheme == "s3" && u.Host != "" && l.S3 != nil:
 		s, err := l.S3(ctx, u.Host, strings.Trim(u.Path, "/"))
 		if err != nil {
-			return nil, refuse("location %.200s: %v; check the URL", location, err)
+			return nil, reject("location %.200s: %v; check the URL", location, err)
 		}
 		return s, nil
 	}
-	return nil, refuse("location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path", location)
+	return nil, reject("location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path", location)
 }
 
 // parseLocation refuses what cannot be a location. It may have credentials, which the error does not show.
@@ -75,16 +75,16 @@ func parseLocation(location string) (*url.URL, error) {
 	u, err := url.Parse(location)
 	switch {
 	case strings.Contains(location, "@") && (err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""):
-		return nil, refuse("location %.200q: the URL must not contain credentials; store the bucket's credentials with: holdfast secrets set aws.secret_access_key",
+		return nil, reject("location %.200q: the URL must not contain credentials; store the bucket's credentials with: holdfast secrets set aws.secret_access_key",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":
-		return nil, refuse("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path", withoutUser(location))
+		return nil, reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path", withoutUser(location))
 	}
 	return u, nil
 }
 
 // shown returns a location as messages may show it.
-func shown(location string) string {
+func redacted(location string) string {
 	if _, err := parseLocation(location); err != nil {
 		return withoutUser(location)
 	}
@@ -137,4 +137,4 @@ func (r *Refusal) Error() string { return r.Sentence }
 // Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.cause }
 
-func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...), nil} }
+func reject(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...), nil} }

@@ -394,9 +394,9 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, unkno
 		next = next.WithUser(kernel.User{Name: kernel.RootName, Password: unknown, Roles: roles})
 	}
 	next.Enabled = true
-	answer, err := r.Propose(ctx, next.Replace())
-	if err == nil && answer.Err != nil {
-		err = answer.Err
+	result, err := r.Propose(ctx, next.Replace())
+	if err == nil && result.Err != nil {
+		err = result.Err
 	}
 	return err
 }

@@ -125,7 +125,7 @@ const queryTimeout = 3 * time.Second
 func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.Credential) (info *clusterInfo, offset time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	asked := b.now()
+	sent := b.now()
 	description, err := b.agent.DescribeCluster(ctx, addr, credential)
 	switch {
 	case errors.Is(err, cluster.ErrNoConsent):
@@ -141,7 +141,7 @@ func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.C
 	}
 	// The member read its clock between the two readings here, after it had checked the password.
 	there, responded := time.Unix(0, info.UnixNano), b.now()
-	return info, min(max(0, asked.Sub(there)), responded.Sub(there)), nil
+	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
 }
 
 // credential returns the join credential of a request.

@@ -18,11 +18,11 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	variable := EnvironmentName(name)
 	switch {
 	case !kernel.ValidSecretName(name):
-		return Entry{}, refuse(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`, kernel.MaxNameBytes)
+		return Entry{}, reject(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`, kernel.MaxNameBytes)
 	case value == "":
-		return Entry{}, refuse(Invalid, "secret %s: the value is empty; provide a value, or delete the secret", name)
+		return Entry{}, reject(Invalid, "secret %s: the value is empty; provide a value, or delete the secret", name)
 	case len(value) > MaxValueBytes:
-		return Entry{}, refuse(Invalid, "secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value", name, len(value), MaxValueBytes)
+		return Entry{}, reject(Invalid, "secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value", name, len(value), MaxValueBytes)
 	}
 	c, err := k.begin(ctx, "set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
@@ -31,7 +31,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	defer k.changes.Unlock()
 	old, exists := c.view.Secret(name)
 	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
-		return Entry{}, refuse(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
+		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
 	}
 	// A new key would hide that the old one is missing.
 	if err := k.readable(c); err != nil {
@@ -58,7 +58,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 // Delete removes a stored secret. It needs a cluster with one voter, but not the key.
 func (k *Keystore) Delete(ctx context.Context, name string) error {
 	if !kernel.ValidSecretName(name) {
-		return refuse(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
+		return reject(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
 	}
 	c, err := k.begin(ctx, "the encrypted secret can be deleted only when the cluster has a single voter")
 	if err != nil {
@@ -66,7 +66,7 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 	}
 	defer k.changes.Unlock()
 	if _, exists := c.view.Secret(name); !exists {
-		return refuse(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
+		return reject(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
 	}
 	return c.propose(ctx, name, &kernel.DeleteSecret{Name: name})
 }
@@ -103,7 +103,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 	for _, s := range c.view.Secrets {
 		value, err := k.decrypt(s, c.keys)
 		if err != nil {
-			return refuse(Unavailable, "secret %s: %v", s.Name, err)
+			return reject(Unavailable, "secret %s: %v", s.Name, err)
 		}
 		h, _ := headerOf(s) // decrypt has read it
 		if h.key == c.keys[0].id {
@@ -121,7 +121,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 	}
 	for _, s := range v.Secrets {
 		if h, err := headerOf(s); err != nil || h.key != c.keys[0].id {
-			return refuse(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
+			return reject(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
 		}
 	}
 	c.view, c.keys = v, c.keys[:1]
@@ -140,14 +140,14 @@ type change struct {
 func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
-		return nil, refuse(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
+		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
 	}
 	voters := r.Voters()
 	switch {
 	case len(voters) > 1:
-		return nil, refuse(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s", len(voters), instead)
+		return nil, reject(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s", len(voters), instead)
 	case len(voters) == 1 && voters[0].ID != r.Status().ID:
-		return nil, refuse(Unavailable, "this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
+		return nil, reject(Unavailable, "this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
 	}
 	k.changes.Lock()
 	defer func() {
@@ -167,7 +167,7 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 func (k *Keystore) readable(c *change) error {
 	for _, s := range c.view.Secrets {
 		if _, err := k.decrypt(s, c.keys); err != nil {
-			return refuse(Unavailable, "cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
+			return reject(Unavailable, "cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
 		}
 	}
 	return nil
@@ -176,10 +176,10 @@ func (k *Keystore) readable(c *change) error {
 func (c *change) propose(ctx context.Context, name string, command kernel.Command) error {
 	result, err := c.replica.Propose(ctx, command)
 	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
-		return refuse(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
+		return reject(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
 	}
 	if err == nil && result.Err != nil {
-		return refuse(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
+		return reject(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
 	}
 	return err
 }

@@ -24,6 +24,6 @@ type Refusal struct {
 // Error implements error.
 func (r *Refusal) Error() string { return r.text }
 
-func refuse(c Cause, format string, args ...any) error {
+func reject(c Cause, format string, args ...any) error {
 	return &Refusal{c, fmt.Sprintf(format, args...)}
 }

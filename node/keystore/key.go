@@ -72,11 +72,11 @@ func (h header) append(b []byte) []byte {
 }
 
 // errForm says that an encrypted value does not have the form of this version.
-var errForm = errors.New("the data is corrupt or was written by a different version of holdfast")
+var errFormat = errors.New("the data is corrupt or was written by a different version of holdfast")
 
 func headerOf(s kernel.Secret) (h header, err error) {
 	if len(s.Sealed) < headerBytes || s.Sealed[0] != sealedVersion {
-		return header{}, errForm
+		return header{}, errFormat
 	}
 	b := []byte(s.Sealed[1:headerBytes])
 	b = b[copy(h.key[:], b):]
@@ -95,7 +95,7 @@ func (k *key) seal(name, value string, created, updated time.Time) kernel.Secret
 func (k *key) open(s kernel.Secret) (string, error) {
 	value, err := k.aead.Open(nil, nil, []byte(s.Sealed[headerBytes:]), []byte(s.Sealed[:headerBytes]+s.Name))
 	if err != nil {
-		return "", errForm
+		return "", errFormat
 	}
 	return string(value), nil
 }

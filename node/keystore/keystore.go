@@ -155,7 +155,7 @@ func (k *Keystore) state(view func() (replica.View, error)) (keys, replica.View,
 	}
 	list, err := readKeys(k.file)
 	if err != nil {
-		err = refuse(Unavailable, "secrets: %v", err)
+		err = reject(Unavailable, "secrets: %v", err)
 	}
 	return list, v, err
 }
@@ -164,7 +164,7 @@ func (k *Keystore) write(list keys) error {
 	k.keyFile.Lock()
 	defer k.keyFile.Unlock()
 	if err := list.write(k.file); err != nil {
-		return refuse(Unavailable, "secrets: %v", err)
+		return reject(Unavailable, "secrets: %v", err)
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func TestAuthenticated(t *testing.T) {
 	list, err := readKeys(k.file)
 	require.NoError(t, err)
 	_, err = k.decrypt(kernel.Secret{Name: "a", Sealed: secrets[1].Sealed}, list)
-	assert.ErrorIs(t, err, errForm, "the value of another secret")
+	assert.ErrorIs(t, err, errFormat, "the value of another secret")
 	for i := range secrets[0].Sealed {
 		altered := []byte(secrets[0].Sealed)
 		altered[i] ^= 1

@@ -28,7 +28,7 @@ func EnvironmentName(name string) string {
 // value is used, because it can change.
 func (k *Keystore) Resolve(name string) (string, error) {
 	if !kernel.ValidSecretName(name) {
-		return "", refuse(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
+		return "", reject(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
 	}
 	value, problem := k.stored(name)
 	if problem == nil {
@@ -40,12 +40,12 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	}
 	switch {
 	case errors.Is(problem, errNoState):
-		return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
+		return "", reject(Unavailable, "secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
 	case errors.Is(problem, errNotStored):
-		return "", refuse(NotFound, "secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
+		return "", reject(NotFound, "secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
 	}
-	return "", refuse(Unavailable, "secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
+	return "", reject(Unavailable, "secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
 }
 
 var (
@@ -86,7 +86,7 @@ func (k *Keystore) Expand(text string) (string, error) {
 		}
 		name, after, closed := strings.Cut(rest, referenceEnd)
 		if !closed {
-			return "", refuse(Invalid, `secret reference is missing the closing "}"; use ${secret:NAME}`)
+			return "", reject(Invalid, `secret reference is missing the closing "}"; use ${secret:NAME}`)
 		}
 		value, err := k.Resolve(name)
 		if err != nil {

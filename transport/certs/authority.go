@@ -23,7 +23,7 @@ const (
 	// CertificateLife is the default lifetime of other certificates.
 	CertificateLife = 365 * 24 * time.Hour
 	// clockError is how much the clock of another machine may be late.
-	clockError = time.Hour
+	maxClockSkew = time.Hour
 )
 
 // Authority issues certificates.
@@ -133,7 +133,7 @@ func newTemplate(name string, life time.Duration) *template {
 	now := time.Now()
 	return &template{x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial), Subject: pkix.Name{CommonName: name},
-		NotBefore: now.Add(-clockError), NotAfter: now.Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}}
 }

@@ -94,7 +94,7 @@ func (t *Transport) roundTrip(rc *rpcConn, req outboundRequest, b []byte, now, d
 	if _, err := rc.conn.Write(b); err != nil {
 		return nil, fmt.Errorf("send: %w", err)
 	}
-	return rc.readPreambleResponse(req.kind)
+	return rc.readResponse(req.kind)
 }
 
 // closeCause returns ErrClosed in place of err if the Transport was closed, and ErrNoRaft if the raft

@@ -20,7 +20,7 @@ const (
 	// DefaultInstallProgressTimeout allows senders down to 26 KB/s: one chunk in 10 seconds.
 	DefaultInstallProgressTimeout = 10 * time.Second
 	// DefaultInstallAnswerTimeout leaves the receiver time to restore the snapshot.
-	DefaultInstallAnswerTimeout = time.Minute
+	DefaultInstallResponseTimeout = time.Minute
 	// DefaultIdleTimeout is much longer than the pauses of any connection in use.
 	DefaultIdleTimeout = time.Minute
 )
@@ -153,7 +153,7 @@ func (c Config) complete() (Config, error) {
 		{&c.VoteTimeout, DefaultVoteTimeout},
 		{&c.AppendTimeout, DefaultAppendTimeout},
 		{&c.InstallProgressTimeout, DefaultInstallProgressTimeout},
-		{&c.InstallResponseTimeout, DefaultInstallAnswerTimeout},
+		{&c.InstallResponseTimeout, DefaultInstallResponseTimeout},
 		{&c.IdleTimeout, DefaultIdleTimeout},
 	} {
 		if *d.field <= 0 {

@@ -64,8 +64,8 @@ func (it *instanceTransport) endTurn() { <-it.turn }
 
 // callRaft passes an RPC to raft and waits for the answer. The caller must have called takeTurn.
 func (it *instanceTransport) callRaft(rpc raft.RPC, timer *lazyTimer) (any, error) {
-	answered := make(chan raft.RPCResponse, 1) // buffered: raft must never wait for this package
-	rpc.RespChan = answered
+	respCh := make(chan raft.RPCResponse, 1) // buffered: raft must never wait for this package
+	rpc.RespChan = respCh
 	if err := it.ctx.Err(); err != nil { // checked first, or select could choose the consumer of a retired instance
 		return nil, it.closeCause(err)
 	}
@@ -73,7 +73,7 @@ func (it *instanceTransport) callRaft(rpc raft.RPC, timer *lazyTimer) (any, erro
 		return nil, err
 	}
 	select {
-	case r := <-answered:
+	case r := <-respCh:
 		return r.Response, r.Error
 	case <-it.ctx.Done():
 		return nil, it.closeCause(it.ctx.Err())

@@ -54,7 +54,7 @@ func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAdd
 	if err := rc.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
-	payload, err := rc.readPreambleResponse(kindInstall)
+	payload, err := rc.readResponse(kindInstall)
 	if err != nil {
 		return err
 	}

@@ -264,7 +264,7 @@ func TestInstallTimeouts(t *testing.T) {
 		begin := time.Now()
 		_, err := p.install(install(1, 9, 3<<20), zerosOf(3<<20))
 		require.Error(t, err)
-		require.Equal(t, DefaultInstallAnswerTimeout+3*time.Second, time.Since(begin))
+		require.Equal(t, DefaultInstallResponseTimeout+3*time.Second, time.Since(begin))
 	})
 }
 

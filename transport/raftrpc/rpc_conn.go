@@ -63,7 +63,7 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 
 // readPreambleResponse reads the answer to the last request, which was of kind k, and returns its payload.
 // The caller sets the deadline. After any error but ErrRemote the connection must be closed.
-func (rc *rpcConn) readPreambleResponse(k kind) ([]byte, error) {
+func (rc *rpcConn) readResponse(k kind) ([]byte, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
 	if err != nil {
