@@ -23,8 +23,8 @@ func init() {
 	cli.HelpPrinter = func(w io.Writer, _ string, cmd any) { _, _ = io.WriteString(w, helpText(cmd.(*cli.Command))) }
 }
 
-// helpCommand is "holdfast help [COMMAND...]". It replaces the library's help command, which
-// each subcommand would have too: "holdfast get help" could not read the key "help".
+// helpCommand returns the "holdfast help [COMMAND...]" command. It replaces the library's help command, which is added
+// to every subcommand and would prevent "holdfast get help" from reading the key "help".
 func helpCommand() *cli.Command {
 	return &cli.Command{
 		Name: "help", Category: cmdline.CategoryLocal,
@@ -44,7 +44,6 @@ func helpCommand() *cli.Command {
 	}
 }
 
-// helpText returns the help of a command.
 func helpText(cmd *cli.Command) string {
 	var text strings.Builder
 	section := func(heading string, lines ...string) {
@@ -91,7 +90,7 @@ func helpText(cmd *cli.Command) string {
 	return text.String()
 }
 
-// synopsis returns the syntax of a command.
+// synopsis returns the usage line of a command.
 func synopsis(cmd *cli.Command) string {
 	if len(cmd.VisibleCommands()) > 0 {
 		return cmd.FullName() + " COMMAND [options]"
@@ -103,7 +102,7 @@ func synopsis(cmd *cli.Command) string {
 type flagHelp struct {
 	topic       string
 	syntax      string // such as "--output, -o FORMAT"
-	description string // including the default
+	description string // includes the default value
 	variables   []string
 }
 
