@@ -1,15 +1,13 @@
-// Command holdfast-jepsen tests real processes: whether they keep their promises on real disks and networks, and against
-// hostile clients.
+// Command holdfast-jepsen tests real Holdfast processes against disk faults, network faults and hostile clients.
 //
-//	holdfast-jepsen --help
-//	holdfast-jepsen run --time 2m
-//	holdfast-jepsen all
+//	holdfast-jepsen --help         # list the experiments
+//	holdfast-jepsen run --time 2m  # run one experiment
+//	holdfast-jepsen all            # run all experiments
 //
-// The first lists the experiments, the second runs one, and the last one all. Each starts the daemons that it needs, in a
-// directory that it removes unless something was wrong.
+// Each experiment starts its own daemons in a temporary directory, which is kept only on failure.
 //
-// Results are printed to stdout, progress to stderr. The exit status is 0 if every promise was kept, 1 if not or if the run
-// was not possible, and 2 for wrong usage. Each command has --help.
+// Results go to standard output and progress to standard error. The exit status is 0 on success, 1 if a check failed or
+// the experiment could not run, and 2 for a usage error.
 //
-// This package only has the flags. The experiments are in the folders of jepsen.
+// This package only parses flags. The experiments are implemented in the subpackages of jepsen.
 package main

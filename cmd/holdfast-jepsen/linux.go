@@ -16,7 +16,7 @@ import (
 	"holdfast/jepsen/hostile"
 )
 
-// linuxCommands returns the commands that break disks or measure the resources of processes.
+// linuxCommands returns the commands that require Linux, because they inject faults or measure resource usage.
 func linuxCommands() []*cli.Command {
 	return []*cli.Command{
 		runCommand(), hostileCommand(),
@@ -47,7 +47,7 @@ goroutines, file descriptors, and memory still in use five seconds later.`,
 	}.Command()
 }
 
-// writeTable writes a report to a file. An old one stays if the new one cannot be made.
+// writeTable writes a report to the named file. If rendering fails, an existing file is left unchanged.
 func writeTable(name string, write func(io.Writer) error) error {
 	var page bytes.Buffer
 	if err := write(&page); err != nil {
