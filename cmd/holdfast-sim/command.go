@@ -13,10 +13,10 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// action is a subcommand. It returns the exit status, or an error that decides it.
+// action implements a subcommand. It returns an exit status, or an error from which the status is derived.
 type action func(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error)
 
-// run runs a command line and returns the exit status.
+// run executes a command line and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	code := 0
 	sub := func(name, usage string, act action, flags ...[]cli.Flag) *cli.Command {
@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return code
 }
 
-// create opens an output file; nil if there is no name.
+// create creates an output file and returns it with a function that closes it. The writer is nil if name is empty.
 func create(name string) (io.Writer, func() error, error) {
 	if name == "" {
 		return nil, func() error { return nil }, nil

@@ -16,7 +16,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Default virtual time during which clients work.
+// Default durations of the client workloads, in virtual time.
 const (
 	defaultDuration     = 10 * time.Second
 	sweepDuration       = time.Minute
@@ -24,7 +24,7 @@ const (
 	mutantDuration      = 14 * time.Second
 )
 
-// Limits of flags.
+// Maximum flag values.
 const (
 	maxSeeds = 1_000_000
 	maxJobs  = 256
@@ -67,7 +67,8 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 
 func moduleFlags() []cli.Flag { return moduleFlagsFor(sweep.DefaultModule, "make guest") }
 
-// moduleFlagsFor returns moduleFlags with another default module, and the command that builds it.
+// moduleFlagsFor is like moduleFlags, but with a different default module. builder is the command that builds the
+// module.
 func moduleFlagsFor(module, builder string) []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "module", Value: module, Usage: "guest module `FILE`, built by " + builder},
@@ -76,7 +77,7 @@ func moduleFlagsFor(module, builder string) []cli.Flag {
 	}
 }
 
-// manyFlags returns the flags of commands that play a range of seeds.
+// manyFlags returns the flags of the commands that run a range of seeds.
 func manyFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "from", Value: "0x1", Usage: "`NUMBER` of the first seed; later seeds are consecutive"},
@@ -137,7 +138,7 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 	return s, err
 }
 
-// names reads a list flag: nil if it is not given, empty if it is "none".
+// names returns the value of a list flag. The result is nil if the flag is not set, and empty if its value is "none".
 func names(c *cli.Command, flag string, known []string) ([]string, error) {
 	if !c.IsSet(flag) {
 		return nil, nil
@@ -169,7 +170,7 @@ func readJobs(c *cli.Command) (int, error) {
 	return 0, sweep.Usagef("jobs: invalid value %d; must be between 1 and %d", c.Int("jobs"), maxJobs)
 }
 
-// beforeFlags returns the flags of commands that can play runs of mixed versions.
+// beforeFlags returns the flags of the commands that support mixed-version runs.
 func beforeFlags() []cli.Flag {
 	return []cli.Flag{&cli.StringFlag{Name: "before", Usage: "guest module `FILE` of an earlier version; members start on it and are upgraded during the run (default: no upgrades)"}}
 }

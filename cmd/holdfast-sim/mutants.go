@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// mutantsFrom is the default for the first seed.
+// mutantsFrom is the default value of --from.
 const mutantsFrom = "0xca7c4000"
 
 func mutantFlags() []cli.Flag {
@@ -31,11 +31,11 @@ func mutantFlags() []cli.Flag {
 
 func mutantModuleFlags() []cli.Flag { return moduleFlagsFor("bin/mutants.wasm", "the mutants command") }
 
-// maxCampaigns is the maximum of --campaigns.
+// maxCampaigns is the maximum value of --campaigns.
 const maxCampaigns = 100
 
-// maxMissed is how many of all mutants may be missed, because some faults need situations that no
-// seed may cause in time. If mutants are selected by name all must be caught.
+// maxMissed is the number of mutants that may survive a full run, because some bugs require states that are too rare to
+// reach within the budget. Mutants selected with --only must all be caught.
 const maxMissed = 2
 
 func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, error) {
@@ -81,8 +81,8 @@ func ids(list []mutant.Mutant) []string {
 	return out
 }
 
-// writeTable writes the page. A page with only some of the mutants must not replace the complete
-// one by default.
+// writeTable writes the results table. With --only, it writes to standard output by default, so that partial results do
+// not overwrite the full table.
 func writeTable(c *cli.Command, page *mutant.Report, stdout io.Writer) error {
 	if c.IsSet("only") && !c.IsSet("out") {
 		return mutant.WriteTable(stdout, page)

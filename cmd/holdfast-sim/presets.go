@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// preset is a sweep with a name: values for flags that are not on the command line.
+// preset is a predefined sweep. It provides values for flags that are not set on the command line.
 type preset struct {
 	name, usage string
 	flags       map[string]string
@@ -39,7 +39,7 @@ func presetFlag() cli.Flag {
 	return &cli.StringFlag{Name: "preset", Usage: "`NAME` of a predefined sweep, whose settings other flags can override; " + strings.Join(names, "; ")}
 }
 
-// applyPreset sets the flags of the preset, if one is named.
+// applyPreset sets the flags of the preset selected by --preset, if any.
 func applyPreset(c *cli.Command) error {
 	name := c.String("preset")
 	if name == "" {

@@ -52,8 +52,8 @@ func readReplay(c *cli.Command) (s sweep.Scenario, o sim.Options, err error) {
 	return s, o, err
 }
 
-// loadReplay returns the options that replay a decision log with the modules of s. Unless anyModule is set, they must be the
-// modules with which the log was recorded.
+// loadReplay returns the options for replaying a decision log with the modules of s. Unless anyModule is set, the
+// modules must match the recording.
 func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, error) {
 	d, err := sweep.ReadLog(file)
 	if err != nil {
@@ -77,8 +77,8 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 	return o, err
 }
 
-// compareHashes prints whether this was the recorded run. That is unknown for an edited log,
-// another module, or a run that was stopped early.
+// compareHashes prints whether the replay matched the recorded run. The hashes are not comparable if the log was
+// edited, the module differs, or the run was stopped early.
 func compareHashes(w io.Writer, d *sim.Decisions, rep *sim.Report, comparable bool) {
 	switch {
 	case !d.Untouched || !comparable:

@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// onStdout is the file name for the standard output.
+// onStdout is the file name that selects standard output.
 const onStdout = "-"
 
 func reportFlags() []cli.Flag {
@@ -27,7 +27,7 @@ func reportFlags() []cli.Flag {
 	}
 }
 
-// reportLog plays a decision log and writes the report of the run.
+// reportLog replays a decision log and writes a report of the run.
 func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
 	s, o, err := readReplay(c)
 	if err != nil {
@@ -58,7 +58,7 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, e
 	return rep.Verdict.ExitCode(), nil
 }
 
-// recorded plays a run with a recording, and writes its history if requested.
+// recorded runs a simulation with recording enabled, and writes the history if --history is set.
 func recorded(ctx context.Context, c *cli.Command, o sim.Options) (*sim.Report, error) {
 	history, closeFile, err := create(c.String("history"))
 	if err != nil {
@@ -75,7 +75,7 @@ func recorded(ctx context.Context, c *cli.Command, o sim.Options) (*sim.Report, 
 	return rep, nil
 }
 
-// writeTo writes to a file, to the standard output, or nowhere.
+// writeTo calls write with the named file, or with stdout if name is "-". It does nothing if name is empty.
 func writeTo(name string, stdout io.Writer, write func(io.Writer) error) error {
 	if name == onStdout {
 		return write(stdout)

@@ -52,10 +52,10 @@ func runOnce(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int
 	return rep.Verdict.ExitCode(), nil
 }
 
-// play plays a run with outputFlags and prints everything but its last line.
+// play runs a simulation, writes the files requested by outputFlags, and prints all output except the verdict line.
 func play(ctx context.Context, c *cli.Command, o sim.Options, stdout, stderr io.Writer) (*sim.Report, error) {
 	o.UntilStep = c.Uint64("until-step")
-	if o.UntilStep > 0 && c.String("log") != "" { // before the file is truncated
+	if o.UntilStep > 0 && c.String("log") != "" { // check before the file is truncated
 		return nil, sweep.Usagef("log: cannot write %s, because a decision log covers a complete run and this run stops at step %d; omit --until-step or --log",
 			c.String("log"), o.UntilStep)
 	}
@@ -88,7 +88,7 @@ func play(ctx context.Context, c *cli.Command, o sim.Options, stdout, stderr io.
 	return rep, err
 }
 
-// writeReport writes the result of a run, which may be an error, to the named file, if any. It returns the run's error.
+// writeReport writes the result or error of a run to the named file, unless name is empty. It returns the run's error.
 func writeReport(name string, s sweep.Scenario, o sim.Options, rep *sim.Report, failed error) error {
 	if name == "" || errors.As(failed, new(sweep.UsageError)) {
 		return failed

@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// defaultShrinkBudget is the default for the CPU time after which shrinking stops.
+// defaultShrinkBudget is the default CPU time limit for shrinking.
 const defaultShrinkBudget = 10 * time.Minute
 
 func shrinkFlags() []cli.Flag {
@@ -25,7 +25,7 @@ func shrinkFlags() []cli.Flag {
 	}
 }
 
-// writable returns an error if a file cannot be written. It changes nothing.
+// writable returns an error if the named file cannot be written. It leaves the file unchanged.
 func writable(name string) error {
 	_, missing := os.Lstat(name)
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
@@ -70,7 +70,7 @@ func shrinkLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 		return 0, err
 	}
 	out := cmp.Or(c.String("out"), o.Log+sweep.ShrunkSuffix)
-	if err := writable(out); err != nil { // check this before minutes of work
+	if err := writable(out); err != nil { // fail early, because shrinking takes minutes
 		return 0, err
 	}
 	return 0, sweep.Shrink(ctx, o, out, stdout, stderr)
