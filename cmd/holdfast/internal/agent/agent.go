@@ -16,8 +16,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Defaults of the agent. It listens only on loopback addresses, because serving a network must
-// be an explicit decision.
+// Default settings. The agent listens only on loopback addresses unless it is explicitly configured otherwise.
 const (
 	defaultName            = "default"
 	DefaultDataDir         = "holdfast.data"
@@ -29,9 +28,8 @@ const (
 	defaultSnapshotCount   = 100_000
 )
 
-// Command is the daemon. Each flag can also be set as HOLDFAST_<FLAG> in the environment,
-// and in the YAML file that --config names. The command line has precedence over the
-// environment, and the environment over the file.
+// Command returns the "holdfast agent" command. Each flag can also be set as HOLDFAST_<FLAG> in the environment, or in
+// the YAML file specified by --config. The command line overrides the environment, which overrides the file.
 func Command() *cli.Command {
 	return &cli.Command{
 		Name: cmdline.AgentCommand, Category: cmdline.CategoryServer,
@@ -59,8 +57,8 @@ func Command() *cli.Command {
 	}
 }
 
-// readSettings reads and checks command line, environment and configuration file. ignored has a message
-// for the settings that have no effect, and for those taken from etcd's variables.
+// readSettings reads and validates the command line, the environment and the configuration file. ignored contains
+// warnings about settings that have no effect or that come from etcd's environment variables.
 func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return o, nil, err
@@ -88,7 +86,7 @@ func flags() []cli.Flag {
 	millis := func(name string, value uint64, usage string) cli.Flag {
 		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.CountOf(time.Millisecond), Sources: sources(name), Local: true}
 	}
-	// etcd's lists are text instead, because there a repeated flag replaces the earlier one.
+	// Lists inherited from etcd use text instead, because in etcd a repeated flag replaces the earlier value.
 	list := func(name, usage string) cli.Flag {
 		return &cmdline.ListFlag{Name: name, Usage: usage, Config: cmdline.ParseList, Sources: sources(name), Local: true}
 	}
@@ -163,8 +161,8 @@ func flags() []cli.Flag {
 	)
 }
 
-// agentVariable returns the environment variable of one of the agent's flags. Where a client flag has the same name,
-// the variable differs, so that a client's certificate never becomes the server's.
+// agentVariable returns the environment variable for an agent flag. If a client flag has the same name, the variable is
+// prefixed with SERVER_, so that a client certificate is never used as the server's.
 func agentVariable(flag string) string {
 	if slices.Contains(program.FlagNames(cmdline.GlobalFlags()), flag) {
 		flag = "server-" + flag
@@ -172,7 +170,7 @@ func agentVariable(flag string) string {
 	return cmdline.EnvName(flag)
 }
 
-// EnvSources returns the variables of one of the agent's flags for other commands that have that flag.
+// EnvSources returns the environment variables of an agent flag, for other commands that accept the same flag.
 func EnvSources(flag string) cli.ValueSourceChain {
 	if variable := etcdVariable(flag); slices.Contains(cmdline.SharedWithEtcd, flag) && os.Getenv(variable) != "" {
 		return cli.EnvVars(agentVariable(flag), variable)

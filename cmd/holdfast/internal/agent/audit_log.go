@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// auditLog is the file of --audit-log. It can be opened again while lines are written.
+// auditLog is the file specified by --audit-log. It can be reopened concurrently with writes.
 type auditLog struct {
 	path string
 	mu   sync.Mutex
-	file *os.File // nil without an audit log
+	file *os.File // nil if audit logging is disabled
 }
 
-// openAuditLog opens the file at path. It may be "" for none, and "-" for the standard output.
+// openAuditLog opens the file at path. An empty path disables audit logging, and "-" selects standard output.
 func openAuditLog(path string) (*auditLog, error) {
 	a := &auditLog{path: path}
 	if path == "-" {
@@ -24,7 +24,7 @@ func openAuditLog(path string) (*auditLog, error) {
 	return a, a.reopen()
 }
 
-// writer returns what the server writes to, nil without an audit log.
+// writer returns the destination for audit records, or nil if audit logging is disabled.
 func (a *auditLog) writer() io.Writer {
 	if a.path == "" {
 		return nil
@@ -39,8 +39,7 @@ func (a *auditLog) Write(line []byte) (int, error) {
 	return a.file.Write(line)
 }
 
-// reopen opens the file at the path anew, so that the one before can be renamed. If that fails, further lines go to the one
-// before.
+// reopen reopens the file to support log rotation. If it fails, the previous file remains in use.
 func (a *auditLog) reopen() error {
 	if a.path == "" || a.path == "-" {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"holdfast/httpd"
 )
 
-// browserPolicy parses --cors and --host-whitelist. Without a whitelist, only a node that listens on loopback addresses
-// checks the Host header: the names under which clients reach any other node are unknown.
+// browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only on a node that
+// listens on loopback addresses, because other nodes may be reached under any name.
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 	for _, origin := range p.list("cors") {
 		origin = strings.TrimSuffix(origin, "/")
@@ -28,7 +28,7 @@ func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 		}
 		policy.Hosts = append(policy.Hosts, strings.TrimSuffix(host, "."))
 	}
-	if len(policy.Hosts) == 0 && isOpen(o.ListenClientURLs) {
+	if len(policy.Hosts) == 0 && isExposed(o.ListenClientURLs) {
 		policy.Hosts = []string{"*"}
 	}
 	for _, u := range o.AdvertiseClientURLs {

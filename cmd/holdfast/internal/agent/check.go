@@ -12,13 +12,13 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// checkConfig is the flag with which the agent only checks its configuration.
+// checkConfig is the flag that makes the agent validate its configuration and exit.
 const checkConfig = "check-config"
 
-// checkStart returns the error with which a start would end, as far as that can be said without one. While
-// the node runs, its ports are in use.
+// checkStart reports startup errors that can be detected without starting the node. If the node is already running,
+// ports that are in use are not an error.
 func checkStart(cmd *cli.Command, o Options) error {
-	running := o.Mode == cluster.Client // which has no directory that shows it
+	running := o.Mode == cluster.Client // a client agent has no data directory to check, so assume that it is running
 	if !running {
 		var err error
 		if running, err = cluster.CheckDataDir(o.DataDir); err != nil {
@@ -26,7 +26,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 		}
 	}
 	files := &certificates{warning: o.ExpiryWarning}
-	o.AutoTLS = false // only a start creates that certificate
+	o.AutoTLS = false // do not generate a certificate during a check
 	_, clientErr := files.clientTLS(&o, transport.TCP(), nil)
 	_, peerErr := files.peerNetwork(&o, transport.TCP(), nil)
 	err := errors.Join(
@@ -44,7 +44,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 	return nil
 }
 
-// checkPorts listens at each of the addresses for a moment.
+// checkPorts verifies that the node can listen on each URL.
 func checkPorts(urls []string, flag string, running bool) (errs error) {
 	for _, u := range urls {
 		list, err := listenAll(transport.TCP(), transport.TCP(), []string{u}, flag)

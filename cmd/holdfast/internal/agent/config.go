@@ -17,10 +17,10 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxConfigBytes is the largest accepted configuration file.
+// maxConfigBytes is the maximum size of a configuration file.
 const maxConfigBytes = 1 << 20
 
-// source is where a setting comes from.
+// source identifies where a setting was specified.
 type source int
 
 const (
@@ -30,14 +30,14 @@ const (
 	fromEtcdVariable
 )
 
-// setting is a value for the agent that the flag library does not read.
+// setting is an agent setting that is not parsed by the flag library.
 type setting struct {
-	name, value string // name is that of a flag
+	name, value string // name is a flag name
 	from        source
-	where       string // the variable, or the file and line
+	where       string // variable name, or file and line
 }
 
-// label names the setting in a list.
+// label returns the name of the setting as the user specified it.
 func (s setting) label() string {
 	switch s.from {
 	case fromCommandLine:
@@ -48,31 +48,31 @@ func (s setting) label() string {
 	return s.where
 }
 
-// settingsReader applies settings to the agent's flags, and collects what there is to report.
+// settingsReader applies settings to the agent's flags and collects errors and warnings.
 type settingsReader struct {
 	cmd                    *cli.Command
-	etcdFile               bool     // the file was specified in etcd's way
-	problems, notes        []string // sentences
-	ignored, etcdVariables []string // labels
+	etcdFile               bool     // the file was specified with etcd's --config-file
+	problems, notes        []string // error and warning messages
+	ignored, etcdVariables []string // setting labels
 }
 
-// applySettings sets flags from etcd's flags, the configuration file and etcd's variables, in this order of precedence.
-// The error lists all settings that cannot be used.
+// applySettings sets flags from etcd's flags, the configuration file and etcd's environment variables, in that order of
+// precedence. The returned error lists all invalid settings.
 func applySettings(cmd *cli.Command) (notes []string, err error) {
 	r := &settingsReader{cmd: cmd}
-	ours, etcds := r.environment()
+	ours, etcdSettings := r.environment()
 	var unknown []setting
 	for _, f := range cmdline.Of(cmd).Unknown {
 		unknown = append(unknown, setting{name: f.Name, value: f.Value, from: fromCommandLine})
 	}
 	r.apply(unknown)
 	r.apply(ours)
-	if i := slices.IndexFunc(etcds, func(s setting) bool { return s.name == "config-file" }); i >= 0 {
-		r.apply(etcds[i : i+1])
-		etcds = slices.Delete(etcds, i, i+1)
+	if i := slices.IndexFunc(etcdSettings, func(s setting) bool { return s.name == "config-file" }); i >= 0 {
+		r.apply(etcdSettings[i : i+1])
+		etcdSettings = slices.Delete(etcdSettings, i, i+1)
 	}
 	r.apply(r.file(cmd.String("config")))
-	r.apply(etcds)
+	r.apply(etcdSettings)
 	if len(r.etcdVariables) > 0 {
 		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
 	}
@@ -118,10 +118,11 @@ func (r *settingsReader) apply(settings []setting) {
 	}
 }
 
-// set sets a flag, unless a source with higher precedence has done so.
+// set sets a flag unless it was already set by a source with higher precedence.
 func (r *settingsReader) set(s setting, flag, where string) {
 	if cmdline.HasFlag(r.cmd, flag) || r.cmd.IsSet(flag) && s.from != fromCommandLine {
-		// Overriding the file is routine. In the other cases there are two names for one setting.
+		// Overriding the file is common and needs no warning. Otherwise, the setting was specified under two different
+		// names.
 		if (s.from != fromFile || flag != s.name) && s.value != cmdline.FormatValue(r.cmd.Value(flag)) {
 			r.notes = append(r.notes, fmt.Sprintf("%s is ignored because --%s is set", s.label(), flag))
 		}
@@ -136,9 +137,9 @@ func (r *settingsReader) set(s setting, flag, where string) {
 	}
 }
 
-// environment returns the variables that stand for etcd's flags, with our prefix and with etcd's. As in etcd, an empty
-// variable is not set.
-func (r *settingsReader) environment() (ours, etcds []setting) {
+// environment returns the environment variables that correspond to etcd flags, separated by prefix (HOLDFAST_ and
+// ETCD_). As in etcd, empty variables are ignored.
+func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 	etcdOnly := cmdline.EtcdOnlyFlags()
 	known, client := slices.Concat(cmdline.SharedWithEtcd, etcdOnly), program.FlagNames(cmdline.GlobalFlags())
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
@@ -155,17 +156,17 @@ func (r *settingsReader) environment() (ours, etcds []setting) {
 			ours = append(ours, setting{name, value, fromEnvironment, variable})
 		case prefix != cmdline.EtcdPrefix:
 		case slices.Contains(known, name):
-			etcds = append(etcds, setting{name, value, fromEtcdVariable, variable})
+			etcdSettings = append(etcdSettings, setting{name, value, fromEtcdVariable, variable})
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
 			r.problem("unknown setting %s in the environment; use %s, or unset it", variable, etcdVariable(program.Nearest(name, cmdline.SharedWithEtcd)))
-		default: // it may belong to another program
+		default: // the variable may belong to another program
 			r.ignored = append(r.ignored, variable)
 		}
 	}
-	return ours, etcds
+	return ours, etcdSettings
 }
 
-// file returns the settings in a configuration file. path may be empty.
+// file returns the settings in a configuration file, or nil if path is empty.
 func (r *settingsReader) file(path string) []setting {
 	if path == "" {
 		return nil
@@ -178,7 +179,7 @@ func (r *settingsReader) file(path string) []setting {
 	return r.section(path, top, "", true)
 }
 
-// section returns the settings in a YAML mapping. prefix precedes their names.
+// section returns the settings in a YAML mapping, with prefix prepended to their names.
 func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, value := prefix+pair[0].Value, cmp.Or(pair[1].Alias, pair[1])
@@ -193,7 +194,7 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
 			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
-		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1): // etcd's sample lists all keys that way
+		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1): // etcd's sample configuration lists unset keys with empty values
 		case value.Tag == "!!null":
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
@@ -203,11 +204,11 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 	return settings
 }
 
-// readConfigFile returns the file's top-level mapping. It is empty for an empty file.
+// readConfigFile returns the file's top-level mapping, which is empty if the file is empty.
 func readConfigFile(path string) (*yaml.Node, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, errors.Unwrap(err) // the path is in the message already
+		return nil, errors.Unwrap(err) // the caller's message already includes the path
 	}
 	defer file.Close()
 	content, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
@@ -240,7 +241,7 @@ func readConfigFile(path string) (*yaml.Node, error) {
 	if top.Kind != yaml.MappingNode {
 		return nil, errors.New(`expected a YAML mapping of "name: value" lines`)
 	}
-	// Decode finds errors that Unmarshal into a node does not, mainly duplicate names.
+	// Decoding into a map detects additional errors, such as duplicate keys.
 	if err := document.Decode(&map[string]any{}); err != nil {
 		return nil, err
 	}

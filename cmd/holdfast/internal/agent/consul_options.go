@@ -11,10 +11,10 @@ import (
 	"holdfast/node/cluster"
 )
 
-// defaultPeerPort is the port of an address to join that has none.
+// defaultPeerPort is used for join addresses that do not specify a port.
 const defaultPeerPort = "2380"
 
-// consulOptions parses the flags that Consul has, too.
+// consulOptions parses the Consul-style flags.
 func (p *optionParser) consulOptions(o *Options) {
 	server, client := p.cmd.Bool("server"), p.cmd.Bool("client")
 	o.Bootstrap, o.BootstrapExpect = p.cmd.Bool("bootstrap"), p.bootstrapExpect()
@@ -58,7 +58,7 @@ func (p *optionParser) consulOptions(o *Options) {
 // datacenterPattern matches the datacenter names that Consul accepts.
 var datacenterPattern = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
 
-// joinAuthorization reads the join credential. A member does not need it, so the file may be deleted after the join.
+// joinAuthorization reads the join credential. It is only needed for joining, so the file may be deleted afterward.
 func (p *optionParser) joinAuthorization(o *Options) string {
 	const flag = "join-credential-file"
 	path := p.optional(flag)
@@ -93,7 +93,8 @@ func (p *optionParser) bootstrapExpect() int {
 	return int(n)
 }
 
-// PeerAddress returns the address in a peer URL, which "holdfast member list" prints. Other texts stay as they are.
+// PeerAddress returns the host:port of a peer URL, as printed by "holdfast member list". Other input is returned
+// unchanged.
 func PeerAddress(text string) string {
 	if u, err := ParseAddress(text); err == nil {
 		return HostPort(u)
@@ -101,7 +102,7 @@ func PeerAddress(text string) string {
 	return strings.TrimPrefix(plainPeerURL(text), "http://")
 }
 
-// joinAddrs parses peer addresses. The port may be missing.
+// joinAddrs parses a list of peer addresses. The port is optional.
 func (p *optionParser) joinAddrs(flag string) (list []string) {
 	for _, addr := range p.list(flag) {
 		addr = PeerAddress(addr)

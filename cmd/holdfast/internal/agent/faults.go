@@ -13,11 +13,11 @@ import (
 	"holdfast/wal/faults"
 )
 
-// clockVariable is how much the clock of this machine is ahead, for nodes that join over HTTP.
+// clockVariable is the environment variable that offsets the clock used when joining through the bootstrap API.
 const clockVariable = "CLOCK_OFFSET"
 
-// This file is only in builds that inject disk faults for tests. They print a warning at each start,
-// because they must not be used for real data.
+// This file is only compiled into test builds with disk fault injection. They print a warning at startup because they
+// must not be used with real data.
 func init() {
 	cmdline.ExtraVariables = []string{strings.TrimPrefix(faults.Environment, cmdline.EnvPrefix), clockVariable}
 	if offset, err := time.ParseDuration(os.Getenv(cmdline.EnvPrefix + clockVariable)); err == nil {

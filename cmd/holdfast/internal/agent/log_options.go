@@ -17,7 +17,7 @@ const (
 	logJSON = "json"
 )
 
-// logFlags are the flags of the agent's log. text makes a flag.
+// logFlags returns the logging flags. text constructs a string flag.
 func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
 		text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
@@ -26,7 +26,7 @@ func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
 	}
 }
 
-// levelSynonyms are the log levels of etcd and Consul that Holdfast does not have.
+// levelSynonyms maps etcd and Consul log levels to the closest Holdfast level.
 var levelSynonyms = map[string]string{"trace": "debug", "warning": "warn", "err": "error", "panic": "error", "fatal": "error"}
 
 func (p *optionParser) logLevel() hclog.Level {
@@ -42,7 +42,7 @@ func (p *optionParser) logLevel() hclog.Level {
 func (p *optionParser) logFormat() string {
 	const flag = "log-format"
 	format := p.cmd.String(flag)
-	if format == "console" { // etcd's name
+	if format == "console" { // etcd's name for the text format
 		return logText
 	}
 	if format != logText && format != logJSON {
@@ -51,7 +51,6 @@ func (p *optionParser) logFormat() string {
 	return format
 }
 
-// newLog returns the agent's log.
 func newLog(o *Options, output io.Writer) *logs.Logger {
 	return logs.New(logs.Options{Output: output, Level: o.LogLevel, JSON: o.LogFormat == logJSON}).Module("agent")
 }

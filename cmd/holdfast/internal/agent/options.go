@@ -33,23 +33,23 @@ const (
 	stateExisting = "existing"
 )
 
-// Limits of the flags' values.
+// Limits on flag values.
 const (
 	maxTokenBytes     = 256
-	maxURLs           = 8  // of one kind
-	maxInitialMembers = 15 // a larger quorum makes writes slower and hardly improves availability
+	maxURLs           = 8  // per flag
+	maxInitialMembers = 15 // a larger quorum slows down writes and barely improves availability
 	minHeartbeat      = 10 * time.Millisecond
 	maxElection       = 50 * time.Second // etcd's limit
-	// minElectionHeartbeats is the smallest ratio of election timeout to heartbeat interval, as
-	// in etcd. With less, one late heartbeat would cause an election.
+	// minElectionHeartbeats is the minimum ratio of election timeout to heartbeat interval, as in etcd. With a lower
+	// ratio, one late heartbeat could trigger an election.
 	minElectionHeartbeats = 5
 	minSnapshotCount      = 100
-	// minDeadServerAfter is longer than a restart with a large store takes.
+	// minDeadServerAfter leaves enough time for a member with a large store to restart.
 	minDeadServerAfter = time.Minute
 )
 
-// Options are the checked flags of the agent. URLs have the form http://host:port, and those for clients
-// and operators also https://host:port.
+// Options holds the agent's validated settings. URLs have the form http://host:port; client and operations URLs may
+// also use https.
 type Options struct {
 	Name    string
 	DataDir string
@@ -60,57 +60,57 @@ type Options struct {
 	InitialAdvertisePeerURL string
 	ListenOpsURLs           []string
 	Browsers                httpd.BrowserPolicy
-	ClientMetrics           bool                    // /metrics on the client port
-	InitialCluster          []cluster.InitialMember // in the order of the flag; nil: a single member
-	Discovery               *url.URL                // of a token, or nil
+	ClientMetrics           bool                    // serve /metrics on the client port
+	InitialCluster          []cluster.InitialMember // in flag order; nil for a single-member cluster
+	Discovery               *url.URL                // discovery token URL, or nil
 	InitialClusterState     string                  // stateNew or stateExisting
 	InitialClusterToken     string
 	HeartbeatInterval       time.Duration
 	ElectionTimeout         time.Duration
-	SnapshotCount           uint64 // log entries; 0: not set
-	HistoryEvents           int    // initial value for a new cluster; 0: not set
-	QuotaBytes              int64  // initial value for a new cluster; 0: not set
-	Pprof                   bool   // /debug/pprof/ on the ops port
+	SnapshotCount           uint64 // log entries between snapshots; 0 if not set
+	HistoryEvents           int    // initial value for a new cluster; 0 if not set
+	QuotaBytes              int64  // initial value for a new cluster; 0 if not set
+	Pprof                   bool   // serve /debug/pprof/ on the ops port
 	LogLevel                hclog.Level
 	LogFormat               string // logText or logJSON
-	AuditLog                string // a file, "-", or ""
+	AuditLog                string // file path, "-" for standard output, or empty to disable
 
 	Mode              cluster.Mode
 	Bootstrap         bool
 	BootstrapExpect   int
 	Datacenter        string
-	DeadServerAfter   time.Duration // 0: not set
+	DeadServerAfter   time.Duration // 0 if not set
 	MaxClockOffset    time.Duration
 	SocketDir         string
-	LicenseKey        ed25519.PublicKey // nil: licences are not looked at
+	LicenseKey        ed25519.PublicKey // nil disables license verification
 	Join, RetryJoin   []string          // host:port
-	JoinAuthorization string            // from --join-credential-file, in the form of the HTTP header
-	Encrypt           [][]byte          // keys, gossip.KeyBytes long, or nil for no key; see encryptFlag
+	JoinAuthorization string            // Authorization header value, from --join-credential-file
+	Encrypt           [][]byte          // keys of gossip.KeyBytes bytes; a nil entry means "none" (see encryptFlag)
 
-	TLS certs.Options // for clients
-	// ExpiryWarning is how long before its expiry a certificate is reported.
+	TLS certs.Options // TLS settings for client connections
+	// ExpiryWarning is how long before a certificate expires to start warning about it.
 	ExpiryWarning time.Duration
-	AutoTLS       bool // make the certificate
-	// CertificateUsers makes the common name of a client's certificate the name of a user.
+	AutoTLS       bool // generate a self-signed certificate
+	// CertificateUsers enables using the common name of a client certificate as the user name.
 	CertificateUsers bool
-	PeerTLS          certs.Options // for the other members
-	// PeerTLSUse is peerTLSPrefer or peerTLSRequire, or empty.
+	PeerTLS          certs.Options // TLS settings for peer connections
+	// PeerTLSUse is peerTLSPrefer, peerTLSRequire, or empty if peer TLS is disabled.
 	PeerTLSUse string
 
-	SecretsKeyFile string // "": in DataDir
-	// SecretReferences are the values of flags that refer to secrets.
+	SecretsKeyFile string // if empty, the key is stored in DataDir
+	// SecretReferences lists the flag values that reference secrets.
 	SecretReferences []string
-	BackupDirs       []string          // absolute
-	Schedule         schedule.Config   // of snapshots
-	settings         map[string]string // the value of each flag
+	BackupDirs       []string          // absolute paths
+	Schedule         schedule.Config   // scheduled snapshots
+	settings         map[string]string // flag values, keyed by flag name
 }
 
-// parseAgentOptions parses and checks the flags. Each error names the flag, its value and what
-// to do, and is a usage error.
+// parseAgentOptions parses and validates the flags. An error is a usage error that includes the flag, its value and a
+// suggested fix.
 func parseAgentOptions(cmd *cli.Command) (Options, error) {
 	p := &optionParser{cmd: cmd}
 	o := Options{
-		Name:                p.name(), // consulOptions has another default
+		Name:                p.name(), // consulOptions may override the default
 		DataDir:             p.required("data-dir"),
 		ListenClientURLs:    p.listenURLs("listen-client-urls"),
 		ListenPeerURLs:      p.listenURLs("listen-peer-urls"),
@@ -146,11 +146,11 @@ func parseAgentOptions(cmd *cli.Command) (Options, error) {
 	return o, p.err
 }
 
-// optionParser keeps the first error, so that parseAgentOptions needs no error checks.
+// optionParser records the first error, so that parseAgentOptions does not need to check each call.
 type optionParser struct {
 	cmd *cli.Command
 	err error
-	// securePeers says that a peer URL begins with https.
+	// securePeers is set if any peer URL uses https.
 	securePeers bool
 }
 
@@ -169,8 +169,8 @@ func (p *optionParser) required(flag string) string {
 	return text
 }
 
-// optional returns the value of a flag that may be missing. If it is present it must not be
-// empty: usually an empty value comes from a shell variable that is not set.
+// optional returns the value of an optional flag. It rejects an explicitly empty value, which usually comes from an
+// unset shell variable.
 func (p *optionParser) optional(flag string) string {
 	if !p.cmd.IsSet(flag) {
 		return ""
@@ -294,8 +294,8 @@ func (p *optionParser) maxClockOffset() time.Duration {
 	return d
 }
 
-// snapshotCount returns 0 if the flag is not set. Then the interval also depends on the size of
-// the last snapshot.
+// snapshotCount returns 0 if the flag is not set, in which case the interval also depends on the size of the last
+// snapshot.
 func (p *optionParser) snapshotCount() uint64 {
 	if !p.cmd.IsSet("snapshot-count") {
 		return 0
@@ -308,7 +308,7 @@ func (p *optionParser) snapshotCount() uint64 {
 	return entries
 }
 
-// historyEvents returns 0 if the flag is not set. Then the cluster keeps its setting.
+// historyEvents returns 0 if the flag is not set, in which case the cluster keeps its current setting.
 func (p *optionParser) historyEvents() int {
 	if !p.cmd.IsSet("history-events") {
 		return 0
@@ -344,8 +344,8 @@ func (p *optionParser) urls(flag string) []string {
 	return list
 }
 
-// listenURLs parses addresses to listen on. As in etcd, a host name other than localhost is an
-// error, because its address could change while the member runs.
+// listenURLs parses listen URLs. As in etcd, host names other than localhost are rejected, because their addresses
+// could change while the member is running.
 func (p *optionParser) listenURLs(flag string) []string {
 	list := p.urls(flag)
 	for _, text := range list {
@@ -357,8 +357,8 @@ func (p *optionParser) listenURLs(flag string) []string {
 	return list
 }
 
-// advertisedURLs parses addresses for clients or peers. The default is the addresses to listen
-// on, unless one of them is a wildcard such as 0.0.0.0.
+// advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Wildcard addresses
+// such as 0.0.0.0 are rejected.
 func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
 	list := listen
 	if p.optional(flag) != "" {
@@ -373,7 +373,7 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 	return list
 }
 
-// only returns the element of a list that must have exactly one.
+// only returns the single element of list, and records an error if there are more.
 func (p *optionParser) only(flag string, list []string) string {
 	if len(list) == 0 {
 		return "" // an error is already recorded
@@ -384,8 +384,8 @@ func (p *optionParser) only(flag string, list []string) string {
 	return list[0]
 }
 
-// initialCluster parses --initial-cluster and checks that it contains this member with its own
-// name and, if it is new, its peer URL.
+// initialCluster parses --initial-cluster and checks that it includes this member's name and, for a new member, its
+// peer URL.
 func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.InitialMember {
 	const flag = "initial-cluster"
 	text := strings.Join(p.list(flag), ",")
@@ -402,14 +402,14 @@ func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.I
 	switch {
 	case self < 0:
 		p.fail(flag, fmt.Sprintf("does not include this member (--name %s)", name), "add the member or check --name")
-	case members[self].PeerURL != peerURL && !cluster.HasMember(dataDir): // one that has moved may keep its flags
+	case members[self].PeerURL != peerURL && !cluster.HasMember(dataDir): // an existing member may have changed its address
 		p.fail(flag, fmt.Sprintf("lists %s=%s, but this member advertises %s", name, members[self].PeerURL, peerURL),
 			"use the same URL in --initial-advertise-peer-urls")
 	}
 	return members
 }
 
-// discovery parses the URL of a token at a discovery service.
+// discovery parses the token URL in --discovery.
 func (p *optionParser) discovery() *url.URL {
 	const flag = "discovery"
 	text := p.optional(flag)
@@ -427,7 +427,7 @@ func (p *optionParser) discovery() *url.URL {
 	return u
 }
 
-// parseInitialCluster parses members in the form of --initial-cluster. advice is for an error.
+// parseInitialCluster parses a member list in the format of --initial-cluster. On error, advice suggests a fix.
 func parseInitialCluster(text string) (members []cluster.InitialMember, advice string, err error) {
 	for _, entry := range cmdline.SplitList(text) {
 		m, err := parseInitialMember(entry)
@@ -464,8 +464,8 @@ func parseInitialMember(entry string) (cluster.InitialMember, error) {
 	return cluster.InitialMember{Name: name, PeerURL: peerURL}, nil
 }
 
-// checkSharedPorts returns an error if two listeners of this member have the same address. Its
-// message is clearer than the one that the operating system would give.
+// checkSharedPorts records an error if two listeners use the same address. This gives a clearer message than the
+// operating system's error.
 func (p *optionParser) checkSharedPorts(o Options) {
 	owners := map[string]string{}
 	claim := func(flag string, urls []string) {
@@ -482,8 +482,8 @@ func (p *optionParser) checkSharedPorts(o Options) {
 	claim("listen-ops-urls", o.ListenOpsURLs)
 }
 
-// ParseAddress checks a URL of the form http://host:port or https://host:port, and returns it without a
-// trailing slash.
+// ParseAddress validates a URL of the form http://host:port or https://host:port, and returns it without a trailing
+// slash.
 func ParseAddress(text string) (string, error) {
 	u, err := client.ParseURL(text)
 	if err != nil {
@@ -518,7 +518,7 @@ func checkPort(u *url.URL) error {
 func urlHost(text string) string {
 	u, err := url.Parse(text)
 	if err != nil {
-		return "" // cannot happen: it was parsed before
+		return "" // unreachable: the URL has already been validated
 	}
 	host, _, _ := strings.Cut(u.Hostname(), "%")
 	return host

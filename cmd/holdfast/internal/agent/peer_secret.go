@@ -15,15 +15,15 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// noKey stands in --encrypt for the nodes that have no key.
+// noKey is the --encrypt entry that represents nodes without a key.
 const noKey = "none"
 
-// encryptFlag is the flag with the key that all nodes of a cluster have. text makes a flag.
+// encryptFlag returns the flag for the cluster's shared key. text constructs a string flag.
 func encryptFlag(text func(name, value, usage string) cli.Flag) cli.Flag {
 	return text("encrypt", "", "shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
 }
 
-// encryptKeys parses the flag. A nil key stands for none.
+// encryptKeys parses --encrypt. The entry "none" is returned as a nil key.
 func (p *optionParser) encryptKeys() (keys [][]byte) {
 	text := p.optional("encrypt")
 	if text == "" {
@@ -40,7 +40,7 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 		}
 		key, err := base64.StdEncoding.DecodeString(part)
 		if (err != nil || len(key) != gossip.KeyBytes) && p.err == nil {
-			// The value is a secret, so the error does not show it.
+			// Omit the value from the error, because it is a secret.
 			p.err = &program.UsageError{Text: fmt.Sprintf(`%s: --encrypt: the key must be %d bytes in base64; generate one with "holdfast keygen"`, program.CommandName(p.cmd), gossip.KeyBytes)}
 		}
 		keys = append(keys, key)
@@ -54,24 +54,24 @@ func (o *Options) peerPortIsOpen() bool {
 	return !hasKey && o.PeerTLSUse != peerTLSRequire
 }
 
-// withSecret returns a network whose nodes prove that they know the key of --encrypt.
+// withSecret wraps network so that peers must authenticate with the --encrypt key.
 func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) transport.Network {
 	return transport.Secret(network, transport.SecretConfig{
-		Keys: keys, Refused: refusedPeer(log),
+		Keys: keys, Refused: logRejectedPeer(log),
 		OtherKey: func(peer net.Addr) {
 			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key", peerHost(peer))
 		},
 	})
 }
 
-// refusedPeer returns a function that logs why a peer is refused.
-func refusedPeer(log *logs.Logger) func(net.Addr, error) {
+// logRejectedPeer returns a function that logs why a peer connection was rejected.
+func logRejectedPeer(log *logs.Logger) func(net.Addr, error) {
 	return func(peer net.Addr, cause error) {
 		log.Warnf("rejected a peer connection from %s: %v", peerHost(peer), cause)
 	}
 }
 
-// peerHost returns the address without the port, which is another one at each attempt.
+// peerHost returns the peer's address without the port, which changes with each connection.
 func peerHost(peer net.Addr) string {
 	host, _, err := net.SplitHostPort(peer.String())
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 	peerTLSRequire = "require"
 )
 
-// peerTLSFlags are etcd's for TLS among the members, and --peer-tls. text and flag make a flag.
+// peerTLSFlags returns etcd's peer TLS flags and --peer-tls. text and flag construct string and boolean flags.
 func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
 		text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
@@ -36,7 +36,7 @@ func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name,
 	}
 }
 
-// peerTLSOptions parses these flags. The flags --cipher-suites and --tls-min-version are for members, too.
+// peerTLSOptions parses the peer TLS flags. --cipher-suites and --tls-min-version also apply to peer connections.
 func (p *optionParser) peerTLSOptions(o *Options) {
 	t := &o.PeerTLS
 	t.CertFile, t.KeyFile, t.CAFile = p.optional("peer-cert-file"), p.optional("peer-key-file"), p.optional("peer-trusted-ca-file")
@@ -69,7 +69,7 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	}
 }
 
-// peerAutoTLS makes this node accept any certificate, after it has checked that the others prove who they are.
+// peerAutoTLS configures the node to accept any peer certificate, provided that peers are authenticated with --encrypt.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
 	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn"} {
@@ -88,8 +88,8 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 	o.PeerTLS = certs.Options{SelfSigned: true, TrustAnyServer: true, CipherSuites: o.PeerTLS.CipherSuites, MinVersion: o.PeerTLS.MinVersion}
 }
 
-// parsePeerAddress parses a peer URL. All begin with http in the cluster, so that its members keep their ids when
-// it begins to use TLS.
+// parsePeerAddress parses a peer URL. The scheme is normalized to http, so that member IDs do not change when TLS is
+// enabled.
 func (p *optionParser) parsePeerAddress(text string) (string, error) {
 	u, err := ParseAddress(text)
 	if err == nil && IsHTTPS(u) {
@@ -105,8 +105,7 @@ func plainPeerURL(u string) string {
 	return u
 }
 
-// peerNetwork returns the network for the other members: network with the proof of the secret, and with TLS below that
-// if it is used. It reads the certificates.
+// peerNetwork loads the peer certificates and wraps network with TLS, if enabled, and shared-key authentication.
 func (c *certificates) peerNetwork(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	if o.PeerTLSUse == "" {
 		return withSecret(o.Encrypt, network, log), nil
@@ -135,7 +134,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 		Plain: func(addr string, cause error) {
 			log.InfoRecurring(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
-		Refused: refusedPeer(log),
+		Refused: logRejectedPeer(log),
 	})
 	return withSecret(o.Encrypt, network, log), nil
 }
@@ -151,7 +150,7 @@ func PeerFlags() []cli.Flag {
 	return append([]cli.Flag{encryptFlag(text)}, peerTLSFlags(text, flag)...)
 }
 
-// PeerNetwork returns the network that the [PeerFlags] of a command configure.
+// PeerNetwork returns the network configured by a command's [PeerFlags].
 func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
 	p := &optionParser{cmd: cmd}
 	o := Options{Encrypt: p.encryptKeys()}

@@ -9,7 +9,7 @@ import (
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 )
 
-// pprofTimeout bounds one profile, which is buffered in memory and blocks the others.
+// pprofTimeout bounds the duration of a profile, which is buffered in memory and blocks other profiles.
 const pprofTimeout = 65 * time.Second
 
 // pprofHandler serves Go's profiles. It omits /debug/pprof/cmdline, because the command line may contain secrets.

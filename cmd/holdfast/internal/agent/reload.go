@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// settingsOf returns the values of the agent's flags, from wherever they come.
+// settingsOf returns the effective values of the agent's flags, keyed by name.
 func settingsOf(cmd *cli.Command) map[string]string {
 	settings := map[string]string{}
 	for _, f := range cmd.Flags {
@@ -24,7 +24,8 @@ func settingsOf(cmd *cli.Command) map[string]string {
 	return settings
 }
 
-// ParseOptions reads the options from a complete command line, the environment and the configuration file, as a start would.
+// ParseOptions reads the options from a complete command line, the environment and the configuration file, as the agent
+// does at startup.
 func ParseOptions(args []string) (o Options, err error) {
 	command := Command()
 	command.Action = func(_ context.Context, cmd *cli.Command) error {
@@ -36,8 +37,8 @@ func ParseOptions(args []string) (o Options, err error) {
 	return o, err
 }
 
-// reload reads the configuration again. What can change while the node runs changes. An error changes
-// nothing.
+// reload rereads the configuration and applies the settings that can change at run time. On error, the current settings
+// are kept.
 func (s *service) reload() {
 	const what = "configuration"
 	file := s.settings["config"]
@@ -50,7 +51,7 @@ func (s *service) reload() {
 		s.log.Warnf("%s: reload failed, keeping the current settings: %v", what, err)
 		return
 	}
-	// The lines about the changes are written if the old or the new level lets them through.
+	// Log the changes at the more verbose of the old and new levels.
 	s.log.SetLevel(min(s.log.Raw().GetLevel(), found.LogLevel))
 	defer s.log.SetLevel(found.LogLevel)
 	changes := 0
@@ -83,10 +84,10 @@ func (s *service) reload() {
 	}
 }
 
-// change gives a setting the value that was found. It reports whether that is possible while the node runs.
+// change applies the new value of a setting. It returns false if the setting cannot be changed at run time.
 func (s *service) change(name string, found *Options) bool {
 	switch name {
-	case "log-level": // reload does it
+	case "log-level": // handled by reload
 	case "snapshot-count":
 		entries := found.SnapshotCount
 		s.changes = append(s.changes, func(m *node.Member) { m.SetSnapshotEntries(entries) })

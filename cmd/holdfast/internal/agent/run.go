@@ -36,15 +36,14 @@ import (
 	"holdfast/transport"
 )
 
-// tune sets replica options that have no flags. Only a build with fault injection replaces it
-// (faults.go).
+// tune sets replica options that have no flags. It is replaced only in builds with fault injection (see faults.go).
 var tune = func(*replica.Config) {}
 
-// now is the wall clock for nodes that join. Only a build with fault injection replaces it.
+// now is the wall clock used by the bootstrap API. It is replaced only in builds with fault injection.
 var now = time.Now
 
-// run runs a node until SIGTERM, SIGINT or a fatal error of a listener. SIGINT makes a node leave
-// its cluster that was started with --server or --client.
+// run runs a node until it receives SIGTERM or SIGINT, or a listener fails. On SIGINT, a node started with --server or
+// --client also leaves the cluster.
 func run(ctx context.Context, o Options) error {
 	ctx, leave, stop := notifySignals(ctx, o.Mode)
 	defer stop()
@@ -75,7 +74,7 @@ func run(ctx context.Context, o Options) error {
 		log.Warnf("%s", warning)
 	}
 	if o.Mode == cluster.Client {
-		limit.ClientConns /= 2 // a watch has a connection to a server, too
+		limit.ClientConns /= 2 // each forwarded watch also needs a connection to a member
 	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
 	cfg := node.Config{
@@ -110,18 +109,18 @@ func run(ctx context.Context, o Options) error {
 	}
 	waiting := func() {
 		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
-		if o.Mode == cluster.Server && isOpen(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
+		if o.Mode == cluster.Server && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
 	}
-	// The deferred call comes before that of stop, which would look like a signal.
+	// Unregister the callback before the deferred stop cancels ctx, which would be mistaken for a signal.
 	defer context.AfterFunc(ctx, func() {
 		if n.Member() != nil {
 			log.Infof("received a signal, shutting down; this node remains a member of the cluster")
 		} else {
 			log.Infof("received a signal, shutting down")
 		}
-		stop() // a second signal ends the process at once
+		stop() // a second signal terminates the process immediately
 	})()
 	err = daemon.Run(ctx, daemon.Config{
 		Node: n, Server: server, Ops: opsConfig,
@@ -139,13 +138,13 @@ func run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// escapedError is an error that may quote a peer, and is printed to the same stream as the log.
+// escapedError escapes an error's text, which may quote a peer and is printed to the same stream as the log.
 type escapedError struct{ error }
 
 func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
 func (e escapedError) Unwrap() error { return e.error }
 
-// bootstrapConfig returns what Redis Enterprise's API needs to know of this machine and the flags.
+// bootstrapConfig returns the configuration of the Redis Enterprise bootstrap API.
 func bootstrapConfig(o *Options) bootstrap.Config {
 	var listen []string
 	for _, u := range slices.Concat(o.ListenClientURLs, o.ListenPeerURLs) {
@@ -160,16 +159,16 @@ func bootstrapConfig(o *Options) bootstrap.Config {
 	}
 }
 
-// isOpen reports whether others than this machine reach one of some URLs.
-func isOpen(urls []string) bool {
+// isExposed reports whether any of the URLs is reachable from other machines.
+func isExposed(urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool {
 		ip := net.ParseIP(urlHost(u))
 		return ip != nil && !ip.IsLoopback()
 	})
 }
 
-// notifySignals returns a context that ends with the signals that stop a node, and a channel that is closed
-// by the one that makes it leave. A second signal ends the process at once.
+// notifySignals returns a context that is canceled when the node should stop, and a channel that is closed when it
+// should leave the cluster. A second signal terminates the process immediately.
 func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Context, leave <-chan struct{}, stop func()) {
 	if mode == cluster.Static {
 		stopped, stop = signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
@@ -196,8 +195,8 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},
 		Fatal: func(err error) {
-			// The log cannot be written or read. A write that hangs may still reach the disk later.
-			// So the member must stop answering its peers at once, without draining.
+			// The log cannot be written or read. A hung write may still reach the disk later, so the member must stop
+			// responding to its peers immediately, without draining.
 			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
 			os.Exit(1)
 		},
@@ -213,7 +212,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	if o.Discovery == nil {
 		return c
 	}
-	// The members may reach the service at different addresses. The path is the same for all.
+	// Use only the path as the token, because members may reach the service at different addresses.
 	c.Token = o.Discovery.Path
 	c.Discovery = discovery.New(o.Discovery, cluster.InitialMember{Name: c.Name, PeerURL: c.PeerURL}, func(text string) ([]cluster.InitialMember, error) {
 		members, _, err := parseInitialCluster(text)
@@ -222,7 +221,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	return c
 }
 
-// listenAll listens at URLs: with network at those that begin with http, with secured at those with https.
+// listenAll listens on each URL, using secured for https URLs and network for the rest.
 func listenAll(network, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
 	var list []net.Listener
 	for _, u := range urls {
@@ -247,7 +246,7 @@ func closeAll(list []net.Listener) error {
 	return err
 }
 
-// HostPort returns the host:port of a URL that the options have checked.
+// HostPort returns the host:port of a validated URL.
 func HostPort(raw string) string {
 	u, err := url.Parse(raw)
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"holdfast/node/keystore"
 )
 
-// secretFlags may refer to secrets. The values of all other flags appear in logs, or are sent to other members.
+// secretFlags lists the flags that may reference secrets. Other flags' values are logged or sent to other members.
 var secretFlags = []string{"encrypt"}
 
-// secretOptions parses the flags about secrets, and finds references to them.
+// secretOptions parses --secrets-key-file and collects the references to secrets in other flags.
 func (p *optionParser) secretOptions(o *Options) {
 	const flag = "secrets-key-file"
 	if o.SecretsKeyFile = p.optional(flag); o.SecretsKeyFile != "" {
@@ -33,8 +33,8 @@ func (p *optionParser) secretOptions(o *Options) {
 	}
 }
 
-// expandSecrets replaces references to secrets in a flag that is used before the member has started. At that time they
-// can only come from the environment.
+// expandSecrets expands secret references in a flag that is needed before the member starts. At that point, secrets can
+// only be read from the environment.
 func (p *optionParser) expandSecrets(text string) string {
 	value, err := keystore.New("").Expand(text)
 	if err != nil && p.err == nil {

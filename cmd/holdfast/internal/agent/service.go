@@ -20,37 +20,35 @@ import (
 )
 
 const (
-	// startingInterval and lookInterval are the pauses between two looks at the state of this node, until it
-	// is ready and after that.
+	// startingInterval and pollInterval are how often the node's state is polled before and after it becomes ready.
 	startingInterval = 50 * time.Millisecond
-	lookInterval     = time.Second
+	pollInterval     = time.Second
 )
 
-// service tells the service manager that has started this process, such as systemd, how this node is, and
-// reads the configuration and the certificates and opens the audit log again on SIGHUP. If no service manager listens, it tells nobody.
+// service reports the node's state to the service manager, such as systemd, if there is one. On SIGHUP, it reloads the
+// configuration and the certificates and reopens the audit log.
 type service struct {
 	node     *node.Node
 	log      *logs.Logger
-	settings map[string]string // the values of the flags that are in force
+	settings map[string]string // flag values currently in effect
 	audit    *auditLog
 	files    *certificates
-	// changes are for the member, when there is one.
+	// changes holds reloaded settings that are applied once the member has started.
 	changes []func(*node.Member)
 
-	openPeerPort bool // the peer port requires no credential, and there has been no warning yet
+	openPeerPort bool // the peer port is unauthenticated and no warning has been logged yet
 
 	memory limits.Memory
-	quota  int64 // as last logged
+	quota  int64 // most recently logged quota
 
-	ready  bool // the service manager knows that the start is complete
+	ready  bool // readiness has been reported to the service manager
 	status string
 }
 
-// startService starts the service of a node with these settings. It ends with ctx, which ends when the node
-// begins to stop.
+// startService runs s in the background until ctx is canceled, which happens when the node begins to shut down.
 func startService(ctx context.Context, s *service) {
 	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP) // which would end the process
+	signal.Notify(hangups, syscall.SIGHUP) // by default, SIGHUP terminates the process
 	go s.run(ctx, hangups)
 	if interval, err := daemon.SdWatchdogEnabled(false); err != nil {
 		s.log.Warnf("watchdog: invalid WATCHDOG_USEC or WATCHDOG_PID: %v; check the systemd unit", err)
@@ -64,11 +62,11 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 	tick := time.NewTicker(startingInterval)
 	defer tick.Stop()
 	for {
-		s.look(tick)
+		s.poll(tick)
 		select {
 		case <-tick.C:
 		case <-hangups:
-			s.tell(daemon.SdNotifyReloading, strings.TrimSpace(daemon.SdNotifyMonotonicUsec()))
+			s.notify(daemon.SdNotifyReloading, strings.TrimSpace(daemon.SdNotifyMonotonicUsec()))
 			if err := s.audit.reopen(); err != nil {
 				s.log.Warnf("cannot reopen the audit log, still writing to the previous file: %v", err)
 			}
@@ -77,19 +75,19 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 			}
 			s.reload()
 			if s.ready {
-				s.tell(daemon.SdNotifyReady)
+				s.notify(daemon.SdNotifyReady)
 			}
 		case <-ctx.Done():
-			s.tell(daemon.SdNotifyStopping, "STATUS=stopping")
+			s.notify(daemon.SdNotifyStopping, "STATUS=stopping")
 			return
 		}
 	}
 }
 
-// look tells the service manager what has changed.
-func (s *service) look(tick *time.Ticker) {
+// poll logs warnings, applies pending settings, and notifies the service manager of state changes.
+func (s *service) poll(tick *time.Ticker) {
 	s.log.ResolveIdle()
-	for _, warning := range s.node.Warnings() { // this also loads changed TLS files
+	for _, warning := range s.node.Warnings() { // also reloads changed TLS files
 		s.log.Warnf("%s", warning)
 	}
 	if m := s.node.Member(); m != nil {
@@ -113,14 +111,14 @@ func (s *service) look(tick *time.Ticker) {
 	if ready && !s.ready {
 		s.ready = true
 		changes = append(changes, daemon.SdNotifyReady)
-		tick.Reset(lookInterval)
+		tick.Reset(pollInterval)
 	}
 	if changes != nil {
-		s.tell(changes...)
+		s.notify(changes...)
 	}
 }
 
-// logUsage logs a new quota, whether it fits in memory, and when the store becomes nearly full or recovers.
+// logUsage logs quota changes, and warns if the quota does not fit in memory or the store is nearly full.
 func (s *service) logUsage(u kernel.Usage) {
 	if u.Quota == 0 {
 		return
@@ -140,7 +138,7 @@ func (s *service) logUsage(u kernel.Usage) {
 	}
 }
 
-// describe returns whether the start of this node is complete, and a sentence about its state.
+// describe reports whether the node has finished starting, and returns a one-line status.
 func (s *service) describe() (ready bool, status string) {
 	starting, m := s.node.State() == node.Starting, s.node.Member()
 	if m == nil {
@@ -166,8 +164,8 @@ func (s *service) describe() (ready bool, status string) {
 	return true, fmt.Sprintf("serving clients as %s in term %d", state.State, state.Term)
 }
 
-// feedWatchdog tells the service manager again and again that this process makes progress. If a part of the
-// member hangs, this goroutine waits for it, and the service manager restarts the process.
+// feedWatchdog periodically sends keep-alive notifications to the service manager. If the member hangs, this goroutine
+// blocks and the service manager restarts the process.
 func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -175,7 +173,7 @@ func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 		if m := s.node.Member(); m != nil {
 			m.AwaitProgress()
 		}
-		s.tell(daemon.SdNotifyWatchdog)
+		s.notify(daemon.SdNotifyWatchdog)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -184,7 +182,7 @@ func (s *service) feedWatchdog(ctx context.Context, interval time.Duration) {
 	}
 }
 
-func (s *service) tell(lines ...string) {
+func (s *service) notify(lines ...string) {
 	if _, err := daemon.SdNotify(false, strings.Join(lines, "\n")); err != nil {
 		s.log.WarnRecurring("cannot notify the service manager", err)
 	}

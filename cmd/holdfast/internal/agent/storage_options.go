@@ -29,7 +29,7 @@ func ParseQuota(text string) (int64, error) {
 	return int64(bytes), nil
 }
 
-// QuotaAdvice follows an error of [ParseQuota].
+// QuotaAdvice is the suggestion to append to an error from [ParseQuota].
 const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
 
 // quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default.
@@ -45,7 +45,7 @@ func (p *optionParser) quota() int64 {
 	return bytes
 }
 
-// backupDirs returns the directories in which this member may keep backups.
+// backupDirs returns the directories that are allowed as backup locations.
 func (p *optionParser) backupDirs() (dirs []string) {
 	const flag = "backup-dirs"
 	for _, dir := range p.list(flag) {
@@ -57,7 +57,7 @@ func (p *optionParser) backupDirs() (dirs []string) {
 	return dirs
 }
 
-// scheduleFlags configure scheduled snapshots. text and number make a flag.
+// scheduleFlags returns the flags for scheduled snapshots. text and number construct string and numeric flags.
 func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
 		text("snapshot-location", "", "`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
@@ -66,7 +66,7 @@ func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(na
 	}
 }
 
-// scheduleOptions parses these flags. The result's Location is empty without a schedule.
+// scheduleOptions parses the flags for scheduled snapshots. Location is empty if they are disabled.
 func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 	const flag = "snapshot-location"
 	c := schedule.Config{
@@ -81,7 +81,7 @@ func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 		}
 		return c
 	}
-	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil { // without the value, which may contain credentials
+	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil { // omit the value, which may contain credentials
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
 	if o.Mode == cluster.Client {

@@ -20,10 +20,10 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// tlsVersions are the values of --tls-min-version.
+// tlsVersions lists the valid values of --tls-min-version.
 var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.VersionTLS13}
 
-// tlsFlags are those of etcd for TLS between clients and this node. text and flag make a flag.
+// tlsFlags returns the etcd-compatible flags for client TLS. text and flag construct string and boolean flags.
 func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
 		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
@@ -38,7 +38,7 @@ func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usa
 	}
 }
 
-// tlsOptions parses these flags.
+// tlsOptions parses the client TLS flags.
 func (p *optionParser) tlsOptions(o *Options) {
 	t := &o.TLS
 	t.CertFile, t.KeyFile = p.optional("cert-file"), p.optional("key-file")
@@ -71,7 +71,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 	}
 }
 
-// duration parses a flag with a time of at least minimum.
+// duration parses a duration flag whose value must be at least minimum.
 func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
 	d, err := cmdline.ParseDuration(p.cmd.String(flag), 0)
 	if err != nil || d < minimum {
@@ -100,7 +100,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 	}
 	suites := tls.CipherSuites()
 	for _, name := range names {
-		// Go's names for the ChaCha20 suites used to lack the hash.
+		// Older Go versions named the ChaCha20 suites without the hash suffix.
 		i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name || s.Name == name+"_SHA256" })
 		if i < 0 {
 			var known []string
@@ -110,13 +110,13 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 			p.fail(flag, name+" is unknown or insecure", "choose from "+strings.Join(known, ","))
 			return nil
 		}
-		ids = append(ids, suites[i].ID) // those of TLS 1.3 are always enabled
+		ids = append(ids, suites[i].ID) // TLS 1.3 suites are always enabled
 	}
 	return ids
 }
 
-// clientTLS returns the network for clients with TLS, and for the client ports of other members. It reads the
-// certificates.
+// clientTLS loads the certificates and returns the TLS network used to serve clients and to dial other members' client
+// ports.
 func (c *certificates) clientTLS(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	options := o.TLS
 	options.NoAgentServers = true // requests are forwarded only to members
@@ -139,8 +139,8 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 	}), nil
 }
 
-// selfSigned names the certificate that this node has made for itself. It makes a new one if there is none, or
-// if it is not valid for what this node is called now.
+// selfSigned configures to with the node's self-signed certificate. It generates a new certificate if none exists or
+// the existing one does not cover the node's current hosts.
 func selfSigned(o *Options, to *certs.Options) error {
 	if _, err := cluster.CheckDataDir(o.DataDir); err != nil {
 		return err
@@ -153,7 +153,7 @@ func selfSigned(o *Options, to *certs.Options) error {
 	}
 	dir := filepath.Join(o.DataDir, cluster.TLSDir)
 	to.CertFile, to.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	to.TrustAnyServer = true // the others have such certificates, too
+	to.TrustAnyServer = true // the other members also use self-signed certificates
 	if certs.Covers(to.CertFile, to.KeyFile, hosts) {
 		return nil
 	}
@@ -170,7 +170,7 @@ func selfSigned(o *Options, to *certs.Options) error {
 	return nil
 }
 
-// warnPlain says how to protect what others in the network can read.
+// warnPlain logs warnings about traffic that is exposed to the network without TLS.
 func warnPlain(o *Options, log *logs.Logger) {
 	if o.TLS.CertFile != "" && !slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS) {
 		log.Warnf("--cert-file is set, but no client URL uses TLS; use https:// in --listen-client-urls")
