@@ -19,43 +19,44 @@ import (
 )
 
 const (
-	// partBytes is the size of the parts of an upload. One part is in memory.
+	// partBytes is the part size for multipart uploads. One part at a time is buffered in memory.
 	partBytes = 8 << 20
-	// maxTries limits the attempts of each request.
-	maxTries = 5
-	// stallTime is the longest time without progress on a connection.
-	stallTime = 30 * time.Second
-	// settleTimeout limits the question whether a failed upload has succeeded after all. It may stall, too.
-	settleTimeout = 3 * stallTime
-	// writerKey names the metadata by which a file's writer recognizes it.
+	// maxAttempts is the maximum number of attempts per request.
+	maxAttempts = 5
+	// stallTimeout is how long a connection may go without making progress.
+	stallTimeout = 30 * time.Second
+	// settleTimeout bounds the check for whether a failed upload actually succeeded. It allows for stalled attempts.
+	settleTimeout = 3 * stallTimeout
+	// writerKey is the metadata key that identifies which upload created an object.
 	writerKey = "Holdfast-Writer"
 )
 
-// storage is a backup.Storage in a bucket, below a prefix.
+// storage implements backup.Storage for the objects under a prefix in a bucket.
 type storage struct {
 	confidential
 	client    minio.Core
 	transport *http.Transport
 	bucket    string
-	prefix    string // empty or with a slash at its end
+	prefix    string // empty, or ends with a slash
 	// buffer holds the part that is being uploaded.
 	buffer bytes.Buffer
 	// unconditional is set once the service has rejected a conditional request as unsupported.
 	unconditional bool
 }
 
-// Open opens a path in a bucket. It sends no request to the bucket. Secrets and settings are read again each time.
+// Open returns the storage for a path in a bucket, without contacting the bucket. Credentials and settings are reread
+// on each call.
 func (secret Secret) Open(ctx context.Context, bucket, path string) (backup.Storage, error) {
-	s, err := secret.open(ctx, bucket, path, stallTime)
+	s, err := secret.open(ctx, bucket, path, stallTimeout)
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// Put stores what r contains under a key. It atomically replaces an existing object.
+// Put uploads the contents of r to key, atomically replacing any existing object.
 func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) error {
-	s, err := secret.open(ctx, bucket, "", stallTime)
+	s, err := secret.open(ctx, bucket, "", stallTimeout)
 	if err != nil {
 		return err
 	}
@@ -65,7 +66,7 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 		if settled := s.settle(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
 			return settled
 		}
-		return s.plain(err) // the previous object is still there
+		return s.plain(err) // the previous object was not replaced
 	}
 	return nil
 }
@@ -80,9 +81,9 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 		return nil, err
 	}
 	s := &storage{confidential: values, transport: newTransport(stall), bucket: bucket}
-	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.authorities}
+	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
 	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
-		Creds: access, Secure: settings.endpoint.Scheme == "https", Transport: repeatable{s.transport}, MaxRetries: maxTries,
+		Creds: access, Secure: settings.endpoint.Scheme == "https", Transport: retryTransport{s.transport}, MaxRetries: maxAttempts,
 		Region: settings.region, BucketLookup: settings.lookup,
 	})
 	if err != nil {
@@ -94,12 +95,12 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 	return s, nil
 }
 
-// Create implements backup.Storage. S3 shows an object only when it is complete.
+// Create implements backup.Storage. In S3, an object becomes visible only when it is complete.
 //
-// Some services reject or ignore conditional requests, so Create first checks that the name is free. On such a service,
-// two concurrent writers of one name can both succeed.
+// Some services reject or ignore conditional requests, so Create first checks that the object does not exist. On such a
+// service, two concurrent writers of the same name can both succeed.
 func (s *storage) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	// Without permission to list the bucket, a free name is reported as forbidden.
+	// Without permission to list the bucket, a missing object is reported as forbidden.
 	if _, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{}); err == nil {
 		return fs.ErrExist
 	} else if err := s.plain(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
@@ -114,7 +115,7 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	}()
 	writer := rand.Text()
 	err := s.upload(ctx, name, writer, false, r)
-	_ = r.Close() // so that write ends
+	_ = r.Close() // unblock write
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
 		return failed
 	}
@@ -124,8 +125,8 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	return s.settle(ctx, name, writer, err)
 }
 
-// settle finds out what an upload that ended with err has left. The answer to a successful request may be
-// lost, and its repetition fails because the object exists.
+// settle determines the outcome of an upload that failed with err. If the response to a successful request is lost, the
+// retry fails because the object already exists.
 func (s *storage) settle(ctx context.Context, name, writer string, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
@@ -168,7 +169,7 @@ func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (foun
 		}
 		found = append(found, backup.File{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified})
 	}
-	return found, context.Cause(ctx) // the iterator ends without an error when ctx does
+	return found, context.Cause(ctx) // the iterator stops without an error when ctx is canceled
 }
 
 // Close implements backup.Storage.

@@ -215,7 +215,7 @@ func TestFaults(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stall := stallTime
+			stall := stallTimeout
 			if name == "stalls" {
 				stall = shortStall
 			}
@@ -244,7 +244,7 @@ func TestFaults(t *testing.T) {
 // A writer that fails leaves nothing, and its error is returned. So does a client that leaves.
 func TestBrokenOff(t *testing.T) {
 	s := newService(t)
-	st := openTest(t, "", stallTime)
+	st := openTest(t, "", stallTimeout)
 	for _, size := range []int{0, 10, partBytes + 10} {
 		err := st.Create(t.Context(), "f", func(w io.Writer) error {
 			if _, err := w.Write(make([]byte, size)); err != nil {
@@ -275,7 +275,7 @@ func TestBackup(t *testing.T) {
 	require.NoError(t, err)
 	b := &backup.Backups{
 		Locations: backup.Locations{S3: func(_ context.Context, bucket, path string) (backup.Storage, error) {
-			return fromEnvironment.open(t.Context(), bucket, path, stallTime)
+			return fromEnvironment.open(t.Context(), bucket, path, stallTimeout)
 		}},
 		Logf: t.Logf,
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// minHidden is the length of the shortest value that is hidden. No service accepts a shorter secret, and shorter
-// words could be a part of others.
+// minHidden is the minimum length of a redacted value. No service accepts shorter secrets, and shorter strings could
+// match unrelated text.
 const minHidden = 8
 
-// confidential are values that no error may show. A service may repeat in its answer what it got.
+// confidential lists values that must be redacted from errors, because a service may echo them in its response.
 type confidential []string
 
-// hide takes the values out of the text of an error.
+// hide redacts the confidential values from an error message.
 func (c confidential) hide(err error) error {
 	if err == nil {
 		return nil
@@ -33,7 +33,7 @@ func (c confidential) hide(err error) error {
 	return &hiddenError{text, err}
 }
 
-// plain turns the service's errors into those that backup.Storage promises.
+// plain converts service errors to the errors documented by backup.Storage.
 func (c confidential) plain(err error) error {
 	switch response := minio.ToErrorResponse(err); {
 	case response.StatusCode == http.StatusNotFound && response.Code == minio.NoSuchKey:
@@ -44,7 +44,7 @@ func (c confidential) plain(err error) error {
 	return c.hide(err)
 }
 
-// hiddenError is an error with another text.
+// hiddenError wraps an error with a redacted message.
 type hiddenError struct {
 	text  string
 	cause error

@@ -21,19 +21,19 @@ type Secret func(name string) (string, error)
 // Environment is a Secret for programs without a keystore: it reads only the environment.
 func Environment(name string) (string, error) { return os.Getenv(keystore.EnvironmentName(name)), nil }
 
-// roleTimeout limits the lookup of the machine's role. Outside of AWS, the metadata service often does not respond.
+// roleTimeout bounds the instance role lookup. Outside AWS, the metadata service often does not respond.
 const roleTimeout = 5 * time.Second
 
-// The names of the secrets that give access to buckets. If they are not stored, they are in the environment
-// variables that AWS' tools use.
+// Names of the secrets that hold bucket credentials. If they are not stored, the standard AWS environment variables are
+// used.
 const (
 	accessKeyID     = "aws.access_key_id"
 	secretAccessKey = "aws.secret_access_key"
 	sessionToken    = "aws.session_token"
 )
 
-// credentials returns what gives access to a bucket: the secrets, or else a file with credentials, or the
-// role of the machine. A secret that is stored and cannot be read here is an error. confidential has the values.
+// credentials returns the bucket credentials from the secrets, the AWS credentials file or the instance role, in that
+// order, along with the values to redact from errors. It fails if a stored secret cannot be read.
 func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *credentials.Credentials, values confidential, err error) {
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
@@ -60,12 +60,12 @@ func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *creden
 	if err != nil {
 		return nil, nil, fmt.Errorf("credentials: %w", err)
 	}
-	v, err := access.GetWithContext(nil) // cached
+	v, err := access.GetWithContext(nil) // returns the cached value
 	return access, append(values, v.AccessKeyID, v.SecretAccessKey, v.SessionToken), err
 }
 
-// ambientCredentials returns the credentials of the profile, or else of the machine's role. Like the AWS tools, it never falls
-// back to anonymous requests, or from a profile that was selected explicitly.
+// ambientCredentials returns the credentials of the profile or, failing that, the instance role. Like the AWS tools, it
+// never falls back to anonymous access, and fails if an explicitly selected profile is unusable.
 func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()

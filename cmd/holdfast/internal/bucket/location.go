@@ -13,8 +13,8 @@ import (
 // Location is a local path, or a key or prefix in a bucket.
 type Location struct{ Bucket, Path string }
 
-// ParseLocation parses a path, file:///PATH or s3://BUCKET/KEY. As in the AWS CLI, a key is literal, not percent-encoded. The
-// errors do not quote the text.
+// ParseLocation parses a path, file:///PATH or s3://BUCKET/KEY. As in the AWS CLI, keys are literal, not
+// percent-encoded. Errors omit the input, which may contain credentials.
 func ParseLocation(text string) (Location, error) {
 	scheme, rest, isURL := strings.Cut(text, "://")
 	switch name, key, _ := strings.Cut(rest, "/"); {
@@ -31,7 +31,7 @@ func ParseLocation(text string) (Location, error) {
 	}
 }
 
-// OpenLocation opens a directory or a prefix in a bucket. With a writer, it creates the directory.
+// OpenLocation opens a local directory or a prefix in a bucket. If writer is not empty, a missing directory is created.
 func OpenLocation(ctx context.Context, location, writer string, secret Secret) (backup.Storage, error) {
 	p, err := ParseLocation(location)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// object reads an object. Where a connection ends early, another one goes on.
+// object reads an S3 object, and resumes on a new connection if the download is interrupted.
 type object struct {
 	confidential
 	ctx    context.Context
@@ -18,12 +18,12 @@ type object struct {
 
 	etag  string
 	size  int64
-	at    int64         // the next byte
-	tries int           // without a new byte
+	at    int64         // offset of the next byte to read
+	tries int           // consecutive attempts without progress
 	body  io.ReadCloser // nil after an error
 }
 
-// connect asks for the rest of the object.
+// connect requests the remainder of the object.
 func (o *object) connect() error {
 	var options minio.GetObjectOptions
 	if o.etag != "" {
@@ -58,10 +58,10 @@ func (o *object) Read(p []byte) (int, error) {
 			o.tries = 0
 		}
 		if err != nil && o.at < o.size {
-			if o.tries++; o.tries == maxTries || o.ctx.Err() != nil {
+			if o.tries++; o.tries == maxAttempts || o.ctx.Err() != nil {
 				return n, errors.Join(err, context.Cause(o.ctx))
 			}
-			_ = o.body.Close() // the connection is lost anyway
+			_ = o.body.Close() // the connection has already failed
 			o.body, err = nil, nil
 		}
 		if n > 0 || err != nil || len(p) == 0 {

@@ -16,21 +16,21 @@ import (
 
 const amazon = "https://s3.amazonaws.com"
 
-// settings are what the AWS tools read from the environment and their configuration file, except credentials.
+// settings holds the AWS settings, other than credentials, from the environment and the configuration file.
 type settings struct {
-	endpoint    *url.URL
-	region      string
-	lookup      minio.BucketLookupType
-	authorities *x509.CertPool // nil: those of the operating system
-	roleARN     string         // of the profile
+	endpoint *url.URL
+	region   string
+	lookup   minio.BucketLookupType
+	rootCAs  *x509.CertPool // nil means the system's CAs
+	roleARN  string         // the profile's role_arn
 }
 
-// readSettings reads the settings. Variables take precedence over the profile.
+// readSettings reads the AWS settings. Environment variables take precedence over the profile.
 func readSettings() (s settings, err error) {
-	home, _ := os.UserHomeDir() // without a home there is no default file
+	home, _ := os.UserHomeDir() // without a home directory, there is no default file
 	name := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
 	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true}, name)
-	if errors.Is(err, os.ErrPermission) && os.Getenv("AWS_CONFIG_FILE") == "" { // as under systemd's ProtectHome
+	if errors.Is(err, os.ErrPermission) && os.Getenv("AWS_CONFIG_FILE") == "" { // for example, with systemd's ProtectHome
 		file, err = ini.Empty(), nil
 	}
 	if err != nil {
@@ -66,7 +66,7 @@ func readSettings() (s settings, err error) {
 	}
 	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), value("ca_bundle")); bundle != "" {
 		content, err := os.ReadFile(bundle)
-		if s.authorities = x509.NewCertPool(); err != nil || !s.authorities.AppendCertsFromPEM(content) {
+		if s.rootCAs = x509.NewCertPool(); err != nil || !s.rootCAs.AppendCertsFromPEM(content) {
 			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", bundle, cmp.Or(err, errors.New("no certificates found")))
 		}
 	}

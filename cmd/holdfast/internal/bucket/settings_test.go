@@ -59,12 +59,12 @@ func TestCABundle(t *testing.T) {
 	require.NoError(t, os.WriteFile(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	t.Setenv("AWS_ENDPOINT_URL", server.URL)
 	t.Setenv("AWS_CA_BUNDLE", bundle)
-	require.NoError(t, openTest(t, "", stallTime).Create(t.Context(), "f", writing([]byte("x"))))
+	require.NoError(t, openTest(t, "", stallTimeout).Create(t.Context(), "f", writing([]byte("x"))))
 }
 
 // A listing reads manifests concurrently: this service responds only when eight reads are waiting.
 func TestListReadsConcurrently(t *testing.T) {
-	s, st := newService(t), openTest(t, "", stallTime)
+	s, st := newService(t), openTest(t, "", stallTimeout)
 	const count = 8
 	for i := range count {
 		require.NoError(t, st.Create(t.Context(), fmt.Sprint(i, "-cluster-metadata.json"), writing([]byte("{"))))

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// newTransport returns a transport that gives up connections on which nothing moves.
+// newTransport returns a transport that aborts stalled connections.
 func newTransport(stall time.Duration) *http.Transport {
 	dialer := &net.Dialer{Timeout: stall}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: stall, ResponseHeaderTimeout: stall, IdleConnTimeout: stall,
 		MaxIdleConnsPerHost: 32, // for the concurrent reads of a listing
-		// The library decides about compression.
+		// Leave compression to the minio library.
 		DisableCompression: true,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := dialer.DialContext(ctx, network, addr)
@@ -51,21 +51,22 @@ func (c stallConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// maxAnswerBytes is the longest answer that is no object. A listing has up to 1000 names.
-const maxAnswerBytes = 8 << 20
+// maxResponseBytes is the maximum size of a response other than an object download. A listing contains up to 1000
+// names.
+const maxResponseBytes = 8 << 20
 
-// repeatable makes the library repeat requests that it would give up, or repeat too early.
+// retryTransport makes the minio library's retries safe, and extends them to truncated responses.
 //
-// It returns from a failed request only when its body is no longer read. The library then sends the body again, from
-// the same buffer, and net/http may still be reading it. If an answer is cut off, the request has failed, too. Only
-// objects are not read here.
-type repeatable struct{ *http.Transport }
+// A failed request returns only after net/http has closed the request body, because the library resends the body from
+// the same buffer. Responses other than object downloads are read in full, so that a truncated response is reported
+// as a failed request.
+type retryTransport struct{ *http.Transport }
 
 // RoundTrip implements http.RoundTripper.
-func (t repeatable) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	sent := func() {}
 	if r.Body != nil && r.Body != http.NoBody {
-		body := &closing{ReadCloser: r.Body, closed: make(chan struct{})}
+		body := &notifyingBody{ReadCloser: r.Body, closed: make(chan struct{})}
 		r = r.Clone(r.Context())
 		r.Body, r.GetBody = body, nil
 		sent = func() { <-body.closed }
@@ -75,8 +76,8 @@ func (t repeatable) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	if err == nil {
-		// The connection is closed after the answer if the service has not read the whole body.
-		content, failed := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
+		// If the service responded without reading the whole request body, the connection is closed after the response.
+		content, failed := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 		if err = errors.Join(failed, response.Body.Close()); err == nil {
 			response.Body = io.NopCloser(bytes.NewReader(content))
 		}
@@ -88,15 +89,15 @@ func (t repeatable) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// closing tells when a body was closed.
-type closing struct {
+// notifyingBody is a request body that signals when it has been closed.
+type notifyingBody struct {
 	io.ReadCloser
 	once   sync.Once
 	closed chan struct{}
 }
 
 // Close implements io.Closer.
-func (c *closing) Close() error {
+func (c *notifyingBody) Close() error {
 	err := c.ReadCloser.Close()
 	c.once.Do(func() { close(c.closed) })
 	return err

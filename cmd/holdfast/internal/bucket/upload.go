@@ -14,10 +14,10 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// upload sends a file, in several parts if it is longer than one. Unless it may replace an object, the request that
+// upload uploads a file, using a multipart upload if it exceeds one part. Unless replace is set, the request that
 // creates the object is conditional.
 //
-// Bodies are sent as they are, with their checksums in headers. Several services reject or corrupt the aws-chunked
+// Bodies are sent unencoded, with their checksums in headers. Several services reject or corrupt the aws-chunked
 // encoding and the checksum trailers that the library's own upload uses.
 func (s *storage) upload(ctx context.Context, name, writer string, replace bool, r io.Reader) error {
 	key := s.prefix + name
@@ -53,20 +53,20 @@ func (s *storage) upload(ctx context.Context, name, writer string, replace bool,
 		})
 	}
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
 		defer cancel()
-		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, id) // err is the cause; leftover parts are invisible
+		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, id) // best effort; leftover parts are not visible
 	}
 	return err
 }
 
-// conditionally sends a request with If-None-Match, and again without it if the service does not implement that.
+// conditionally sends a request with If-None-Match, and retries without the header if the service does not support it.
 func (s *storage) conditionally(plain minio.PutObjectOptions, replace bool, send func(minio.PutObjectOptions) error) error {
 	if !replace && !s.unconditional {
 		conditional := plain
 		conditional.SetMatchETagExcept("*")
 		err := send(conditional)
-		// Besides 501, services respond with 400 and various codes to a header that they do not support.
+		// Services report an unsupported header with status 501, or with status 400 and various error codes.
 		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusNotImplemented && !isUnsupported(err) {
 			return err
 		}
