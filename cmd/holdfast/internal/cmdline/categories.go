@@ -6,8 +6,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Command categories, which are the headings in the help. They also determine which global flags a command accepts; see
-// commandLine.check.
+// Command categories, used as headings in the help. They also determine which global flags a command accepts; see
+// [Line.Check].
 const (
 	CategoryServer        = "Running a node"
 	CategoryKeys          = "Keys"

@@ -13,23 +13,25 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Line records what the flag library does not: which flags were typed, as opposed to set in the environment.
+// Line records which flags were set on the command line rather than in the environment, which the flag library does not
+// track.
 type Line struct {
 	Command *cli.Command      // the innermost command
-	path    []string          // its name and those of its parents, without the program's
-	flags   map[string]string // the last value of each flag, by the flag's primary name
-	// Unknown has the flags of "holdfast agent" that it does not define. They may be etcd's.
+	path    []string          // command path, excluding the program name
+	flags   map[string]string // last value of each flag, keyed by primary name
+	// Unknown lists the undefined flags passed to "holdfast agent". They may be etcd flags.
 	Unknown []UnknownFlag
-	// repeated has the flags whose earlier values are lost.
+	// repeated lists the flags whose earlier values were overridden.
 	repeated []string
-	// ForAgent is set if one of etcd's flags precedes the command, as in a unit file that only replaces the program.
+	// ForAgent is set if an etcd flag precedes the command, as in an etcd unit file in which only the program name was
+	// changed.
 	ForAgent bool
 }
 
 // UnknownFlag is a flag that the command does not define.
 type UnknownFlag struct{ Name, Value string }
 
-// lineKey is the key of the *commandLine in the metadata of the root command.
+// lineKey is the key of the *Line in the root command's metadata.
 const lineKey = "command line"
 
 // Of returns the command line that [Scan] recorded.
@@ -44,14 +46,14 @@ func HasFlag(cmd *cli.Command, name string) bool {
 // flagSyntax matches an argument that can be a flag. Its groups are the name, "=" and the value.
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
-// Scan records the command line in app, and returns it in the form "COMMAND FLAGS -- OPERANDS". The library
-// alone would take every operand that begins with a dash for a flag. A command line with an error is returned unchanged,
-// for the library to report.
+// Scan records the command line in app and rewrites it as "COMMAND FLAGS -- OPERANDS", because the library would treat
+// any operand that begins with a dash as a flag. An invalid command line is returned unchanged, for the library to
+// report.
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{Command: app, flags: map[string]string{}}
 	app.Metadata = map[string]any{lineKey: line}
 	var flags, operands []string
-	guessed := false // an unknown flag was taken for the VALUE
+	guessed := false // an unknown flag was interpreted as VALUE
 	for rest := args[1:]; len(rest) > 0; {
 		cmd, arg := line.Command, rest[0]
 		rest = rest[1:]
@@ -121,14 +123,14 @@ func (l *Line) record(name, value string, accumulates bool) {
 	l.flags[name] = value
 }
 
-// textCommands have no JSON output: they print a log, a dialog, or the output of another program.
+// textCommands lists the commands without JSON output. They print a log, a prompt, or another program's output.
 var textCommands = []string{AgentCommand, "exec-watch", "recover", "wal inspect", "help"}
 
 func (l *Line) printsText() bool {
 	return slices.Contains(textCommands, strings.Join(l.path, " "))
 }
 
-// WantsJSON reports whether the output is JSON. It also works if the command line has an error.
+// WantsJSON reports whether JSON output was requested. It works even if the command line is invalid.
 func (l *Line) WantsJSON() bool {
 	format, given := l.flags["output"]
 	if !given {
@@ -163,10 +165,10 @@ func (l *Line) Check() error {
 	return nil
 }
 
-// RejectFlags returns an error if one of these global flags is on the command line of a command that does not use it.
-// In the environment they are allowed, because they are for other commands.
+// RejectFlags returns an error if any of the named global flags is set on the command line. The corresponding
+// environment variables are allowed, because they may be intended for other commands.
 func RejectFlags(cmd *cli.Command, names ...string) error {
-	if slices.Contains(names, "endpoints") { // it sends no requests
+	if slices.Contains(names, "endpoints") { // the command sends no requests
 		for _, f := range slices.Concat(credentialFlags(), ClientTLSFlags()) {
 			if name := f.Names()[0]; !slices.Contains(program.FlagNames(cmd.Flags), name) {
 				names = append(names, name)
@@ -181,7 +183,7 @@ func RejectFlags(cmd *cli.Command, names ...string) error {
 	return nil
 }
 
-// Warn prints a line to the standard error.
+// Warn prints a line to standard error, prefixed with the command name.
 func Warn(cmd *cli.Command, format string, args ...any) {
 	fmt.Fprintf(cmd.Root().ErrWriter, "%s: %s\n", cmd.FullName(), fmt.Sprintf(format, args...))
 }

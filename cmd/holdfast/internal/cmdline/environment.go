@@ -18,17 +18,17 @@ const (
 	EtcdPrefix = "ETCD_"
 )
 
-// ExtraVariables are known variables that no flag reads, without the prefix. Only a build with
-// fault injection has any (faults.go).
+// ExtraVariables lists known environment variables, without the prefix, that do not correspond to a flag. It is empty
+// except in builds with fault injection.
 var ExtraVariables []string
 
-// KubernetesVariables matches what Kubernetes sets for a service with the name holdfast or
-// holdfast-something.
+// KubernetesVariables matches the environment variables that Kubernetes sets for a service named holdfast or
+// holdfast-*.
 var KubernetesVariables = regexp.MustCompile(`^[^=]+_SERVICE_(HOST|PORT)[^=]*=|^[^=]+_PORT_[0-9][^=]*=|^[^=]+_PORT=[a-z]+://`)
 
-// CheckEnvironment returns an error for a variable that looks like a misspelled setting of
-// these flags: otherwise the operator would believe that it has an effect. All other unknown
-// variables may belong to another program. For each of them ignored has a message.
+// CheckEnvironment returns an error if an environment variable looks like a misspelling of one of the flags, so that
+// the typo is not silently ignored. Other unknown variables may belong to another program, and only produce a warning
+// in ignored.
 func CheckEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err error) {
 	settings := variables(flags)
 	known := slices.Concat(variables(GlobalFlags()), variables(cmd.Root().Command(AgentCommand).Flags), ExtraVariables, []string{PasswordVariable})
@@ -47,10 +47,10 @@ func CheckEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err
 	return ignored, nil
 }
 
-// FlagName returns the flag that a variable without its prefix stands for.
+// FlagName converts an environment variable name, without its prefix, to a flag name.
 func FlagName(variable string) string { return strings.ToLower(strings.ReplaceAll(variable, "_", "-")) }
 
-// variables returns the names of the variables that these flags read, without the prefix.
+// variables returns the names of the flags' environment variables, without the prefix.
 func variables(flags []cli.Flag) (names []string) {
 	for _, f := range flags {
 		if f, ok := f.(cli.DocGenerationFlag); ok {

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// This file classifies the flags of etcd 2.3 to 3.6. Each can also be a variable (ETCD_NAME) or a key in the
-// configuration file. docs/etcd.md describes them for users.
+// This file classifies the flags of etcd 2.3 to 3.6. Each flag can also be set as an environment variable (ETCD_NAME)
+// or in the configuration file. See docs/etcd.md.
 
-// SharedWithEtcd are the agent's flags that have the same name and meaning in etcd.
+// SharedWithEtcd lists the agent flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls advertise-client-urls listen-peer-urls
 	initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token discovery heartbeat-interval
 	election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
 	cert-file key-file trusted-ca-file client-cert-auth client-crl-file auto-tls cipher-suites tls-min-version
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth peer-crl-file peer-cert-allowed-cn peer-auto-tls`)
 
-// EtcdAliases are etcd's flags for which the agent has another name.
+// EtcdAliases maps etcd flags to the equivalent agent flags.
 var EtcdAliases = map[string]string{
 	"config-file": "config", "listen-metrics-urls": "listen-ops-urls", "ca-file": "trusted-ca-file", "peer-ca-file": "peer-trusted-ca-file",
 }
 
-// EtcdIgnored are etcd's flags that tune parts that Holdfast does not have, or that only matter with a rejected flag.
-// So are all flags that begin with "experimental-".
+// EtcdIgnored lists the etcd flags that tune components Holdfast lacks, or that only apply together with a rejected
+// flag. Flags that begin with "experimental-" are also ignored.
 var EtcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-output log-outputs log-package-levels
 	enable-log-rotation log-rotation-config-json metrics feature-gates max-snapshots max-wals snapshot-catchup-entries
 	backend-batch-interval backend-batch-limit backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes memory-mlock
@@ -39,8 +39,8 @@ var EtcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-outp
 	discovery-keepalive-time discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify
 	discovery-cert discovery-key discovery-cacert discovery-user discovery-password`)
 
-// EtcdRejected are etcd's flags without which the node would be less safe, or in another cluster, than the operator
-// intends. With an empty value, false or neutral they have no effect in etcd either.
+// EtcdRejected lists the etcd flags that cannot be ignored, because the node would be less secure than intended or join
+// the wrong cluster. They are accepted if their value is empty, false or Neutral, which has no effect in etcd either.
 var EtcdRejected = map[string]struct{ Reason, Neutral string }{
 	"force-new-cluster":            {Reason: "forcing a new cluster at startup is not supported; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR"},
 	"wal-dir":                      {Reason: "the log is always stored in --data-dir; to use a dedicated disk, move the data directory to it"},
@@ -57,10 +57,10 @@ var EtcdRejected = map[string]struct{ Reason, Neutral string }{
 	"tls-max-version":              {Reason: "TLS 1.3 cannot be disabled; remove the setting", Neutral: "TLS1.3"},
 }
 
-// EtcdSections are the sections of etcd's configuration file, with the prefix that turns their keys into flags.
+// EtcdSections maps each section of etcd's configuration file to the prefix that converts its keys to flag names.
 var EtcdSections = map[string]string{"client-transport-security": "", "peer-transport-security": "peer-"}
 
-// EtcdSectionKeys are the keys in those sections whose flags have other names.
+// EtcdSectionKeys maps section keys to flag names where the two differ.
 var EtcdSectionKeys = map[string]string{
 	"allowed-hostname": "client-cert-allowed-hostname", "peer-allowed-hostname": "peer-cert-allowed-hostname", "peer-allowed-cn": "peer-cert-allowed-cn",
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// These flag types accept what scripts and templates produce. Config must be set to a parser. The library's types read
-// 010 as octal, reject a trailing comma, and print the errors of strconv.
+// These flag types accept the formats that scripts and templates produce. Config must be set to a parser. The library's
+// own types parse 010 as octal, reject a trailing comma, and print raw strconv errors.
 type (
 	NumberFlag   = ParsedFlag[uint64]
 	durationFlag = ParsedFlag[time.Duration]
@@ -23,7 +23,7 @@ type (
 	ParsedFlag[T any] = cli.FlagBase[T, parser[T], *parsedValue[T]]
 )
 
-// parser returns the value of a flag after an occurrence with the given text.
+// parser parses one occurrence of a flag, given the flag's previous value.
 type parser[T any] func(text string, before T) (T, error)
 
 // parsedValue implements cli.Value and cli.ValueCreator for a parser.
@@ -53,13 +53,13 @@ func (v *parsedValue[T]) Get() any { return *v.value }
 // String implements cli.Value.
 func (v *parsedValue[T]) String() string { return FormatValue(*v.value) }
 
-// IsBoolFlag tells the library that a flag needs no value.
+// IsBoolFlag reports whether the flag can be used without a value.
 func (v *parsedValue[T]) IsBoolFlag() bool {
 	_, ok := v.Get().(bool)
 	return ok
 }
 
-// FormatValue returns the value of a flag as it would be typed.
+// FormatValue formats a flag value as it would appear on the command line.
 func FormatValue(value any) string {
 	if list, ok := value.([]string); ok {
 		return strings.Join(list, ",")
@@ -67,7 +67,7 @@ func FormatValue(value any) string {
 	return fmt.Sprint(value)
 }
 
-// ParseBool also accepts the words of YAML 1.1.
+// ParseBool parses a boolean. It also accepts YAML 1.1 values such as "yes" and "off".
 func ParseBool(text string, _ bool) (bool, error) {
 	switch strings.ToLower(text) {
 	case "true", "t", "1", "yes", "y", "on":
@@ -97,7 +97,8 @@ func ParseNumber(text string, _ uint64) (uint64, error) {
 
 var leadingDays = regexp.MustCompile(`^([\d.]+)d(\d.*)?$`)
 
-// ParseDuration parses a duration such as 90s, 1h30m or 7d. A number alone counts in unit, and is an error if unit is 0.
+// ParseDuration parses a duration such as 90s, 1h30m or 7d. A bare number is a multiple of unit, or an error if unit is
+// 0.
 func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 	if text = strings.TrimSpace(text); strings.HasPrefix(text, "-") {
 		return 0, errors.New("must not be negative")
@@ -107,7 +108,7 @@ func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 		number, rest, unit = match[1], match[2], 24*time.Hour
 	}
 	count, err := strconv.ParseFloat(number, 64)
-	if err != nil || unit == 0 { // time.ParseDuration decides
+	if err != nil || unit == 0 { // fall back to time.ParseDuration
 		count, rest = 0, text
 	}
 	var d time.Duration
@@ -124,12 +125,12 @@ func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 	}
 }
 
-// durationIn returns the parser of a durationFlag. See parseDuration.
+// durationIn returns a parser for a durationFlag. See [ParseDuration].
 func durationIn(unit time.Duration) parser[time.Duration] {
 	return func(text string, _ time.Duration) (time.Duration, error) { return ParseDuration(text, unit) }
 }
 
-// CountOf returns the parser of a numberFlag that counts in unit, and also accepts a duration.
+// CountOf returns a parser for a [NumberFlag] whose value is a multiple of unit. The parser also accepts a duration.
 func CountOf(unit time.Duration) parser[uint64] {
 	return func(text string, _ uint64) (uint64, error) {
 		d, err := ParseDuration(text, unit)
@@ -140,7 +141,7 @@ func CountOf(unit time.Duration) parser[uint64] {
 	}
 }
 
-// ParseList is the parser of a listFlag.
+// ParseList is the parser for a [ListFlag]. It appends to the previous value.
 func ParseList(text string, before []string) ([]string, error) {
 	if len(SplitList(text)) == 0 {
 		return nil, errors.New("the list is empty")

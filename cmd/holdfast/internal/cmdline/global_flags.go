@@ -25,8 +25,7 @@ const (
 	FormatJSON     = "json"
 )
 
-// GlobalFlags are the global flags. Every command that sends requests accepts them, before or
-// after its name.
+// GlobalFlags returns the flags accepted by every command that sends requests, before or after the command name.
 func GlobalFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&ListFlag{
@@ -72,7 +71,7 @@ func GlobalFlags() []cli.Flag {
 	}, slices.Concat(ClientTLSFlags(), credentialFlags())...)
 }
 
-// ClientTLSFlags have the names of etcdctl.
+// ClientTLSFlags returns the TLS flags of client commands, which are named as in etcdctl.
 func ClientTLSFlags() []cli.Flag {
 	file := func(name, usage string) cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: usage, Sources: cli.EnvVars(EnvName(name)), TakesFile: true}
@@ -84,8 +83,8 @@ func ClientTLSFlags() []cli.Flag {
 	}
 }
 
-// PasswordVariable is the variable of the environment with the password for --username, without the prefix. There
-// is no flag for it, because other users of the machine can see command lines.
+// PasswordVariable is the environment variable, without the prefix, that holds the password for --username. There is no
+// flag for the password, because command lines are visible to other users.
 const PasswordVariable = "PASSWORD"
 
 func credentialFlags() []cli.Flag {
