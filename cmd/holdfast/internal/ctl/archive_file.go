@@ -14,22 +14,22 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// standard is the argument that stands for the standard input or output, in place of a file.
+// standard is the file name that selects standard input or output.
 const standard = "-"
 
-// archiveOutput is where an archive is saved.
+// archiveOutput is the destination of an archive.
 type archiveOutput interface {
 	io.Writer
-	// commit completes the archive. It is called after everything was written and checked.
+	// commit finalizes the archive after it has been written and verified.
 	commit() error
-	// discard removes what is not complete.
+	// discard removes an incomplete archive.
 	discard()
 	// failed reports whether a write has failed.
 	failed() bool
 }
 
-// createArchive creates the file for an archive. about gets the messages of the command.
-func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, about io.Writer, err error) {
+// createArchive opens the destination for an archive, and returns it with the writer for the command's messages.
+func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, messages io.Writer, err error) {
 	if name == standard {
 		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
@@ -44,7 +44,7 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 	return out, cmd.Root().Writer, err
 }
 
-// parseFile parses the name of an archive.
+// parseFile parses the path or URL of an archive.
 func parseFile(name string) (bucket.Location, error) {
 	p, err := bucket.ParseLocation(name)
 	if p.Bucket != "" && (p.Path == "" || strings.HasSuffix(p.Path, "/")) {
@@ -53,8 +53,8 @@ func parseFile(name string) (bucket.Location, error) {
 	return p, err
 }
 
-// uploadedOutput collects an archive in a temporary file, and uploads it when it is complete and verified. So a slow bucket
-// does not hold up the member.
+// uploadedOutput buffers an archive in a temporary file and uploads it after verification, so that a slow bucket does
+// not block the member.
 type uploadedOutput struct {
 	streamedOutput
 	file *os.File
@@ -89,7 +89,7 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 	return copyToTemporary(object)
 }
 
-// fileAdvice returns advice for a local archive, or what to check for one in a bucket.
+// fileAdvice returns advice if name is a local file, and a suggestion about AWS settings if it is in a bucket.
 func fileAdvice(name, advice string) string {
 	if p, _ := bucket.ParseLocation(name); p.Bucket != "" {
 		return "check the URL and your AWS settings (see docs/backup.md)"
@@ -97,7 +97,7 @@ func fileAdvice(name, advice string) string {
 	return advice
 }
 
-// streamedOutput is the standard output. What was written to it cannot be taken back.
+// streamedOutput writes an archive to a stream such as standard output. Its data cannot be discarded.
 type streamedOutput struct {
 	w      io.Writer
 	broken bool
@@ -114,8 +114,8 @@ func (s *streamedOutput) commit() error { return nil }
 func (s *streamedOutput) discard()      {}
 func (s *streamedOutput) failed() bool  { return s.broken }
 
-// openArchive opens an archive that can be read more than once. What comes from a pipe or a bucket is copied to a temporary file
-// first, which only this process can open.
+// openArchive opens an archive so that it can be read more than once. Input from a pipe or a bucket is first copied to
+// an unlinked temporary file.
 func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
 	p, err := parseFile(name)
 	if err != nil {
@@ -141,12 +141,12 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 	}
 	file, err := copyToTemporary(from)
 	if err != nil {
-		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err)) // the callers keep only the cause of a PathError
+		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err)) // do not wrap, because callers strip the context from a PathError
 	}
 	return file, nil
 }
 
-// copyToTemporary returns a file without a name.
+// copyToTemporary copies from to an unlinked temporary file, and returns the file positioned at the start.
 func copyToTemporary(from io.Reader) (*os.File, error) {
 	file, err := os.CreateTemp("", "holdfast-*.tmp")
 	if err != nil {

@@ -9,15 +9,16 @@ import (
 	"holdfast/wal/durable"
 )
 
-// atomicFile is a new file that replaces an existing one only when it is complete. Until then
-// it has a temporary name in the same directory. Only its owner may read it.
+// atomicFile is written under a temporary name in the target directory, and replaces the target only on commit. It is
+// readable only by its owner.
 type atomicFile struct {
 	*os.File
 	name   string
 	broken bool // a write has failed
 }
 
-// createAtomicFile creates a file that is to be called name. If that is a link, the file is to be what it leads to.
+// createAtomicFile creates a file that replaces name on commit. If name is a symbolic link, the link's target is
+// replaced.
 func createAtomicFile(name string) (*atomicFile, error) {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
@@ -44,14 +45,14 @@ func (f *atomicFile) failed() bool { return f.broken }
 
 func (f *atomicFile) commit() error { return durable.Commit(f.File, f.name) }
 
-// discard removes the temporary file. After a commit it has no effect.
+// discard removes the temporary file. It is a no-op after commit.
 func (f *atomicFile) discard() {
-	// A temporary file that cannot be removed is no failure of the command.
+	// Cleanup is best effort and does not fail the command.
 	_ = f.Close()
 	_ = os.Remove(f.File.Name())
 }
 
-// plainPath removes the path from an error of package os, because the message already has it.
+// plainPath strips the path from an fs.PathError, for callers whose message already includes it.
 func plainPath(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {

@@ -27,7 +27,8 @@ func authCommand() *cli.Command {
 	}
 }
 
-// authAction changes the authentication switch, unless method is GET, and prints its state.
+// authAction returns an action that enables (PUT), disables (DELETE) or queries (GET) authentication, and prints the
+// result.
 func authAction(method string) cli.ActionFunc {
 	return withClient(func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		var state struct {
@@ -45,21 +46,21 @@ func authAction(method string) cli.ActionFunc {
 				}
 			}
 		}
-		answer, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
+		response, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
 		if err == nil {
-			err = json.Unmarshal(answer.Body, &state)
+			err = json.Unmarshal(response.Body, &state)
 		}
 		switch {
 		case err != nil:
 			return failRequest("auth status", c, err)
 		case method == http.MethodGet || outputFormat(cmd) == cmdline.FormatJSON:
-			return printResponse(cmd, answer.Body, authLine(state.Enabled)+state.GuestAccess.notice())
+			return printResponse(cmd, response.Body, authLine(state.Enabled)+state.GuestAccess.notice())
 		}
 		return write(out, []byte(state.GuestAccess.notice()))
 	})
 }
 
-// authLine returns the line that etcdctl prints for a state of authentication.
+// authLine returns the authentication status line as etcdctl prints it.
 func authLine(enabled bool) string {
 	if enabled {
 		return "Authentication Enabled\n"
@@ -70,7 +71,7 @@ func authLine(enabled bool) string {
 // guestAccess is the server's summary of the guest role: "all", "some" or "none" of the keys.
 type guestAccess struct{ Read, Write string }
 
-// notice says what guests can do and how to revoke that. It is empty if they can do nothing.
+// notice returns a warning that describes guest access and how to revoke it, or "" if guests have no access.
 func (g guestAccess) notice() string {
 	var can []string
 	for _, p := range [][2]string{{"read", g.Read}, {"write", g.Write}} {

@@ -27,7 +27,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// progressInterval is how often the progress on a terminal changes.
+// progressInterval is how often the progress line is updated.
 const progressInterval = 500 * time.Millisecond
 
 // listTimeout is the default timeout of "backup list", which reads every manifest.
@@ -91,7 +91,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	return fail("backup create", request.BackupID, errors.New("some tables were not saved: "+strings.Join(missing, ", ")), "check --tables and retry with a new --backup-id")
 }
 
-// printWarnings prints a member's warnings to the standard error. With --json they are part of the result.
+// printWarnings prints a member's warnings to standard error. With --json, they are included in the result instead.
 func printWarnings(cmd *cli.Command, warnings []string) {
 	for _, w := range warnings {
 		if outputFormat(cmd) != cmdline.FormatJSON {
@@ -100,7 +100,8 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 	}
 }
 
-// manageLong sends a request that takes long, and shows its progress on a terminal. A signal ends it.
+// manageLong sends a long-running management request and shows its progress on a terminal. SIGINT or SIGTERM cancels
+// the request.
 func manageLong(ctx context.Context, cmd *cli.Command, method, path string, content, result any, progress func(context.Context, *client.Client) string) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -123,7 +124,7 @@ func manageLong(ctx context.Context, cmd *cli.Command, method, path string, cont
 	return body, nil
 }
 
-// showProgress shows a line on a terminal until the returned function is called.
+// showProgress displays a progress line, if standard error is a terminal, until the returned function is called.
 func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Context, *client.Client) string) (end func()) {
 	terminal, isFile := cmd.Root().ErrWriter.(*os.File)
 	if !isFile || !isatty.IsTerminal(terminal.Fd()) {
@@ -167,7 +168,7 @@ func backupProgress(ctx context.Context, c *client.Client) string {
 	return fmt.Sprintf("%d of %d tables, %d keys", p.TablesDone, p.Tables, p.Keys)
 }
 
-// manageShort sends a request that is answered at once.
+// manageShort sends a GET request to the management API and decodes the response into result.
 func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -187,7 +188,7 @@ func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, p
 	return body, nil
 }
 
-// failManage returns the error of a command. The management API says itself what to do.
+// failManage formats a management API error for the user. Errors returned by the server already include advice.
 func failManage(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.APIError
 	var unknown *client.UnknownOutcomeError
@@ -214,7 +215,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 	for _, b := range list.Backups {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", b.BackupID, b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), b.Location)
 	}
-	_ = w.Flush() // a buffer takes everything
+	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return printResponse(cmd, body, text.String())
 }
 

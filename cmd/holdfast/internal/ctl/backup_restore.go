@@ -19,7 +19,7 @@ import (
 
 func restoreCommand() *cli.Command {
 	location := locationFlag()
-	location.Required = false // --cancel has none
+	location.Required = false // not needed with --cancel
 	return &cli.Command{
 		Name: "restore", Action: restore,
 		Usage: "restore tables from a table backup",
@@ -42,7 +42,7 @@ func restoreCommand() *cli.Command {
 	}
 }
 
-// antflyRestoreCommand is "holdfast restore", Antfly's spelling of "holdfast backup restore".
+// antflyRestoreCommand returns "holdfast restore", the Antfly-compatible alias for "holdfast backup restore".
 func antflyRestoreCommand() *cli.Command {
 	cmd := restoreCommand()
 	cmd.Category, cmd.Usage = cmdline.CategoryCompatibility, `Antfly-compatible alias for "backup restore"`
@@ -96,11 +96,11 @@ func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 	return printEither(cmd, ended, describeRestore(&ended))
 }
 
-// awaitTime is how long awaitRestore tries to reach a member.
-const awaitTime = time.Minute
+// unreachableTimeout is how long awaitRestore keeps retrying while no member responds.
+const unreachableTimeout = time.Minute
 
-// awaitRestore waits for the end of a restore. Any member knows it, but some may still know an earlier one, and
-// after the next one has begun none does.
+// awaitRestore polls until a restore finishes. Any member can report its status, but a lagging member may still report
+// the previous restore, and the result is lost once the next restore starts.
 func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.RestoreResult) (*backup.RestoreProgress, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -108,7 +108,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 	}
 	defer c.Close()
 	defer showProgress(ctx, cmd, restoreLine)()
-	for heard := time.Now(); ; {
+	for lastResponse := time.Now(); ; {
 		p, err := restoreProgress(ctx, c)
 		switch {
 		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
@@ -116,8 +116,8 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
 			return nil, fail("restore", c.Endpoints()[0], errors.New("the result is no longer available because another restore has started"), "check the contents of the tables")
 		case err == nil:
-			heard = time.Now()
-		case time.Since(heard) > awaitTime:
+			lastResponse = time.Now()
+		case time.Since(lastResponse) > unreachableTimeout:
 			return nil, fail("restore", c.Endpoints()[0], err, "the restore may still be running; check with: holdfast status")
 		default:
 			c.Next()
@@ -140,7 +140,7 @@ func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestorePr
 	return p, err
 }
 
-// restoreLine describes a restore that is under way on one line.
+// restoreLine returns the progress line for a running restore.
 func restoreLine(ctx context.Context, c *client.Client) string {
 	p, err := restoreProgress(ctx, c)
 	if err != nil || p == nil || p.Status != backup.Running {

@@ -27,7 +27,7 @@ const (
 	flagUID         = "uid"
 )
 
-// bootstrapCommand does from the command line what scripts do with Redis Enterprise's API.
+// bootstrapCommand returns the command-line interface to the Redis Enterprise bootstrap API.
 func bootstrapCommand() *cli.Command {
 	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
 	name := text(flagClusterName, "cluster `NAME`, at most 64 characters")
@@ -65,7 +65,8 @@ func bootstrapCommand() *cli.Command {
 	}
 }
 
-// startBootstrap sends an action for the flags to the node. verb is the action without "_cluster".
+// startBootstrap sends a bootstrap action, built from the flags, to the node. verb is the action name without
+// "_cluster".
 func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
 	if verb == "create" && cmd.String("username") == "" {
 		return nil, program.Usage(cmd, "an administrator account is required; specify one with --username")
@@ -90,7 +91,7 @@ func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) 
 	return c, nil
 }
 
-// bootstrapBody returns the body of an action. newClient has found the password of --username.
+// bootstrapBody returns the request body for an action. newClient must have added the password to --username.
 func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	body, identity, paths := map[string]any{}, map[string]any{}, map[string]any{}
 	for flag, key := range map[string]string{"rack-id": "rack_id", "override-rack-id": "override_rack_id", flagUID: "uid"} {
@@ -142,7 +143,7 @@ func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
 	return write(cmd.Root().Writer, []byte("validation passed\n"))
 }
 
-// bootstrapNode starts an action and waits for its end.
+// bootstrapNode starts a bootstrap action and waits for it to finish.
 func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -190,7 +191,7 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 }
 
 func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	s, answer, err := c.Bootstrap(ctx)
+	s, response, err := c.Bootstrap(ctx)
 	if err != nil {
 		return failManage(cmd, c, err)
 	}
@@ -199,5 +200,5 @@ func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) er
 	if s.Code != "" {
 		text += s.Code + ": " + s.Details.Message + "\n"
 	}
-	return printResponse(cmd, answer, text)
+	return printResponse(cmd, response, text)
 }

@@ -17,10 +17,10 @@ import (
 	"holdfast/wal/durable"
 )
 
-// authorityName is the name of the files of the authority, without their ends.
-const authorityName = "ca"
+// caName is the base name of the CA's files.
+const caName = "ca"
 
-// certCommand makes certificates for who has none.
+// certCommand returns the commands that create certificates, for users without an existing CA.
 func certCommand() *cli.Command {
 	dir := &cli.StringFlag{Name: "dir", Value: ".", Usage: "certificate `DIRECTORY`", Local: true}
 	return &cli.Command{
@@ -32,8 +32,8 @@ func certCommand() *cli.Command {
 			{
 				Name: "init", Usage: "create a certificate authority (ca.crt and ca.key)", Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
-					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, authorityName))
-					return saveCertificate(cmd, authorityName, issued, err)
+					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, caName))
+					return saveCertificate(cmd, caName, issued, err)
 				},
 			},
 			{
@@ -75,12 +75,12 @@ func daysFlag(standard string) cli.Flag {
 	}
 }
 
-// lifetime returns how long the certificate with this name is to be valid.
+// lifetime returns the validity period for the named certificate.
 func lifetime(cmd *cli.Command, name string) time.Duration {
 	switch {
 	case cmd.IsSet("days"):
 		return time.Duration(cmd.Uint64("days")) * 24 * time.Hour
-	case name == authorityName:
+	case name == caName:
 		return certs.AuthorityLife
 	}
 	return certs.CertificateLife
@@ -105,7 +105,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 		return err
 	}
 	name := args[0]
-	if name == authorityName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
+	if name == caName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
 		return program.Usage(cmd, "invalid certificate name %q; use a name such as node1", name)
 	}
 	var hosts []string
@@ -114,7 +114,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
 		}
 		for _, host := range cmdline.SplitList(list) {
-			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates have no IPv6 zones
+			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates cannot contain IPv6 zones
 			hosts = append(hosts, host)
 		}
 	}
@@ -141,9 +141,9 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 
 func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
 	revoked, _ := certificateFiles(cmd, name)
-	target, err := durable.ResolveLinks(list) // members may read it by its own name
+	target, err := durable.ResolveLinks(list) // update the link's target, which members may read directly
 	if err == nil {
-		revoked, err = durable.ResolveLinks(revoked) // as for a renewal
+		revoked, err = durable.ResolveLinks(revoked) // resolve links as renewCertificate does
 	}
 	if err == nil {
 		err = authority.Revoke(target, revoked)
@@ -157,7 +157,7 @@ func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list 
 }
 
 func openAuthority(cmd *cli.Command) (*certs.Authority, error) {
-	cert, key := certificateFiles(cmd, authorityName)
+	cert, key := certificateFiles(cmd, caName)
 	authority, err := certs.OpenAuthority(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf(`%s: %w; create a CA with "holdfast cert init"`, program.CommandName(cmd), err)
@@ -170,7 +170,7 @@ func certificateFiles(cmd *cli.Command, name string) (cert, key string) {
 	return path + ".crt", path + ".key"
 }
 
-// saveCertificate writes a certificate, and says where it is.
+// saveCertificate writes a certificate and its key, and prints their paths.
 func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err error) error {
 	cert, key := certificateFiles(cmd, name)
 	if err == nil {
@@ -205,6 +205,6 @@ func withAuthority(do func(cmd *cli.Command, authority *certs.Authority, name, l
 		if err != nil {
 			return err
 		}
-		return do(cmd, authority, args[0], filepath.Join(cmd.String("dir"), authorityName+".crl"))
+		return do(cmd, authority, args[0], filepath.Join(cmd.String("dir"), caName+".crl"))
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// useTLS reads the certificates that the global flags name.
+// useTLS configures c with the certificates specified by the global flags.
 func useTLS(cmd *cli.Command, c *client.Client) error {
 	config, err := program.ClientTLS(cmd)
 	if err != nil {
@@ -27,7 +27,7 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	return nil
 }
 
-// warnOfExpiry reports the client's own certificate and CA if they expire soon. No node can announce that.
+// warnOfExpiry warns if the client's own certificate or CA expires soon, which nodes cannot report.
 func warnOfExpiry(cmd *cli.Command) {
 	for _, warning := range agent.ExpiryWarnings(certs.Options{CertFile: cmd.String("cert-file"), KeyFile: cmd.String("key-file"), CAFile: cmd.String("ca-file")}) {
 		cmdline.Warn(cmd, "warning: %s", warning)

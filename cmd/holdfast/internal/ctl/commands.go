@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Commands returns the client commands and tools, in the order of the help.
+// Commands returns the client commands and tools, in the order shown in the help.
 func Commands() []*cli.Command {
 	commands := slices.Concat([]*cli.Command{
 		setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
@@ -25,7 +25,7 @@ func Commands() []*cli.Command {
 	return commands
 }
 
-// rejectArguments makes each command whose synopsis has no arguments reject them.
+// rejectArguments wraps each command that takes no arguments so that it rejects unexpected ones.
 func rejectArguments(commands []*cli.Command) {
 	for _, command := range commands {
 		rejectArguments(command.Commands)
@@ -45,7 +45,7 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
 	line, output := cmdline.Of(app), &jsonOutput{w: app.Writer}
 	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
-		// A watch prints a document for each event, and a command with subcommands only prints shell completions.
+		// Watches print one JSON document per event, and commands with subcommands only print shell completions.
 		if line.WantsJSON() && line.Command.Category != cmdline.CategoryWatch && len(line.Command.Commands) == 0 {
 			app.Writer = output
 		}

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/term"
 )
 
-// authenticate gives the client the credentials of the global flags. If there is both a user and a token, the
-// command line takes precedence over the environment.
+// authenticate sets the client's credentials from the global flags. If both a user and a token are set, the command
+// line takes precedence over the environment.
 func authenticate(cmd *cli.Command, c *client.Client) error {
 	username, token := cmd.String("username"), strings.TrimSpace(cmd.String("token"))
 	switch typedUser, typedToken := cmdline.HasFlag(cmd, "username"), cmdline.HasFlag(cmd, "token"); {
@@ -43,7 +43,7 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 		if password, err = findPassword(cmd, name); err != nil {
 			return err
 		}
-		// A command may need several clients, but asks only once.
+		// Save the password, so that a command that creates several clients prompts only once.
 		if err := cmd.Root().Set("username", name+":"+password); err != nil {
 			return fmt.Errorf("--username: %w", err)
 		}
@@ -80,13 +80,13 @@ func promptPassword(cmd *cli.Command, terminal *os.File, prompt string) (string,
 	return password, nil
 }
 
-// newPassword reads a new password from the terminal, or from the first line of the standard input.
+// newPassword prompts for a new password on a terminal, or reads it from the first line of standard input.
 func newPassword(cmd *cli.Command) (string, error) {
 	in := cmd.Root().Reader
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return promptPassword(cmd, f, "New password: ")
 	}
-	line, _ := bufio.NewReader(in).ReadString('\n') // an error ends the line
+	line, _ := bufio.NewReader(in).ReadString('\n') // treat a read error as the end of the line
 	if line = strings.TrimRight(line, "\r\n"); line == "" {
 		return "", fail("new password", "standard input", errors.New("no input"), "pipe the password to the command")
 	}

@@ -15,8 +15,8 @@ func fail(what, where string, cause error, advice string) error {
 	return fmt.Errorf("%s: %s: %w; %s", what, where, cause, advice)
 }
 
-// failRequest turns an error of the client into one for the user. what is the command and, if
-// it has one, the key.
+// failRequest converts a client error to a user-facing error with advice. what is the command name, followed by the key
+// if there is one.
 func failRequest(what string, c *client.Client, err error) error {
 	var (
 		rejection   *client.StoreError
@@ -47,12 +47,12 @@ func failRequest(what string, c *client.Client, err error) error {
 	return fail(what, strings.Join(c.Endpoints(), ","), err, "try again")
 }
 
-// failText returns the error for arguments or a password that JSON cannot have.
+// failText returns the error for arguments or a password that are not valid UTF-8, and so cannot be encoded as JSON.
 func failText(what string) error {
 	return fail(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
 }
 
-// advice says what to do about an error of the store, by its etcd v2 error code.
+// advice returns a suggested fix for a store error, based on its etcd v2 error code.
 func advice(rejection *client.StoreError) string {
 	switch rejection.Code {
 	case 100:

@@ -58,9 +58,9 @@ func execWatchCommand() *cli.Command {
 	}
 }
 
-// runForEvent runs the command and waits until it ends. Commands that overlap could finish in a
-// different order than the changes. Only a command that cannot be started ends the watch: a value that does not fit
-// into the environment must not let its writer stop the watch.
+// runForEvent runs the command and waits for it to exit, so that events are handled in order. It returns an error only
+// if the command cannot be started, unless the value is too large or invalid for the environment, which would let any
+// writer stop the watch.
 func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
 	child.Env = append(os.Environ(), eventEnvironment(event)...)
@@ -78,8 +78,7 @@ func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event 
 	return nil
 }
 
-// eventEnvironment describes an event in the variables that etcdctl sets, and in the same ones
-// with our own prefix.
+// eventEnvironment returns the environment variables that describe an event, with both etcdctl's prefix and Holdfast's.
 func eventEnvironment(event client.Result) []string {
 	var env []string
 	for _, prefix := range []string{"ETCD_WATCH_", "HOLDFAST_WATCH_"} {

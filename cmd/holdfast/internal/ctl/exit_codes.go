@@ -13,7 +13,8 @@ import (
 	"holdfast/kernel"
 )
 
-// Exit codes of the commands that send requests, in addition to those of package program. Scripts depend on the numbers.
+// Exit codes of the commands that send requests, in addition to the codes in package program. Scripts depend on these
+// values.
 const (
 	exitNotFound    = 3 // the key, member, user, ... does not exist
 	exitCondition   = 4 // a comparison failed, or the target exists or is not empty
@@ -22,19 +23,19 @@ const (
 	exitDenied      = 7 // credentials or certificates were rejected, or a permission is missing
 )
 
-// errorKinds are the names of the exit codes in JSON.
+// errorKinds maps exit codes to their names in JSON output.
 var errorKinds = map[int]string{
 	program.ExitFailed: "failed", program.ExitUsage: "usage", exitNotFound: "not_found", exitCondition: "condition_failed",
 	exitUnavailable: "unavailable", exitUnknown: "outcome_unknown", exitDenied: "denied",
 }
 
-// codedError is an error with an exit code that the command has chosen.
+// codedError is an error with an explicit exit code.
 type codedError struct {
 	error
 	code int
 }
 
-// codeRaftInternal is etcd's error code for a request that found no leader.
+// codeRaftInternal is the etcd error code returned when there is no leader.
 const codeRaftInternal = 300
 
 // exitCode returns the exit code for the error of a command.
@@ -72,7 +73,7 @@ func exitCode(err error) int {
 		return exitUnavailable
 	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"): // these APIs have no error codes
 		return exitUnknown
-	case foreign: // the 404 of another service says nothing about a key
+	case foreign: // a 404 from an unrelated service does not mean that the key is missing
 	case status == http.StatusNotFound || status == http.StatusGone:
 		return exitNotFound
 	case status == http.StatusConflict || status == http.StatusPreconditionFailed:
@@ -84,7 +85,7 @@ func exitCode(err error) int {
 // report prints the failure of a command, and returns the exit code.
 func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) int {
 	code := failure.Code
-	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand { // the agent is a client of the discovery service
+	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand { // the agent's errors may wrap client errors from discovery
 		code = exitCode(failure)
 	}
 	switch {

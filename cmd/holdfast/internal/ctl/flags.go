@@ -12,13 +12,13 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// newClient returns a client for the global flags.
+// newClient returns a client configured by the global flags.
 func newClient(cmd *cli.Command) (*client.Client, error) {
 	if _, err := cmdline.CheckEnvironment(cmd, cmd.Root().Flags); err != nil {
 		return nil, err
 	}
 	endpoints := cmd.StringSlice("endpoints")
-	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet { // an empty variable is a mistake
+	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet { // an empty variable is reported as an error
 		endpoints = []string{cmdline.DefaultEndpoint}
 	}
 	c, err := client.New(endpoints, cmd.Duration("timeout"))
@@ -32,7 +32,8 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 	return c, authenticate(cmd, c)
 }
 
-// requireOneEndpoint rejects several endpoints for a command that changes one specific node.
+// requireOneEndpoint returns an error if multiple endpoints are specified. It is used by commands that modify a
+// specific node.
 func requireOneEndpoint(cmd *cli.Command) error {
 	if n := len(cmd.StringSlice("endpoints")); n > 1 {
 		return program.Usage(cmd, "this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
@@ -40,8 +41,8 @@ func requireOneEndpoint(cmd *cli.Command) error {
 	return nil
 }
 
-// limitLong applies --timeout to a command that takes as long as the data requires. It ignores the default and
-// HOLDFAST_TIMEOUT, which are meant for single requests.
+// limitLong applies an explicit --timeout to a long-running command. It ignores the default and HOLDFAST_TIMEOUT, which
+// are meant for single requests.
 func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.CancelFunc) {
 	if cmdline.HasFlag(cmd, "timeout") {
 		return context.WithTimeout(ctx, cmd.Duration("timeout"))
@@ -49,7 +50,7 @@ func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.
 	return ctx, func() {}
 }
 
-// ttlFlag is the --ttl flag of the commands that write.
+// ttlFlag returns the --ttl flag of the write commands.
 func ttlFlag() cli.Flag {
 	return &cmdline.NumberFlag{Name: "ttl", Usage: "time to live, in `SECONDS` or as a duration; 0 means no expiry", Config: cmdline.CountOf(time.Second), Local: true}
 }
@@ -69,7 +70,7 @@ func quorumFlag() cli.Flag {
 	}
 }
 
-// withClient returns an action that calls do with a client for the global flags.
+// withClient returns an action that calls do with a client configured by the global flags.
 func withClient(do func(context.Context, *cli.Command, *client.Client) error) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		c, err := newClient(cmd)
@@ -81,7 +82,7 @@ func withClient(do func(context.Context, *cli.Command, *client.Client) error) cl
 	}
 }
 
-// timeoutOr returns the value of --timeout if it is set, and otherwise the default of a slow command.
+// timeoutOr returns the value of --timeout if it is set, and fallback otherwise.
 func timeoutOr(cmd *cli.Command, fallback time.Duration) time.Duration {
 	if cmd.IsSet("timeout") {
 		return cmd.Duration("timeout")

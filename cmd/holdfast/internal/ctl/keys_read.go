@@ -16,7 +16,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// readOptions returns the query parameters for the flags of a reading command.
+// readOptions converts the flags of a read command to query parameters.
 func readOptions(cmd *cli.Command) url.Values {
 	query := url.Values{}
 	for _, option := range []struct{ flag, parameter string }{
@@ -29,7 +29,7 @@ func readOptions(cmd *cli.Command) url.Values {
 	return query
 }
 
-// errIsDir is the error of get for a directory.
+// errIsDir is returned by the get command when the key is a directory.
 var errIsDir = errors.New("is a directory")
 
 func getCommand() *cli.Command {
@@ -95,7 +95,8 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	return print(result, outputFormat(cmd))
 }
 
-// listing returns the names below a directory, depth first, or the name of a key.
+// listing formats the keys under a directory in depth-first order, one per line. If node is not a directory, it lists
+// only its key.
 func listing(node client.Node, markDirs bool) []byte {
 	var text bytes.Buffer
 	if !node.Dir {

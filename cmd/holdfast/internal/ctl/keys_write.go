@@ -17,11 +17,10 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// maxStdinBytes is the longest value that is read from the standard input. The store refuses
-// longer ones.
+// maxStdinBytes is the maximum size of a value read from standard input. The store rejects larger values.
 const maxStdinBytes = kernel.MaxValueBytes
 
-// keyWrite is the request of a writing command.
+// keyWrite is the request sent by a write command.
 type keyWrite struct {
 	method      string
 	key         string
@@ -49,7 +48,7 @@ func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	return printResult(cmd.Root().Writer, result, format)
 }
 
-// valueForm returns the form of a PUT or POST that writes a value.
+// valueForm returns the form parameters of a PUT or POST request that writes a value.
 func valueForm(cmd *cli.Command, value string) url.Values {
 	form := url.Values{"value": {value}}
 	addTTL(cmd, form)
@@ -62,8 +61,7 @@ func addTTL(cmd *cli.Command, form url.Values) {
 	}
 }
 
-// keyAndValue returns the arguments KEY and VALUE. Without VALUE it reads the value from the
-// standard input.
+// keyAndValue returns the KEY and VALUE arguments. If VALUE is omitted, it is read from standard input.
 func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	args, err := program.Arguments(cmd, 1, 2, "KEY")
 	if err != nil {
@@ -110,8 +108,8 @@ func setCommand() *cli.Command {
 	}
 }
 
-// indexFlag is a condition on a key's modifiedIndex. The store would ignore 0. So 0 is an
-// error, for example from a shell variable that is not set: the write would not compare.
+// indexFlag returns a flag for a condition on a key's modifiedIndex. The flag rejects 0, which may come from an unset
+// shell variable, because the store would ignore it and write unconditionally.
 func indexFlag(name string) cli.Flag {
 	return &cmdline.NumberFlag{
 		Name: name, Config: cmdline.ParseNumber, Usage: "require the key's modifiedIndex to be `INDEX`", Local: true,
@@ -124,8 +122,8 @@ func indexFlag(name string) cli.Flag {
 	}
 }
 
-// addConditions adds the conditions that are set. It also sends an empty value, which the store
-// refuses. If it were dropped, an unset shell variable would make the write unconditional.
+// addConditions adds the conditions specified by the flags. An empty value is sent for the store to reject, because
+// dropping it would let an unset shell variable make the write unconditional.
 func addConditions(cmd *cli.Command, to url.Values, valueFlag, indexFlag string) {
 	if cmd.IsSet(valueFlag) {
 		to.Set("prevValue", cmd.String(valueFlag))
@@ -178,8 +176,7 @@ func updateCommand() *cli.Command {
 	}
 }
 
-// dirCommand returns one of the commands that write a directory. prevExist is "" if the
-// directory may exist or not.
+// dirCommand returns a command that writes a directory. An empty prevExist makes the write unconditional.
 func dirCommand(name, text, prevExist string) *cli.Command {
 	return &cli.Command{
 		Name: name, Category: cmdline.CategoryConditional, Usage: text, ArgsUsage: "KEY",

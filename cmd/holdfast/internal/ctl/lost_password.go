@@ -15,13 +15,13 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// replaceLostPassword sets the password of a user without knowing that of root. The member with the data directory
-// dir allows it, since this process can write there.
+// replaceLostPassword sets a user's password without root credentials. It authenticates by proving write access to the
+// member's data directory, dir.
 func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string) (err error) {
 	if err := cmdline.RejectFlags(cmd, "username", "token"); err != nil {
 		return err
 	}
-	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil { // they may be in the environment
+	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil { // clear credentials set in the environment
 		return err
 	}
 	c, err := newClient(cmd)
@@ -48,7 +48,7 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	return write(cmd.Root().Writer, []byte("Password updated\n"))
 }
 
-// findMember makes the endpoint of the member with a data directory the first of the client. It reads path there.
+// findMember advances c to the endpoint of the member that uses dir. It probes each endpoint by reading path.
 func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
 	for range c.Endpoints() {
 		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)

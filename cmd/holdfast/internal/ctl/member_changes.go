@@ -20,8 +20,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// memberChangeCommands returns the commands that change the members. They take the arguments of
-// etcdctl with ETCDCTL_API=2, and also --peer-urls, as ETCDCTL_API=3 does.
+// memberChangeCommands returns the commands that change the cluster membership. They accept the same arguments as
+// etcdctl with ETCDCTL_API=2, and --peer-urls as with ETCDCTL_API=3.
 func memberChangeCommands() []*cli.Command {
 	const aboutMember = "MEMBER is a name, uid or peer address from \"holdfast status\", or an ID from \"holdfast member list\"."
 	peerURLs := &cmdline.ListFlag{Name: "peer-urls", Config: cmdline.ParseList, Usage: "peer `URLS` of the member (alternative to the URL argument)", Local: true}
@@ -57,7 +57,7 @@ func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
 	}
 	urls = append(urls, cmdline.SplitList(strings.Join(args[1:], ""))...)
 	for i, text := range urls {
-		if u, err := agent.ParseAddress(text); err == nil { // the server reports errors
+		if u, err := agent.ParseAddress(text); err == nil { // the server rejects invalid URLs
 			urls[i] = u
 		}
 	}
@@ -95,7 +95,7 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 			m.Name = name
 		}
 		for _, u := range m.PeerURLs {
-			if m.Name != "" { // others that have not started cannot tell it anything
+			if m.Name != "" { // skip other members that have not started yet
 				initial = append(initial, m.Name+"="+u)
 			}
 		}
@@ -131,7 +131,7 @@ func changeMember(done string, change func(*client.Client, context.Context, stri
 	}
 }
 
-// sendChange changes a member and prints done with its id.
+// sendChange applies a membership change and prints the format string done with the member's ID.
 func sendChange(ctx context.Context, cmd *cli.Command, member, done string, change func(*client.Client, context.Context, string) error) error {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -148,11 +148,11 @@ func sendChange(ctx context.Context, cmd *cli.Command, member, done string, chan
 	return printEither(cmd, map[string]string{"id": id}, fmt.Sprintf(done, id))
 }
 
-// resolveMember returns the ID of the member with a name, uid, peer address or ID. An unknown ID is returned as it is:
-// only the server can tell whether that member was removed.
+// resolveMember returns the ID of the member identified by a name, uid, peer address or ID. An unknown ID is returned
+// unchanged, because only the server can determine whether that member was removed.
 func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text string) (string, error) {
 	what := program.CommandName(cmd)
-	if text == "" { // the name of members that have not started
+	if text == "" { // would match members that have not started, which have no name
 		return "", program.Usage(cmd, "MEMBER is empty")
 	}
 	members, _, err := c.Members(ctx)
@@ -162,9 +162,9 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	addresses := []string{agent.PeerAddress(text)}
 	if uid, err := strconv.ParseUint(text, 10, 32); err == nil && uid > 0 {
 		var s clusterStatus
-		answer, err := c.Get(ctx, statusPath, nil)
+		response, err := c.Get(ctx, statusPath, nil)
 		if err == nil {
-			err = json.Unmarshal(answer.Body, &s)
+			err = json.Unmarshal(response.Body, &s)
 		}
 		if err != nil && client.StatusOf(err) != http.StatusNotFound { // etcd has no uids
 			return "", failRequest(what, c, err)
@@ -194,7 +194,8 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	return "", fail(what, text, codedError{errors.New("no member has this name, uid, peer address or ID"), exitNotFound}, `see "holdfast status"`)
 }
 
-// transferLeader transfers the leadership, and waits until the new leader is known. It succeeds if the member already leads.
+// transferLeader transfers leadership and waits for the new leader to be elected. It succeeds if the target is already
+// the leader.
 func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 0, 1)
 	if err != nil {
@@ -237,10 +238,10 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	return printEither(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", leader.Name, leader.ID))
 }
 
-// leaderPollInterval is the pause between two requests for the leader during a transfer.
+// leaderPollInterval is how often the current leader is queried during a leadership transfer.
 const leaderPollInterval = 50 * time.Millisecond
 
-// failChange is failRequest with the advice for a change of members.
+// failChange is like failRequest, with advice specific to membership changes.
 func failChange(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError

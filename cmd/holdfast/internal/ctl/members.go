@@ -52,10 +52,10 @@ func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return write(cmd.Root().Writer, text.Bytes())
 }
 
-// healthInterval is the pause between two checks of cluster-health --forever.
+// healthInterval is the interval between checks with cluster-health --forever.
 const healthInterval = 10 * time.Second
 
-// errUnhealthy is the error of cluster-health if no member is healthy.
+// errUnhealthy is returned by cluster-health if no member is healthy.
 var errUnhealthy = errors.New("no member is healthy")
 
 func clusterHealthCommand() *cli.Command {
@@ -91,17 +91,17 @@ func clusterHealth(ctx context.Context, cmd *cli.Command, c *client.Client) erro
 	}
 }
 
-// memberHealth is the result of the check of one member.
+// memberHealth is the result of one member's health check.
 type memberHealth struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
-	URL     string `json:"url,omitempty"` // the URL that answered
+	URL     string `json:"url,omitempty"` // the URL that responded
 	Healthy bool   `json:"healthy"`
-	Error   string `json:"error,omitempty"` // why no URL answered
+	Error   string `json:"error,omitempty"` // set if no URL responded
 }
 
-// checkHealth asks every member once and prints the results. As with etcdctl, the cluster is
-// healthy if one member says so: a member says so only while it has a leader.
+// checkHealth queries every member and prints the results. As in etcdctl, the cluster is healthy if any member is,
+// because a member reports being healthy only while it has a leader.
 func checkHealth(ctx context.Context, cmd *cli.Command, c *client.Client) (healthy bool, err error) {
 	members, _, err := c.Members(ctx)
 	if err != nil {
@@ -125,7 +125,7 @@ func checkHealth(ctx context.Context, cmd *cli.Command, c *client.Client) (healt
 	return report.Healthy, printEither(cmd, report, text.String())
 }
 
-// checkMember asks a member on each of its client URLs until one answers.
+// checkMember tries a member's client URLs in turn until one responds.
 func checkMember(ctx context.Context, c *client.Client, m client.Member, text *bytes.Buffer) memberHealth {
 	health := memberHealth{ID: m.ID, Name: m.Name}
 	if len(m.ClientURLs) == 0 {

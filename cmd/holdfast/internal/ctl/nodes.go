@@ -26,7 +26,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// nodeCommands are Consul's commands about the nodes of a cluster, with its texts.
+// nodeCommands returns the Consul-compatible node commands, whose output matches Consul's.
 func nodeCommands() []*cli.Command {
 	return []*cli.Command{{
 		Name: "join", Category: cmdline.CategoryCompatibility, ArgsUsage: "ADDRESS...", Action: join,
@@ -54,7 +54,7 @@ func nodeCommands() []*cli.Command {
 	}}
 }
 
-// consulRequest sends a request of Consul's API. what describes it in the error.
+// consulRequest sends a request to the Consul-compatible API. what is the prefix for error messages.
 func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path string, query url.Values) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -75,7 +75,7 @@ func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path str
 	return body, nil
 }
 
-// noteEndpoint says which of several endpoints has responded, for a result that differs between nodes.
+// noteEndpoint prints which endpoint responded if there are several. It is used for results that differ between nodes.
 func noteEndpoint(cmd *cli.Command, c *client.Client) {
 	if len(c.Endpoints()) > 1 {
 		cmdline.Warn(cmd, "showing the response from %s", c.Endpoints()[0])
@@ -133,7 +133,7 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	var all, nodes []nodeInfo
-	var whole, entries []json.RawMessage // the same, with the fields that node does not have
+	var whole, entries []json.RawMessage // raw entries, including fields that nodeInfo omits
 	if err = json.Unmarshal(body, &all); err == nil {
 		err = json.Unmarshal(body, &whole)
 	}
@@ -183,7 +183,7 @@ func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 		build, _, _ := strings.Cut(n.Tags["build"], ":")
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\n", kind, build, n.ProtocolCur, n.Tags["dc"])
 	}
-	_ = table.Flush() // a builder never fails
+	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return text.String()
 }
 

@@ -13,9 +13,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// printResult prints a response of the keys API as etcdctl does. In simple format only "delete"
-// prints the previous value. Scripts parse this output, so it must not change, not even the
-// empty line after an expiration.
+// printResult prints a keys API response as etcdctl does. In simple format, only "delete" prints the previous value.
+// Scripts parse this output, so it must not change, including the empty line printed for an expiration.
 func printResult(w io.Writer, result client.Result, format string) error {
 	var text bytes.Buffer
 	switch format {
@@ -48,11 +47,11 @@ func printExtended(text *bytes.Buffer, result client.Result) {
 }
 
 // printRaw prints a JSON response on one line.
-func printRaw(w io.Writer, answer []byte) error {
-	return write(rawOutput(w), append(bytes.TrimRight(answer, "\n"), '\n'))
+func printRaw(w io.Writer, response []byte) error {
+	return write(rawOutput(w), append(bytes.TrimRight(response, "\n"), '\n'))
 }
 
-// printEither prints value with --json, and otherwise text.
+// printEither prints value as JSON if --json is set, and text otherwise.
 func printEither(cmd *cli.Command, value any, text string) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(cmd.Root().Writer, value)
@@ -60,8 +59,8 @@ func printEither(cmd *cli.Command, value any, text string) error {
 	return write(cmd.Root().Writer, []byte(text))
 }
 
-// jsonOutput is the standard output with --json. It collects text, so that a command without a JSON format of its own
-// prints {"message": TEXT}.
+// jsonOutput replaces standard output when --json is set. It buffers plain text, so that a command without its own JSON
+// format prints {"message": TEXT}.
 type jsonOutput struct {
 	bytes.Buffer
 	w    io.Writer
@@ -77,7 +76,7 @@ func rawOutput(w io.Writer) io.Writer {
 	return w
 }
 
-// finish prints the collected text. A command that succeeds always prints a document.
+// finish prints the buffered text as JSON. A successful command always prints a JSON document.
 func (j *jsonOutput) finish(succeeded bool) error {
 	if j.Len() == 0 && (j.used || !succeeded) {
 		return nil
@@ -85,8 +84,8 @@ func (j *jsonOutput) finish(succeeded bool) error {
 	return printJSON(j.w, map[string]string{"message": strings.TrimSpace(j.String())})
 }
 
-// write writes to the standard output. If it fails, for example because the disk is full, the
-// command must fail too.
+// write writes command output. It returns an error if the write fails, for example on a full disk, so that the command
+// fails too.
 func write(w io.Writer, text []byte) error {
 	if _, err := w.Write(text); err != nil {
 		return fail("output", "standard output", err, "check for a full disk or a closed pipe")
@@ -95,11 +94,11 @@ func write(w io.Writer, text []byte) error {
 }
 
 func printJSON(w io.Writer, value any) error {
-	answer, err := json.Marshal(value)
+	document, err := json.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("encode response: %w", err)
 	}
-	return printRaw(w, answer)
+	return printRaw(w, document)
 }
 
 func outputFormat(cmd *cli.Command) string {
@@ -109,7 +108,7 @@ func outputFormat(cmd *cli.Command) string {
 	return cmd.String("output")
 }
 
-// printResponse prints the JSON response of the server with --json, and otherwise text.
+// printResponse prints the server's JSON response if --json is set, and text otherwise.
 func printResponse(cmd *cli.Command, raw []byte, text string) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, raw)

@@ -95,7 +95,7 @@ func describeUsage(u etcdv2.Usage) string {
 	for _, e := range u.Children {
 		name := e.Key
 		if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
-			name = strconv.Quote(name) // any client can choose the name
+			name = strconv.Quote(name) // key names are untrusted input
 		} else if e.Dir {
 			name += "/"
 		}
@@ -109,11 +109,11 @@ func describeUsage(u etcdv2.Usage) string {
 		u.Total.Bytes += other
 	}
 	row(u.Total, "total")
-	_ = table.Flush() // a builder never fails
+	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return text.String() + "\n" + describeQuota(u.Quota)
 }
 
-// requestReport sends a request, and prints its JSON response as it is or as describe formats it.
+// requestReport sends a request and prints the response, either as raw JSON or formatted by describe.
 func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Response, error)) error {
 	c, err := newClient(cmd)
 	if err != nil {

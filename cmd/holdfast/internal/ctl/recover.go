@@ -73,7 +73,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	return write(out, fmt.Appendf(nil, "Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
 }
 
-// describeRecovery says what the directory holds, and what a recovery leaves behind.
+// describeRecovery summarizes the contents of the data directory and what a recovery would discard.
 func describeRecovery(r *cluster.Recovery, dir string) []byte {
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
@@ -96,8 +96,8 @@ func describeMember(m kernel.Member) string {
 	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, strings.Join(m.PeerURLs, ","))
 }
 
-// confirm asks a question and returns nil if the answer is yes. Without a terminal nobody can answer.
-// command is the command line that does not ask.
+// confirm prompts the user and returns nil if the answer is yes. It fails if standard input is not a terminal. command
+// is the command line that skips the prompt.
 func confirm(ctx context.Context, cmd *cli.Command, question, command string) error {
 	in, isFile := cmd.Root().Reader.(*os.File)
 	if !isFile || !isatty.IsTerminal(in.Fd()) {
@@ -107,7 +107,7 @@ func confirm(ctx context.Context, cmd *cli.Command, question, command string) er
 		return err
 	}
 	answered := make(chan string, 1)
-	go func() { // ends with the process if nobody answers
+	go func() { // may block until the process exits
 		line, err := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
 		if err != nil {
 			line = ""

@@ -90,7 +90,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	return printEither(cmd, meta, "Restored snapshot\n")
 }
 
-// restoreOffline creates a cluster of one from the snapshot in the named file.
+// restoreOffline creates a single-member cluster from the snapshot in the named file.
 func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout", "yes"); err != nil {
 		return err
@@ -120,7 +120,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
 }
 
-// confirmReplace asks before a store that is not empty is replaced.
+// confirmReplace prompts for confirmation if the store is not empty.
 func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
 	present, err := c.Snapshot(ctx, false)
 	if err != nil {
@@ -140,7 +140,7 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 	return nil
 }
 
-// describeContents names what a restore would replace. It returns "" for an empty store.
+// describeContents summarizes the data that a restore would replace. It returns "" for an empty store.
 func describeContents(c *kernel.Contents) string {
 	if c == nil {
 		return "its contents are unknown"

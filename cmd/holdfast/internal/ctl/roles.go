@@ -15,7 +15,7 @@ import (
 )
 
 func roleCommand() *cli.Command {
-	rights := func() []cli.Flag {
+	permissions := func() []cli.Flag {
 		return []cli.Flag{
 			&cli.StringFlag{Name: "path", Usage: "`KEY`, or a key prefix followed by *", Local: true},
 			&cli.BoolFlag{Name: "read", Usage: "read permission", Local: true},
@@ -31,8 +31,8 @@ func roleCommand() *cli.Command {
 			{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: rights(), Action: rolePermissions("grant")},
-			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: rights(), Action: rolePermissions("revoke")},
+			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("grant")},
+			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("revoke")},
 		},
 	}
 }
@@ -56,7 +56,7 @@ func roleRemove(ctx context.Context, cmd *cli.Command) error {
 	return changeAccess(ctx, cmd, http.MethodDelete, "roles/"+name, nil, "Role "+name+" removed")
 }
 
-// canonicalPattern returns a pattern as keys are written, with a slash at its end if it has one.
+// canonicalPattern cleans a key pattern, preserving a trailing slash.
 func canonicalPattern(text string) string {
 	clean := path.Clean("/" + text)
 	if strings.HasSuffix(text, "/") && clean != "/" {
@@ -82,14 +82,14 @@ func rolePermissions(change string) cli.ActionFunc {
 		if read && write || both == (read || write) {
 			return program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
 		}
-		var rights client.Permissions
+		var permissions client.Permissions
 		if read || both {
-			rights.KV.Read = []string{pattern}
+			permissions.KV.Read = []string{pattern}
 		}
 		if write || both {
-			rights.KV.Write = []string{pattern}
+			permissions.KV.Write = []string{pattern}
 		}
-		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: rights}, "Role "+name+" updated")
+		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: permissions}, "Role "+name+" updated")
 	}
 }
 

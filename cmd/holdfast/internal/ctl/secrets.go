@@ -43,14 +43,15 @@ func secretsCommand() *cli.Command {
 	}
 }
 
-// secretsRequest sends a request about secrets to the first endpoint that responds. what is the command.
+// secretsRequest sends a secrets API request to the first endpoint that responds. what is the command name for error
+// messages.
 func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path string, body any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	answer, err := c.Antfly(ctx, method, "/secrets"+path, body)
+	response, err := c.Antfly(ctx, method, "/secrets"+path, body)
 	var rejection *client.APIError
 	if errors.As(err, &rejection) {
 		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
@@ -58,16 +59,16 @@ func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path st
 	if err != nil {
 		return nil, failManage(cmd, c, err)
 	}
-	return answer, nil
+	return response, nil
 }
 
 func listSecrets(ctx context.Context, cmd *cli.Command) error {
-	answer, err := secretsRequest(ctx, cmd, "secrets list", http.MethodGet, "", nil)
+	response, err := secretsRequest(ctx, cmd, "secrets list", http.MethodGet, "", nil)
 	if err != nil {
 		return err
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printRaw(cmd.Root().Writer, answer)
+		return printRaw(cmd.Root().Writer, response)
 	}
 	var list struct {
 		Secrets []struct {
@@ -76,7 +77,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 			UpdatedAt          time.Time `json:"updated_at"`
 		}
 	}
-	if err := json.Unmarshal(answer, &list); err != nil {
+	if err := json.Unmarshal(response, &list); err != nil {
 		return fail("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
 	var text strings.Builder
@@ -96,7 +97,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 			problems += fmt.Sprintf("%s cannot be used: %s\n", s.Key, s.Error)
 		}
 	}
-	_ = table.Flush() // a builder takes everything
+	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return write(cmd.Root().Writer, []byte(text.String()+problems))
 }
 
@@ -105,7 +106,7 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if len(args) > 1 { // the message must not show it
+	if len(args) > 1 { // do not echo the secret in the error message
 		return program.Usage(cmd, "the value cannot be passed as an argument; pass it on standard input")
 	}
 	what := "secrets set " + args[0]
@@ -119,16 +120,16 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
 }
 
-// changeSecret sends a request about one secret.
+// changeSecret sends a request that sets or deletes a secret.
 func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name string, body any) error {
-	if name == "." || name == ".." { // no path can end with them
+	if name == "." || name == ".." { // these names cannot be used in a URL path
 		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
 	}
 	_, err := secretsRequest(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
 	return err
 }
 
-// readSecret reads a value from the standard input, or asks for it on a terminal.
+// readSecret reads a value from standard input, or prompts for it on a terminal.
 func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, error) {
 	in := cmd.Root().Reader
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
@@ -136,13 +137,12 @@ func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, err
 		defer fmt.Fprintln(cmd.Root().ErrWriter)
 		return readHidden(ctx, int(f.Fd()))
 	}
-	const tooLong = keystore.MaxValueBytes + 3 // with "\r\n"
+	const tooLong = keystore.MaxValueBytes + 3 // allow for "\r\n" and one extra byte
 	value, err := io.ReadAll(io.LimitReader(in, tooLong))
 	return strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r"), err
 }
 
-// readHidden reads a line from a terminal that does not show it. If the command is interrupted, the terminal shows
-// again what is typed.
+// readHidden reads a line from a terminal without echoing it. Echo is restored if the command is interrupted.
 func readHidden(ctx context.Context, terminal int) (string, error) {
 	before, err := term.GetState(terminal)
 	if err != nil {
@@ -155,7 +155,7 @@ func readHidden(ctx context.Context, terminal int) (string, error) {
 		err  error
 	}
 	typed := make(chan line, 1)
-	go func() { // ends with the process if nobody answers
+	go func() { // may block until the process exits
 		text, err := term.ReadPassword(terminal)
 		typed <- line{text, err}
 	}()
@@ -176,15 +176,15 @@ func deleteSecret(ctx context.Context, cmd *cli.Command) error {
 }
 
 func rotateSecrets(ctx context.Context, cmd *cli.Command) error {
-	answer, err := secretsRequest(ctx, cmd, "secrets rotate", http.MethodPost, "/rotate", nil)
+	response, err := secretsRequest(ctx, cmd, "secrets rotate", http.MethodPost, "/rotate", nil)
 	if err != nil {
 		return err
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printRaw(cmd.Root().Writer, answer)
+		return printRaw(cmd.Root().Writer, response)
 	}
 	var done struct{ Secrets int }
-	if err := json.Unmarshal(answer, &done); err != nil {
+	if err := json.Unmarshal(response, &done); err != nil {
 		return fail("secrets rotate", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Re-encrypted %d secrets with a new key.\n", done.Secrets))

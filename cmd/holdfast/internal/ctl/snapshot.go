@@ -62,8 +62,8 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// Create the file first, so that no member writes an archive in vain.
-	file, about, err := createArchive(ctx, cmd, args[0])
+	// Create the file first, to avoid requesting a snapshot that cannot be saved.
+	file, messages, err := createArchive(ctx, cmd, args[0])
 	if err != nil {
 		return fail("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
 	}
@@ -81,17 +81,17 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return fail("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(about, meta)
+		return printJSON(messages, meta)
 	}
 	text := fmt.Appendf(nil, "Saved and verified snapshot at index %d\n", meta.Index)
 	if meta.Committed != 0 {
 		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n", meta.Committed)
 	}
-	return write(about, text)
+	return write(messages, text)
 }
 
-// failSave returns the error for a snapshot that did not begin. A member without a leader
-// answers with an error after some time, which may be longer than the timeout of the command.
+// failSave returns the error for a snapshot request that failed before any data was received. A member without a leader
+// responds with an error only after a delay, which may exceed the command's timeout.
 func failSave(c *client.Client, err error, stale bool) error {
 	var rejection *client.StoreError
 	var unreachable *client.UnreachableError
@@ -106,7 +106,7 @@ func failSave(c *client.Client, err error, stale bool) error {
 	return failRequest("snapshot save", c, err)
 }
 
-// adviseSave says what to do meta an archive that did not arrive complete.
+// adviseSave returns a suggested fix for an archive that was not received or written completely.
 func adviseSave(err error, disk bool) string {
 	switch {
 	case disk:
@@ -152,7 +152,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	return write(cmd.Root().Writer, describeSnapshot(meta, info))
 }
 
-// describeSnapshot formats Consul's fields and our own.
+// describeSnapshot formats a snapshot's metadata, including the fields that Consul prints.
 func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 	var text bytes.Buffer
 	w := tabwriter.NewWriter(&text, 0, 8, 6, ' ', 0)
@@ -180,6 +180,6 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 	} {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}
-	_ = w.Flush() // a buffer takes everything
+	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return text.Bytes()
 }

@@ -62,6 +62,6 @@ func snapshotList(ctx context.Context, cmd *cli.Command) error {
 		entries = append(entries, e)
 		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
 	}
-	_ = w.Flush() // a buffer accepts everything
+	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return printEither(cmd, entries, text.String())
 }

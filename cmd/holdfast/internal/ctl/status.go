@@ -17,7 +17,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// errNotServing is the error of "status" if the cluster does not serve.
+// errNotServing is returned by the status command if the cluster cannot serve requests.
 var errNotServing = errors.New("the cluster cannot serve reads and writes")
 
 func statusCommand() *cli.Command {
@@ -41,13 +41,13 @@ func statusCommand() *cli.Command {
 }
 
 const (
-	// defaultWaitTimeout is the timeout of "status --wait" without --timeout.
+	// defaultWaitTimeout is the default timeout of "status --wait".
 	defaultWaitTimeout = time.Minute
-	// waitInterval is the pause between two of its requests.
+	// waitInterval is how often "status --wait" polls the status.
 	waitInterval = 100 * time.Millisecond
 )
 
-// clusterStatus is the answer to /api/v1/status.
+// clusterStatus is the response from /api/v1/status.
 type clusterStatus struct {
 	Health      string      `json:"health"`
 	Causes      []string    `json:"causes"`
@@ -65,28 +65,28 @@ type clusterStatus struct {
 
 func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	warnOfExpiry(cmd)
-	var answer client.Response
+	var response client.Response
 	var err error
 	timeout := timeoutOr(cmd, defaultWaitTimeout)
 	if cmd.Bool("wait") {
-		answer, err = awaitConfirmed(ctx, c, timeout)
+		response, err = awaitConfirmed(ctx, c, timeout)
 	} else {
-		answer, err = c.Get(ctx, statusPath, nil)
+		response, err = c.Get(ctx, statusPath, nil)
 	}
 	if err != nil {
 		return failRequest("status", c, err)
 	}
 	var s clusterStatus
-	if err := json.Unmarshal(answer.Body, &s); err != nil || s.Health == "" {
-		return fail("status", answer.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
+	if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
+		return fail("status", response.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
 	}
-	switch err := printResponse(cmd, answer.Body, describeStatus(&s)); {
+	switch err := printResponse(cmd, response.Body, describeStatus(&s)); {
 	case err != nil:
 		return err
 	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
-		return fail("status", answer.Endpoint, fmt.Errorf("not all members are ready after %v", timeout), "do not stop another member; see docs/monitoring.md")
+		return fail("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout), "do not stop another member; see docs/monitoring.md")
 	case !s.serves():
-		return fail("status", answer.Endpoint, errNotServing, "see docs/monitoring.md")
+		return fail("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
 	return nil
 }
@@ -95,22 +95,22 @@ const statusPath = "/api/v1/status"
 
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
-// awaitConfirmed requests a fresh status until it confirms all members. After the timeout it returns the last result.
+// awaitConfirmed polls the status until all members are confirmed. On timeout, it returns the last result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for first := true; ; first = false {
-		answer, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
+		response, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
 		if ctx.Err() != nil && err != nil && !first {
 			return last, lastErr
 		}
 		var s clusterStatus
 		var protocol *client.ProtocolError
-		if err == nil && (json.Unmarshal(answer.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
+		if err == nil && (json.Unmarshal(response.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
 			client.IsCertificateRejected(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
-			return answer, err
+			return response, err
 		}
-		last, lastErr = answer, err
+		last, lastErr = response, err
 		select {
 		case <-time.After(waitInterval):
 		case <-ctx.Done():
@@ -138,7 +138,7 @@ func describeStatus(s *clusterStatus) string {
 			}
 			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
 		}
-		_ = table.Flush() // a buffer never fails
+		_ = table.Flush() // writes to a bytes.Buffer cannot fail
 	}
 	if notice := s.GuestAccess.notice(); notice != "" {
 		text.WriteString("\n" + notice)

@@ -65,7 +65,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\n", t.ID, t.Role, expires)
 	}
-	_ = table.Flush() // a builder takes everything
+	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return printResponse(cmd, raw, text.String())
 }
 

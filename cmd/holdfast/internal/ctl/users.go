@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// The commands for users, roles and authentication are those of etcdctl with ETCDCTL_API=2.
+// The user, role and auth commands are compatible with etcdctl with ETCDCTL_API=2.
 
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
@@ -45,7 +45,7 @@ func userCommand() *cli.Command {
 	}
 }
 
-// accessRequest sends a request below /v2/auth.
+// accessRequest sends a request to a path under /v2/auth.
 func accessRequest(ctx context.Context, cmd *cli.Command, method, path string, request, result any) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -59,7 +59,7 @@ func accessRequest(ctx context.Context, cmd *cli.Command, method, path string, r
 	return raw, nil
 }
 
-// changeAccess sends a change and prints done.
+// changeAccess sends an access control request and prints the message done on success.
 func changeAccess(ctx context.Context, cmd *cli.Command, method, path string, request any, done string) error {
 	if _, err := accessRequest(ctx, cmd, method, path, request, nil); err != nil {
 		return err
@@ -79,8 +79,8 @@ func nameArgument(cmd *cli.Command, what string) (string, error) {
 	return args[0], nil
 }
 
-// userArgument returns the name of an existing user. It refuses USER:PASSWORD, which would be sent as a name, and does not
-// repeat it.
+// userArgument returns the name of an existing user. It rejects USER:PASSWORD, without echoing it, so that the password
+// is not sent as part of the name.
 func userArgument(cmd *cli.Command) (string, error) {
 	name, err := nameArgument(cmd, "USER")
 	if err == nil && strings.Contains(name, ":") {
@@ -109,8 +109,8 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "User "+name+" created")
 }
 
-// mustNotExist returns an error if there is something at a path: the request that creates a user would change the
-// password of an existing one.
+// mustNotExist returns an error if the user or role at path exists. Otherwise, creating an existing user would change
+// its password.
 func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) error {
 	_, err := accessRequest(ctx, cmd, http.MethodGet, path, nil, nil)
 	var rejection *client.StoreError
@@ -177,7 +177,7 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 	for i, r := range u.Roles {
 		names[i] = r.Name
 	}
-	// etcdctl prints a further space for each role.
+	// etcdctl prints an extra space for each role.
 	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
 }
 

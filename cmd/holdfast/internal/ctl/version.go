@@ -20,13 +20,13 @@ func versionCommand() *cli.Command {
 			if outputFormat(cmd) != cmdline.FormatJSON {
 				return program.PrintVersion(cmd.Root().Writer, "holdfast")
 			}
-			answer, err := json.Marshal(map[string]string{
+			document, err := json.Marshal(map[string]string{
 				"holdfast": program.Version, "api": program.APIVersion, "revision": program.Revision(), "go": runtime.Version(),
 			})
 			if err != nil {
 				return fmt.Errorf("encode version: %w", err)
 			}
-			return printRaw(cmd.Root().Writer, answer)
+			return printRaw(cmd.Root().Writer, document)
 		},
 	}
 }

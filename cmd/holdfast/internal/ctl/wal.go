@@ -54,16 +54,16 @@ func walVerify(_ context.Context, cmd *cli.Command) error {
 		return fmt.Errorf("wal %w", err)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		answer, err := json.Marshal(report)
+		document, err := json.Marshal(report)
 		if err != nil {
 			return fmt.Errorf("encode report: %w", err)
 		}
-		return printRaw(cmd.Root().Writer, answer)
+		return printRaw(cmd.Root().Writer, document)
 	}
 	return write(cmd.Root().Writer, describeReport(report))
 }
 
-// describeReport describes an intact directory.
+// describeReport formats the report for a directory that passed verification.
 func describeReport(report wal.Report) []byte {
 	var text bytes.Buffer
 	switch {

@@ -45,7 +45,7 @@ func watchCommand() *cli.Command {
 	}
 }
 
-// printEvent prints an event unless it is about a directory.
+// printEvent prints an event. Directory events are printed only in JSON format.
 func printEvent(cmd *cli.Command, event client.Result) (printed bool, err error) {
 	out, format := cmd.Root().Writer, outputFormat(cmd)
 	if format == cmdline.FormatJSON {
