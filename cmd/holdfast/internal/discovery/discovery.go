@@ -20,33 +20,31 @@ import (
 )
 
 const (
-	// requestTimeout limits one request.
 	requestTimeout = 5 * time.Second
-	// watchTime limits one watch for the next member. After it the list is read again, in case the
-	// connection is dead.
-	watchTime = time.Minute
-	// minPause and maxPause limit the pause before a request is repeated. It doubles each time.
+	// watchTimeout bounds one watch for new members. The list is then read again, in case the connection is dead.
+	watchTimeout = time.Minute
+	// minPause and maxPause bound the exponential backoff between retries.
 	minPause = time.Second
 	maxPause = time.Minute
 )
 
-// Service is a discovery service with a token on it. It implements cluster.Discovery.
+// Service is a client for one token on a discovery service. It implements cluster.Discovery.
 type Service struct {
-	url   *url.URL // of the token
+	url   *url.URL // token URL
 	self  cluster.InitialMember
 	parse func(string) ([]cluster.InitialMember, error)
 	log   *logs.Logger
 }
 
-// New returns the service for the URL of a token. self is the member that will register. parse decodes
-// what the members have registered, joined with commas.
+// New returns a Service for a token URL. self is the member to register. parse decodes the comma-separated values of
+// the registered members.
 func New(token *url.URL, self cluster.InitialMember, parse func(string) ([]cluster.InitialMember, error), log *logs.Logger) *Service {
 	return &Service{token, self, parse, log}
 }
 
-// registered is what the service has below the token.
+// registered is the state stored under the token.
 type registered struct {
-	size    int           // of the cluster
+	size    int           // expected number of members
 	members []client.Node // oldest first
 	index   uint64
 }
@@ -55,7 +53,7 @@ func (r *registered) find(id uint64) int {
 	return slices.IndexFunc(r.members, func(n client.Node) bool { return path.Base(n.Key) == formatID(id) })
 }
 
-// Registered reports whether a member with this id has registered.
+// Registered reports whether a member with the given ID has registered.
 func (s *Service) Registered(ctx context.Context, id uint64) (bool, error) {
 	r, err := s.read(ctx)
 	return err == nil && r.find(id) >= 0, err
@@ -100,9 +98,9 @@ func (s *Service) decode(nodes []client.Node) ([]cluster.InitialMember, error) {
 
 // read reads the size of the cluster and the members that have registered.
 func (s *Service) read(ctx context.Context) (r registered, err error) {
-	size, err := s.insist(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path("_config", "size"), nil) })
-	var refused *client.StoreError
-	if errors.As(err, &refused) && refused.Code == 100 {
+	size, err := s.retry(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path("_config", "size"), nil) })
+	var rejection *client.StoreError
+	if errors.As(err, &rejection) && rejection.Code == 100 {
 		return r, s.errorf("size key not found: the token has not been initialized; run: curl -X PUT %s -d value=3", s.url.JoinPath("_config", "size"))
 	}
 	if err != nil {
@@ -111,7 +109,7 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 	if r.size, err = strconv.Atoi(size.Node.Value); err != nil || r.size < 1 {
 		return r, s.errorf("size key is bad: %.32q is not a valid cluster size; use a new token", size.Node.Value)
 	}
-	list, err := s.insist(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path(), nil) })
+	list, err := s.retry(ctx, func(c *client.Client) (client.Response, error) { return c.Get(ctx, s.path(), nil) })
 	if err != nil {
 		return r, err
 	}
@@ -122,44 +120,44 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 }
 
 func (s *Service) register(ctx context.Context, id uint64) error {
-	_, err := s.insist(ctx, func(c *client.Client) (client.Response, error) {
+	_, err := s.retry(ctx, func(c *client.Client) (client.Response, error) {
 		return c.Write(ctx, http.MethodPut, s.path(formatID(id)), url.Values{"prevExist": {"false"}}, url.Values{"value": {s.self.Name + "=" + s.self.PeerURL}})
 	})
-	var refused *client.StoreError
-	if errors.As(err, &refused) && refused.Code == 105 {
-		return nil // an earlier attempt got no answer
+	var rejection *client.StoreError
+	if errors.As(err, &rejection) && rejection.Code == 105 {
+		return nil // an earlier attempt succeeded, but its response was lost
 	}
 	return err
 }
 
-// awaitChange waits until something below the token changes after an index, for up to watchTime.
+// awaitChange waits up to watchTimeout for a change under the token after the given index.
 func (s *Service) awaitChange(ctx context.Context, index uint64) {
-	c := client.ForURL(s.url, watchTime)
+	c := client.ForURL(s.url, watchTimeout)
 	defer c.Close()
 	_, err := c.Get(ctx, s.path(), url.Values{"wait": {"true"}, "recursive": {"true"}, "waitIndex": {strconv.FormatUint(index+1, 10)}})
-	if err != nil || index == 0 { // without an index the answer may be an old event
+	if err != nil || index == 0 { // without an index, the response may be an old event
 		pause(ctx, minPause)
 	}
 }
 
-// insist repeats a request until the service answers.
-func (s *Service) insist(ctx context.Context, request func(*client.Client) (client.Response, error)) (result client.Result, err error) {
+// retry sends a request with exponential backoff until it succeeds or fails permanently.
+func (s *Service) retry(ctx context.Context, request func(*client.Client) (client.Response, error)) (result client.Result, err error) {
 	c := client.ForURL(s.url, requestTimeout)
 	defer c.Close()
 	for wait := minPause; ; wait = min(2*wait, maxPause) {
-		answer, err := request(c)
-		if err == nil && (json.Unmarshal(answer.Body, &result) != nil || result.Action == "") {
-			err = &client.ProtocolError{Endpoint: answer.Endpoint, Status: answer.Status}
+		response, err := request(c)
+		if err == nil && (json.Unmarshal(response.Body, &result) != nil || result.Action == "") {
+			err = &client.ProtocolError{Endpoint: response.Endpoint, Status: response.Status}
 		}
-		result.Index = answer.Index
-		var refused *client.StoreError
+		result.Index = response.Index
+		var rejection *client.StoreError
 		var foreign *client.ProtocolError
 		switch {
 		case err == nil:
 			return result, nil
 		case ctx.Err() != nil:
 			return result, s.errorf("%w", ctx.Err())
-		case errors.As(err, &refused) && refused.Status/100 != 5:
+		case errors.As(err, &rejection) && rejection.Status/100 != 5:
 			return result, s.errorf("%w; check the URL, or use a new token", err)
 		case errors.As(err, &foreign) && foreign.Status/100 != 5:
 			return result, s.errorf("bad discovery endpoint: %w; check the URL", err)
@@ -169,10 +167,10 @@ func (s *Service) insist(ctx context.Context, request func(*client.Client) (clie
 	}
 }
 
-// path returns the path of a key below the token.
+// path returns the path of a key under the token.
 func (s *Service) path(names ...string) string { return s.url.JoinPath(names...).Path }
 
-// errorf returns an error that names the service.
+// errorf returns an error prefixed with the token URL.
 func (s *Service) errorf(format string, args ...any) error {
 	return fmt.Errorf("discovery: %s: "+format, append([]any{s.url}, args...)...)
 }

@@ -1,7 +1,7 @@
-// Package discovery lets the members of a new cluster find each other with etcd's discovery protocol.
+// Package discovery implements etcd's discovery protocol, which lets the members of a new cluster find each other.
 //
-// The members get the URL of a token at a service that all of them can reach: any server with etcd's v2
-// API, or discovery.etcd.io. Below the token, the key _config/size has the number of members. Each member
-// creates a key with its id as the name, and with NAME=URL as the value. The first ones, by creation
-// index, are the members of the cluster.
+// Each member is configured with the URL of a token on a shared service, such as discovery.etcd.io or any
+// server with the etcd v2 API. The key _config/size under the token holds the number of members. Each member
+// registers by creating a key with its ID as the name and NAME=URL as the value. The first members to
+// register, ordered by creation index, form the cluster.
 package discovery
