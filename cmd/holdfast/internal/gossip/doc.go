@@ -1,7 +1,7 @@
-// Package gossip tells nodes which others there are, with hashicorp/memberlist. It implements
-// cluster.Gossip and knows nothing of raft.
+// Package gossip discovers and monitors nodes using hashicorp/memberlist. It implements
+// cluster.Gossip and is independent of Raft.
 //
-// Packets use UDP at the peer port. Streams use the peer port itself, as one more protocol beside
-// raft's. With a key both are encrypted, and nodes without the key are refused. With peer TLS and no key there
-// is no UDP socket, and each packet is sent as a stream.
+// Packets are sent over UDP on the peer port, and streams are multiplexed with Raft on the TCP peer port.
+// If a key is set, both are encrypted and nodes without the key are rejected. With peer TLS and no key,
+// UDP is disabled and each packet is sent as a stream.
 package gossip

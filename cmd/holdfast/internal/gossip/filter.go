@@ -16,16 +16,16 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// memberlist decompresses what it receives even if compression is off, to 40 MiB for each of any number of nested
-// layers. It allocates whatever the header of a state exchange announces, and its msgpack decoder whatever the header
-// of an extension announces. No option limits any of this. So nodes never compress, and this filter checks the structure
-// of every message before memberlist reads it. It decrypts a copy to look inside.
+// memberlist decompresses incoming messages even if compression is disabled, up to 40 MiB per layer with unlimited
+// nesting. It also allocates any size declared by the header of a state exchange or a msgpack extension. None of this
+// is configurable, so nodes never compress, and this filter validates the structure of every message before memberlist
+// reads it. The filter inspects encrypted messages by decrypting a copy.
 
 // The message types of memberlist's wire format.
 const (
 	msgPing     = 0
 	msgAck      = 2
-	msgDead     = 5 // the last of the simple packet types, which begin with msgPing
+	msgDead     = 5 // simple packet types range from msgPing to msgDead
 	msgPushPull = 6
 	msgCompound = 7
 	msgEncrypt  = 10
@@ -34,13 +34,13 @@ const (
 	msgError    = 13
 )
 
-// maxStreamBytes limits one direction of a stream. It leaves room for the state of maxNodes nodes.
+// maxStreamBytes limits the bytes read from a stream. It is large enough for the state of maxNodes nodes.
 const maxStreamBytes = maxNodes << 10
 
-// maxTextBytes limits each string in a message.
+// maxTextBytes is the maximum length of a string in a message.
 const maxTextBytes = memberlist.MetaMaxSize
 
-// fieldLimits has all fields of memberlist's messages, with the maximum length of a string or value of a number.
+// fieldLimits maps each field of memberlist's messages to its maximum length (for strings) or value (for numbers).
 var fieldLimits = map[string]uint64{
 	"Name": maxTextBytes, "Node": maxTextBytes, "SourceNode": maxTextBytes, "From": maxTextBytes, "Meta": maxTextBytes, "Error": maxTextBytes,
 	"Addr": net.IPv6len, "SourceAddr": net.IPv6len, "Target": net.IPv6len, "Port": math.MaxUint16, "SourcePort": math.MaxUint16,
@@ -73,8 +73,8 @@ func newFilter(keys [][]byte) (*filter, error) {
 	return f, nil
 }
 
-// decrypt opens memberlist's envelope: a version, a nonce and AES-GCM. Version 0 has padding, which memberlist removes
-// without a bounds check, so its content is returned as empty, which is never allowed.
+// decrypt decrypts a memberlist message, which consists of a version, a nonce and AES-GCM ciphertext. memberlist strips
+// the padding of version 0 without a bounds check, so decrypt returns empty content for it, which callers reject.
 func (f *filter) decrypt(message, header []byte) (plain []byte, ok bool) {
 	for _, key := range f.keys {
 		if end := 1 + key.NonceSize(); len(message) >= end {
@@ -116,7 +116,7 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	return true
 }
 
-// isSimple reports whether a packet's message is well-formed and contains no further messages.
+// isSimple reports whether a message is well-formed and contains no nested messages.
 func isSimple(message []byte) bool {
 	if len(message) == 0 || message[0] > msgDead && message[0] != msgNack {
 		return false
@@ -125,7 +125,8 @@ func isSimple(message []byte) bool {
 	return ok
 }
 
-// checkStruct reads one struct of memberlist, and returns its field Nodes. It accepts only a flat map within fieldLimits.
+// checkStruct reads one encoded memberlist struct and returns its Nodes field. It accepts only a flat map within
+// fieldLimits.
 func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
 	fields, err := r.ReadMapHeader()
 	if err != nil || uint64(fields) > uint64(len(fieldLimits)) {
@@ -175,7 +176,8 @@ func checkValue(r *msgp.Reader, limit uint64) (uint64, error) {
 	return 0, err
 }
 
-// filteredStream is a stream whose only message is checked before the first Read returns. It ends with what the check has read.
+// filteredStream is a stream whose single message is validated before the first Read returns. Read returns only the
+// bytes consumed by validation.
 type filteredStream struct {
 	net.Conn
 	unread  *bufio.Reader
@@ -206,7 +208,7 @@ func (s *filteredStream) Close() error {
 
 // checkStream reads and checks the message of a stream.
 func (f *filter) checkStream(r io.Reader) error {
-	head := make([]byte, 5) // the type, and the length of an encrypted message
+	head := make([]byte, 5) // message type, followed by the length if encrypted
 	if _, err := io.ReadFull(r, head[:1]); err != nil {
 		return err
 	}

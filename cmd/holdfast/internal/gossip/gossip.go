@@ -15,14 +15,14 @@ import (
 	"holdfast/node/cluster"
 )
 
-// KeyBytes is the length of a key.
+// KeyBytes is the length of an encryption key in bytes.
 const KeyBytes = 32
 
 const (
-	// leaveTime limits how long a node waits until another knows that it leaves.
-	leaveTime = time.Second
-	// joinTime limits one attempt to reach a node.
-	joinTime = 2 * time.Second
+	// leaveTimeout bounds the wait for a leave announcement to be broadcast.
+	leaveTimeout = time.Second
+	// joinTimeout bounds one attempt to contact a node.
+	joinTimeout = 2 * time.Second
 )
 
 // Gossip implements cluster.Gossip.
@@ -31,18 +31,19 @@ type Gossip struct {
 	nodes *nodes
 }
 
-// Options configure how gossip is sent.
+// Options configures the gossip transport.
 type Options struct {
-	// Listen has the host:port of the peer ports, where the node also listens for UDP packets.
+	// Listen lists the peer addresses (host:port) on which the node also listens for UDP packets.
 	Listen []string
-	// Keys are all accepted, and the first one encrypts. An empty key, or an empty list, stands for no encryption.
+	// Keys lists the keys accepted for decryption. The first key is used for encryption. An empty key or list means no
+	// encryption.
 	Keys [][]byte
-	// RequireTLS is set if the peer port requires TLS. Unencrypted UDP would bypass that, so it is neither sent nor
-	// accepted: without a key, packets use peer connections.
+	// RequireTLS is set if the peer port requires TLS. Unencrypted UDP packets are then neither sent nor accepted, and
+	// without a key, packets are sent over peer connections.
 	RequireTLS bool
 }
 
-// Start starts the gossip of a node.
+// Start starts gossiping on behalf of the node cfg.Self.
 func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	n := newNodes(cfg)
 	if err := n.setSelf(cfg.Self); err != nil {
@@ -56,7 +57,7 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	mc.Name, mc.Transport = cfg.Self.PeerAddr, t
 	mc.Delegate, mc.Events, mc.Merge, mc.Alive = n, n, n, n
 	mc.ProtocolVersion = protocolVersion
-	mc.TCPTimeout = joinTime
+	mc.TCPTimeout = joinTimeout
 	mc.EnableCompression = false // see filter.go
 	mc.Logger = log.New(&logFilter{logf: cfg.Logf, noUDP: o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0)}, "", 0)
 	var list *memberlist.Memberlist
@@ -79,8 +80,8 @@ func useKeys(mc *memberlist.Config, keys [][]byte) (err error) {
 	return err
 }
 
-// Join implements cluster.Gossip. A host name may stand for several addresses. It is enough to reach
-// one of them.
+// Join implements cluster.Gossip. If the host name resolves to several addresses, Join succeeds if any of them can be
+// joined.
 func (g *Gossip) Join(ctx context.Context, addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -101,30 +102,30 @@ func (g *Gossip) Join(ctx context.Context, addr string) error {
 	return fmt.Errorf("join %s: %w", addr, errors.Join(failures...))
 }
 
-// explain returns the cause of a failed join, with what to do.
+// explain converts memberlist's join error to an error with a suggested fix.
 func explain(err error) error {
 	if first := errors.Unwrap(err); first != nil {
 		err = first // memberlist returns a list of errors
 	}
-	_, text, _ := strings.Cut(err.Error(), ": ") // after "failed to join ADDRESS"
+	_, text, _ := strings.Cut(err.Error(), ": ") // strip the prefix "failed to join ADDRESS"
 	if cause, found := strings.CutPrefix(text, cluster.ErrTwoClusters.Error()); found {
-		return fmt.Errorf("%w%s", cluster.ErrTwoClusters, cause) // memberlist keeps only the text
+		return fmt.Errorf("%w%s", cluster.ErrTwoClusters, cause) // memberlist does not wrap the original error
 	}
 	switch {
 	case text == cluster.ErrNotJoined.Error():
 		return cluster.ErrNotJoined
 	case isKeyError(text):
 		return errors.New("the --encrypt keys do not match, or only one node has a key; start both nodes with the same --encrypt key")
-	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the other node chose the rest
+	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the rest of the text is controlled by the remote node
 		return errors.New("the gossip state exchange was rejected; upgrade all nodes to the same version")
 	}
 	if i := strings.LastIndex(text, "dial tcp"); i > 0 {
-		text = text[i:] // the rest repeats the address
+		text = text[i:] // drop the prefix, which repeats the address
 	}
 	return errors.New(text + "; specify the peer address of a running member")
 }
 
-// isKeyError recognizes memberlist's errors about messages that it cannot decrypt. They have no type.
+// isKeyError reports whether text is a memberlist decryption error. These errors have no distinct type.
 func isKeyError(text string) bool {
 	return strings.Contains(text, "decrypt") || strings.Contains(text, "encrypt")
 }
@@ -138,7 +139,7 @@ func (g *Gossip) Update(self cluster.Node) {
 		g.nodes.cfg.Logf("%v", err)
 		return
 	}
-	// The update is queued at once. The error only says that it is not sent yet.
+	// The update is queued immediately. An error only means that it has not been sent yet.
 	_ = g.list.UpdateNode(time.Nanosecond)
 }
 
@@ -152,11 +153,11 @@ func (g *Gossip) Leave() error {
 	if err := g.nodes.setSelf(self); err != nil {
 		return err
 	}
-	// The last message says only that this node is gone. The one before says that it leaves.
-	if err := g.list.UpdateNode(leaveTime); err != nil {
+	// Broadcast the Leaving status first, so that other nodes can distinguish a graceful leave from a failure.
+	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		return fmt.Errorf("gossip: leave: %w", err)
 	}
-	if err := g.list.Leave(leaveTime); err != nil {
+	if err := g.list.Leave(leaveTimeout); err != nil {
 		return fmt.Errorf("gossip: leave: %w", err)
 	}
 	return nil

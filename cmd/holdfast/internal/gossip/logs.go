@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// logFilter passes on what an operator can do something about. memberlist also logs each attempt to
-// reach a node that is down.
+// logFilter forwards only actionable memberlist log lines. It drops noise such as each failed attempt to reach a node
+// that is down.
 type logFilter struct {
 	logf func(format string, args ...any)
-	// noUDP is set if packets use peer connections, so that a lost packet says nothing about UDP.
+	// noUDP is set if packets are sent over peer connections, in which case warnings about UDP do not apply.
 	noUDP bool
 }
 
-// unreadable matches memberlist's lines about a message that it could not open, and captures the cause and the
-// sender's host. Other lines quote what nodes have sent, so only the start of a line may identify it.
+// unreadable matches memberlist's log lines about unreadable messages, and captures the cause and the sender's host. It
+// is anchored at the start because other lines quote remote input.
 var unreadable = regexp.MustCompile(`^\[ERR\] memberlist: (?:failed to receive|Decrypt packet failed): (.*) from=\[?([^ ]*?)\]?:\d+\n?$`)
 
 // Write implements io.Writer. memberlist writes one line at a time.

@@ -12,8 +12,8 @@ const nameTTL = 2 * time.Second
 // nameCache resolves the host names of nodes without blocking memberlist.
 type nameCache struct {
 	mu      sync.Mutex
-	known   map[string]resolvedName // by host:port
-	lookups int                     // in progress
+	known   map[string]resolvedName // keyed by host:port
+	lookups int                     // number of lookups in progress
 }
 
 type resolvedName struct {
@@ -21,7 +21,8 @@ type resolvedName struct {
 	due  time.Time
 }
 
-// resolve calls use with the last known address of host:port, or else after a lookup if one is due and succeeds.
+// resolve calls use with the cached address for name, and refreshes an expired entry in the background. If no address
+// is cached, use is called when the lookup succeeds.
 func (c *nameCache) resolve(name string, use func(addr string)) {
 	c.mu.Lock()
 	last := c.known[name]

@@ -18,23 +18,23 @@ import (
 	"holdfast/node/cluster"
 )
 
-// maxNodes limits the nodes that are known. Beyond it those that are gone are forgotten.
+// maxNodes is the maximum number of tracked nodes. When it is reached, nodes that have left or failed are evicted.
 const maxNodes = 4096
 
-// newNodesPerSecond limits new nodes after the first maxNodes. memberlist also stores nodes that it never reports or that are
-// gone, and drops them only after it has probed all others.
+// newNodesPerSecond is the rate limit for new nodes, with a burst of maxNodes. It is needed because memberlist also
+// stores dead and unreported nodes, and drops them only after a full probe cycle.
 const newNodesPerSecond = 10
 
-// protocolVersion is the version of memberlist's protocol that all nodes speak.
+// protocolVersion is the memberlist protocol version that all nodes use.
 const protocolVersion = memberlist.ProtocolVersion2Compatible
 
-// clusterKey is what GossipConfig.Check compares.
+// clusterKey identifies a cluster by the fields that GossipConfig.Check compares.
 type clusterKey struct {
 	id      uint64
 	lineage kernel.Lineage
 }
 
-// nodes are the known nodes. memberlist calls it while it holds its own lock, so it never calls
+// nodes tracks the known nodes. memberlist calls its methods while holding a lock, so they must not call back into
 // memberlist.
 type nodes struct {
 	cfg      cluster.GossipConfig
@@ -42,9 +42,9 @@ type nodes struct {
 
 	mu    sync.Mutex
 	own   cluster.Node
-	meta  []byte                  // own, encoded
-	known map[string]cluster.Node // the others, by peer address
-	// alive has the peer addresses of the known nodes that run, by cluster.
+	meta  []byte                  // encoded metadata of this node
+	known map[string]cluster.Node // other nodes, keyed by peer address
+	// alive holds the peer addresses of live nodes, grouped by cluster.
 	alive map[clusterKey]map[string]bool
 }
 
@@ -83,7 +83,7 @@ func (n *nodes) forget(peerAddr string) {
 	}
 }
 
-// set stores what memberlist says about a node.
+// set applies a change reported by memberlist to the node at peerAddr.
 func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
 	n.mu.Lock()
 	if peerAddr != n.own.PeerAddr {
@@ -126,7 +126,7 @@ func (n *nodes) NotifyLeave(m *memberlist.Node) {
 	})
 }
 
-// NotifyMerge implements memberlist.MergeDelegate: it refuses a join of two clusters.
+// NotifyMerge implements memberlist.MergeDelegate. It rejects joins that would merge two clusters.
 func (n *nodes) NotifyMerge(peers []*memberlist.Node) error {
 	var theirs []cluster.Node
 	for _, m := range peers {
@@ -142,8 +142,8 @@ func (n *nodes) NotifyMerge(peers []*memberlist.Node) error {
 	return n.check("", theirs...)
 }
 
-// NotifyAlive implements memberlist.AliveDelegate: it ignores nodes of other clusters that turn up
-// without a join, for example at the address of a member that is gone.
+// NotifyAlive implements memberlist.AliveDelegate. It ignores nodes from other clusters that appear without joining,
+// for example at the address of a former member.
 func (n *nodes) NotifyAlive(m *memberlist.Node) error {
 	node, err := decode(m)
 	if err != nil || m.Name == n.self().PeerAddr {
@@ -169,7 +169,8 @@ func (n *nodes) NotifyAlive(m *memberlist.Node) error {
 	return nil
 }
 
-// check compares nodes with this one and with one running node of each known cluster, other than except. It logs a conflict.
+// check validates theirs against this node and one live node, other than except, from each known cluster. It logs any
+// conflict.
 func (n *nodes) check(except string, theirs ...cluster.Node) error {
 	n.mu.Lock()
 	var ours []cluster.Node
@@ -199,7 +200,7 @@ func (n *nodes) NodeMeta(int) []byte {
 	return n.meta
 }
 
-// NotifyMsg implements memberlist.Delegate. There are no messages of our own.
+// NotifyMsg implements memberlist.Delegate. Holdfast sends no user messages.
 func (n *nodes) NotifyMsg([]byte) {}
 
 // GetBroadcasts implements memberlist.Delegate.
@@ -211,10 +212,10 @@ func (n *nodes) LocalState(bool) []byte { return nil }
 // MergeRemoteState implements memberlist.Delegate.
 func (n *nodes) MergeRemoteState([]byte, bool) {}
 
-// meta is what a node tells about itself. memberlist allows it 512 bytes.
+// meta is the metadata that a node advertises. memberlist limits it to 512 bytes.
 type meta struct {
 	Name       string `json:"n"`
-	Client     bool   `json:"a,omitempty"` // a client agent
+	Client     bool   `json:"a,omitempty"` // the node is a client agent
 	Leaving    bool   `json:"q,omitempty"`
 	Member     string `json:"m,omitempty"`
 	Cluster    string `json:"c,omitempty"`
@@ -283,7 +284,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	if len(from.Addr) != net.IPv4len && len(from.Addr) != net.IPv6len {
 		return node, fmt.Errorf("node %.64q has no IP address", from.Name)
 	}
-	// memberlist fails every state exchange while the version of one node is outside the range of another.
+	// A single node with an incompatible version range would make every memberlist state exchange fail.
 	if from.PCur != protocolVersion || from.PMin > from.PCur || from.PMax < from.PCur || from.DMin != 0 || from.DCur != 0 {
 		return node, fmt.Errorf("node %.64q uses an incompatible gossip protocol version", from.Name)
 	}

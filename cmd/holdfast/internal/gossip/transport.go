@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// maxPacketBytes is the longest packet of UDP.
+	// maxPacketBytes is the maximum size of a UDP packet.
 	maxPacketBytes = 65536
 	// packetStream is the first byte of a stream that carries one packet. No memberlist message begins with it.
 	packetStream = 0xf0
-	// maxStreams limits the incoming streams, and separately the packets that are being sent as streams.
+	// maxStreams limits the number of concurrent incoming streams and, separately, of outgoing packet streams.
 	maxStreams = 64
 )
 
@@ -34,7 +34,7 @@ type packetTransport struct {
 	cfg     cluster.GossipConfig
 	filter  *filter
 	udp     []*net.UDPConn
-	sending chan struct{} // a token for each packet that is being sent as a stream; nil if packets use UDP
+	sending chan struct{} // semaphore for packets being sent as streams; nil if packets use UDP
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	stop    chan struct{}
@@ -80,7 +80,7 @@ func (t *packetTransport) readPackets(udp *net.UDPConn, allowPlain bool) {
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err != nil || n == 0:
-			continue // an ICMP message about an earlier packet
+			continue // probably an ICMP error for an earlier packet
 		}
 		t.deliver(slices.Clone(buffer[:n]), from, allowPlain)
 	}
@@ -97,7 +97,8 @@ func (t *packetTransport) deliver(packet []byte, from net.Addr, allowPlain bool)
 	}
 }
 
-// acceptStreams serves up to maxStreams streams. Beyond that it closes the oldest stream of the host that has the most.
+// acceptStreams serves up to maxStreams concurrent streams. At the limit, it closes the oldest stream of the host with
+// the most streams.
 func (t *packetTransport) acceptStreams() {
 	type slot struct {
 		net.Conn
@@ -108,10 +109,10 @@ func (t *packetTransport) acceptStreams() {
 	for {
 		c, err := t.cfg.Streams.Accept()
 		if err != nil {
-			return // closed
+			return // the listener is closed
 		}
 		own, from := &slot{Conn: c}, fair.ClientAt(c.RemoteAddr())
-		if transport.IsAgent(c) { // all client agents together get the share of one server
+		if transport.IsAgent(c) { // all client agents together count as one host
 			from = fair.Client{Host: "agents", Origin: from.Host}
 		}
 		mu.Lock()
@@ -119,7 +120,7 @@ func (t *packetTransport) acceptStreams() {
 			largest, _ := slots.Largest(from)
 			for oldest := range largest {
 				slots.Remove(oldest.share)
-				t.wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
+				t.wg.Go(func() { _ = oldest.Close() }) // closing a TLS connection may block
 				break
 			}
 		}
@@ -141,7 +142,7 @@ func (t *packetTransport) acceptStreams() {
 
 // readStream delivers the packet in a stream, or passes the stream to memberlist and returns true.
 func (t *packetTransport) readStream(s *filteredStream) (passed bool) {
-	if s.SetDeadline(time.Now().Add(joinTime)) != nil {
+	if s.SetDeadline(time.Now().Add(joinTimeout)) != nil {
 		return false
 	}
 	first, err := s.unread.Peek(1)
@@ -175,17 +176,17 @@ func (t *packetTransport) sendAsStream(packet []byte, addr string) {
 	message := append([]byte{packetStream}, packet...)
 	go func() { // memberlist still sends during Shutdown, so t.wg cannot be used
 		defer func() { <-t.sending }()
-		if c, err := t.DialTimeout(addr, joinTime); err == nil {
-			_ = c.SetDeadline(time.Now().Add(joinTime))
+		if c, err := t.DialTimeout(addr, joinTimeout); err == nil {
+			_ = c.SetDeadline(time.Now().Add(joinTimeout))
 			_, _ = c.Write(message)
 			_ = c.Close()
 		}
 	}()
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport: others reach this node at its peer address.
-// A host name is advertised as the unspecified IP address, and the others resolve it. When a node starts, DNS may not
-// have its name yet, or still have its previous address.
+// FinalAdvertiseAddr implements memberlist.Transport. It returns the node's peer address. A host name is advertised as
+// the unspecified IP address and resolved by the other nodes, because the DNS record may be missing or stale at
+// startup.
 func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	host, text, err := net.SplitHostPort(t.cfg.Self.PeerAddr)
 	if err != nil {
@@ -202,7 +203,7 @@ func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return ip.Unmap().AsSlice(), port, nil
 }
 
-// target returns where to reach a node, and whether that is its host name.
+// target returns the address at which to contact a node, and reports whether it is a host name.
 func target(node memberlist.Address) (addr string, byName bool) {
 	if ip, err := netip.ParseAddrPort(node.Addr); err == nil && ip.Addr().IsUnspecified() {
 		return node.Name, true
@@ -217,7 +218,7 @@ func (t *packetTransport) WriteToAddress(b []byte, node memberlist.Address) (tim
 		return t.WriteTo(b, addr)
 	}
 	b = bytes.Clone(b)
-	t.names.resolve(addr, func(ip string) { _, _ = t.WriteTo(b, ip) }) // like any packet, it may be lost
+	t.names.resolve(addr, func(ip string) { _, _ = t.WriteTo(b, ip) }) // best effort, as with any UDP packet
 	return time.Now(), nil
 }
 
@@ -237,7 +238,7 @@ func (t *packetTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Now(), err
 	}
-	for _, udp := range t.udp { // one that listens on a loopback address reaches no other host
+	for _, udp := range t.udp { // try each socket, because a loopback socket cannot reach other hosts
 		if _, err = udp.WriteTo(b, to); err == nil {
 			break
 		}
@@ -272,7 +273,7 @@ func (t *packetTransport) Shutdown() error {
 			err = errors.Join(err, udp.Close())
 		}
 		t.wg.Wait()
-		for range cap(t.sending) { // the last packets announce that this node leaves
+		for range cap(t.sending) { // wait for in-flight packets, which announce that this node is leaving
 			t.sending <- struct{}{}
 		}
 	})
