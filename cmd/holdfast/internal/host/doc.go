@@ -1,2 +1,3 @@
-// Package host describes the machine for Redis Enterprise's bootstrap API. It is no part of the simulator's guest.
+// Package host collects machine information for the Redis Enterprise bootstrap API. It is not linked into the
+// simulator's guest.
 package host

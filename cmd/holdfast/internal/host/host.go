@@ -17,15 +17,15 @@ import (
 	"holdfast/node/bootstrap"
 )
 
-// Host is this machine.
+// Host implements bootstrap.Host for the local machine.
 type Host struct {
-	// Listen has the IP addresses at which the agent listens. They are listed also if they are loopback addresses.
+	// Listen holds the IP addresses that the agent listens on. They are reported even if they are loopback addresses.
 	Listen []string
 }
 
-// Describe implements bootstrap.Host. What cannot be found out is left out.
+// Describe implements bootstrap.Host. Information that is unavailable is omitted.
 func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
-	info := bootstrap.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()} // which the limits of the control group lower
+	info := bootstrap.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()} // GOMAXPROCS reflects the cgroup CPU limit
 	if name, err := os.Hostname(); err == nil {
 		info.ShortHostname, _, _ = strings.Cut(name, ".")
 	}
@@ -50,7 +50,7 @@ func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
 	return info
 }
 
-// prettyName returns the name of the system in os-release(5).
+// prettyName returns the value of PRETTY_NAME in an os-release(5) file.
 func prettyName(text []byte) string {
 	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
 		if name, ok := strings.CutPrefix(lines.Text(), "PRETTY_NAME="); ok {
@@ -60,7 +60,7 @@ func prettyName(text []byte) string {
 	return ""
 }
 
-// addresses returns the addresses that others may reach, and those at which the agent listens.
+// addresses returns the machine's global unicast addresses, and the loopback addresses that the agent listens on.
 func (h Host) addresses() (list []bootstrap.Addr) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
