@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// noLimit is below the value that cgroup version 1 shows if there is no limit.
+// noLimit is the threshold for treating a limit as unset. cgroup v1 reports a larger value if there is no limit.
 const noLimit = 1 << 60
 
-// cgroupMemory returns the lowest memory limit of the control groups of this process, from its
-// own up to the root. It reads versions 1 and 2 of cgroups; see cgroup(7).
+// cgroupMemory returns the lowest memory limit of the process's cgroup and its ancestors. It supports cgroup v1 and v2;
+// see cgroups(7).
 func cgroupMemory(root fs.FS) uint64 {
-	least := uint64(unknown)
+	lowest := uint64(unknown)
 	list, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
-		return least
+		return lowest
 	}
 	for line := range strings.Lines(string(list)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -29,17 +29,17 @@ func cgroupMemory(root fs.FS) uint64 {
 		} else if fields[1] != "" {
 			continue
 		}
-		// In a container, the path may be that of the host, while the mounted root is that of the
-		// container.
+		// In a container, the path may be relative to the host's hierarchy, while the mount is rooted at the
+		// container's cgroup.
 		for group := path.Join("/", fields[2]); ; group = path.Dir(group) {
 			text, err := fs.ReadFile(root, path.Join(mount, group, file))
-			if limit, wrong := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && wrong == nil && limit < noLimit {
-				least = min(least, limit)
+			if limit, parseErr := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && parseErr == nil && limit < noLimit {
+				lowest = min(lowest, limit)
 			}
 			if group == "/" {
 				break
 			}
 		}
 	}
-	return least
+	return lowest
 }

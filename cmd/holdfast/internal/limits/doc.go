@@ -1,11 +1,11 @@
-// Package limits derives how many connections and how much memory the clients of
-// a member may use, from the limits on open files and memory of the process.
+// Package limits derives a member's connection and memory limits for clients from
+// the process's open file and memory limits.
 //
-// Enough file descriptors stay free for the log, the snapshots, the ops port and
-// the other members, whatever clients do. The peer port has its own limit on
-// connections, because anybody can connect to it.
+// Regardless of client load, enough file descriptors are reserved for the log,
+// snapshots, the ops port and peer connections. The peer port has its own
+// connection limit, because unauthenticated clients can connect to it.
 //
-// [ReadProcess] reads the limits of the process, and [For] computes the limits for
-// clients and peers. Packages httpd and replica limit what a single connection can
-// use.
+// [ReadProcess] reads the process's limits, and [For] computes the limits for
+// clients and peers. Packages httpd and replica limit the resources of individual
+// connections.
 package limits

@@ -7,48 +7,46 @@ import (
 	"holdfast/httpd"
 )
 
-// Process has the limits of a process.
+// Process holds the resource limits of a process.
 type Process struct {
-	Files  uint64 // open files
-	Memory uint64 // bytes
+	Files  uint64 // maximum number of open files
+	Memory uint64 // maximum memory in bytes
 }
 
-// unknown stands for no limit, or one that cannot be read.
+// unknown represents a limit that is not set or cannot be read.
 const unknown = math.MaxUint64
 
-// Limits are the limits for clients and peers.
+// Limits holds the resource limits for clients and peers.
 type Limits struct {
 	ClientConns int    // connections to the client port
 	PeerConns   int    // connections to the peer port
 	BodyBytes   uint64 // memory for large requests and responses, in bytes
-	// RestoreBytes is the largest state that can be restored, in bytes. 0 stands for no limit.
+	// RestoreBytes is the maximum size of a restored state, in bytes. Zero means no limit.
 	RestoreBytes uint64
 }
 
 const (
-	// ownFiles is reserved for the log, snapshots, listeners and connections to other members:
-	// 20 in a running member, and 60 more with 15 other members.
+	// ownFiles is the number of descriptors reserved for the log, snapshots, listeners and outgoing peer connections. A
+	// member uses about 20, plus 60 for 15 peers.
 	ownFiles = 192
-	// peerFiles is the sum of the limits on the connections of the peer port.
+	// peerFiles is the number of descriptors reserved for incoming peer connections.
 	peerFiles = 576
-	// If there are too few descriptors for all, clients, peers and the member itself each get
-	// one in minFraction of them.
+	// If descriptors are scarce, clients, peers and the member itself each get 1/minFraction of them.
 	minFraction = 4
-	// connMemory is the memory that a connection with a small request may use. All connections
-	// together get one part in connMemoryFraction of the memory.
+	// connMemory is the memory budget of a connection with a small request. All connections together may use
+	// 1/connMemoryFraction of the memory.
 	connMemory         = 64 << 10
 	connMemoryFraction = 4
-	// Large requests and responses get one part in bodyMemoryFraction of the memory. As much
-	// again is garbage that is not collected yet.
+	// Large requests and responses may use 1/bodyMemoryFraction of the memory. Uncollected garbage can double that
+	// amount.
 	bodyMemoryFraction = 8
-	// A restore needs memory for the old state and the new one, and nodes take more of it than their
-	// encoding.
+	// A restore holds both the old and the new state in memory, and decoded nodes are larger than their encoding.
 	restoreMemoryFraction = 4
-	// FewClients is the number of client connections below which Warning returns a warning.
+	// FewClients is the connection limit below which [Limits.Warning] returns a warning.
 	FewClients = 1000
 )
 
-// For returns the limits for clients and peers of a process.
+// For computes the client and peer limits for a process with the given resource limits.
 func For(p Process) Limits {
 	part := p.Files / minFraction
 	peers := min(peerFiles, part)
@@ -69,7 +67,7 @@ func For(p Process) Limits {
 	return l
 }
 
-// Warning returns a message that says what to do if few clients can connect, or "".
+// Warning returns a warning if the client connection limit is below FewClients, and "" otherwise.
 func (l Limits) Warning(p Process) string {
 	if l.ClientConns >= FewClients {
 		return ""

@@ -8,8 +8,8 @@ import (
 	"holdfast/transport"
 )
 
-// LimitConns returns a network whose listeners accept at most conns connections at a time. They
-// close further ones.
+// LimitConns returns a network whose listeners each allow at most conns concurrent connections. Excess connections are
+// closed immediately.
 func LimitConns(network transport.Network, conns int) transport.Network {
 	return &limitedNetwork{Network: network, free: int64(conns)}
 }

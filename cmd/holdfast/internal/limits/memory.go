@@ -9,20 +9,20 @@ import (
 	"holdfast/kernel"
 )
 
-// Memory is how many bytes this process can use. It is the largest value if nothing is known.
+// Memory is the number of bytes available to this process, or math.MaxUint64 if unknown.
 type Memory uint64
 
 const (
-	// A member holds the store and its event history twice while it restores or receives a snapshot, and needs
-	// memory for requests, the log cache and garbage. The default quota leaves room for all of that at the same time.
+	// While a member restores or receives a snapshot, it holds two copies of the store and its event history, in
+	// addition to requests, the log cache and garbage. The default quota leaves enough memory for this peak.
 	defaultQuotaFraction = 8
 	maxQuotaFraction     = 4
-	// heapPercent is the share of the memory at which the garbage collector runs, however little the heap has grown.
+	// heapPercent is Go's soft memory limit as a percentage of the available memory.
 	heapPercent = 75
 )
 
-// LimitHeap sets Go's soft memory limit, unless GOMEMLIMIT does. Without one the heap grows to twice the live data. It
-// returns the lowest of the limit of the process, the memory of the machine, and GOMEMLIMIT.
+// LimitHeap sets Go's soft memory limit, unless GOMEMLIMIT is set. Without a limit, the heap grows to twice the live
+// data. It returns the minimum of the process limit, the machine's memory and GOMEMLIMIT.
 func LimitHeap(p Process) Memory {
 	usable := p.Memory
 	if machine, err := mem.VirtualMemory(); err == nil && machine.Total > 0 {
@@ -37,7 +37,7 @@ func LimitHeap(p Process) Memory {
 	return Memory(usable)
 }
 
-// DefaultQuota returns the quota of a cluster that this process creates, in bytes: a whole number of MiB.
+// DefaultQuota returns the default quota in bytes for a new cluster, rounded down to a multiple of 1 MiB.
 func (m Memory) DefaultQuota() int64 {
 	return max(int64(min(m/defaultQuotaFraction, kernel.DefaultQuotaBytes))>>20, 1) << 20
 }

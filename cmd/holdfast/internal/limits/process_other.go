@@ -2,5 +2,5 @@
 
 package limits
 
-// ReadProcess returns no limits, because this system has none.
+// ReadProcess reports no limits on this platform.
 func ReadProcess() Process { return Process{Files: unknown, Memory: unknown} }

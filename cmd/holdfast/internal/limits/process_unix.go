@@ -7,13 +7,13 @@ import (
 	"syscall"
 )
 
-// ReadProcess reads the limits of this process. At the start, Go has raised the limit on open
-// files as far as the system allows.
+// ReadProcess returns the resource limits of this process. The Go runtime raises the open file limit to the hard limit
+// at startup.
 func ReadProcess() Process {
 	p := Process{Files: unknown, Memory: min(cgroupMemory(os.DirFS("/")), rlimitMemory())}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil {
-		p.Files = uint64(limit.Cur) // infinite is the largest number
+		p.Files = uint64(limit.Cur) // RLIM_INFINITY is the maximum value
 	}
 	return p
 }

@@ -6,12 +6,12 @@ import (
 	"syscall"
 )
 
-// rlimitMemory returns the memory that "ulimit -d" and "ulimit -v" leave for the heap. Go reserves a lot of address
-// space at the start, which counts against both without being used.
+// rlimitMemory returns the heap memory available under "ulimit -d" and "ulimit -v". Go reserves a large amount of
+// address space at startup, which counts against both limits even if unused.
 func rlimitMemory() uint64 {
 	var virtual, data, skip uint64 // in pages; see proc_pid_statm(5)
 	if text, err := os.ReadFile("/proc/self/statm"); err == nil {
-		_, _ = fmt.Sscan(string(text), &virtual, &skip, &skip, &skip, &skip, &data) // zeros overestimate the memory
+		_, _ = fmt.Sscan(string(text), &virtual, &skip, &skip, &skip, &skip, &data) // on error, the available memory is overestimated
 	}
 	lowest := uint64(unknown)
 	for resource, pages := range map[int]uint64{syscall.RLIMIT_AS: virtual, syscall.RLIMIT_DATA: data} {
@@ -23,5 +23,5 @@ func rlimitMemory() uint64 {
 	return lowest
 }
 
-// minHeapBytes is the address space that Go has already reserved for the heap at the start.
+// minHeapBytes is the address space that Go reserves for the heap at startup.
 const minHeapBytes = 64 << 20
