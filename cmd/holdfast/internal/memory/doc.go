@@ -1,20 +1,20 @@
 // Package memory returns unused memory to the operating system when the member
-// has become idle.
+// becomes idle.
 //
 // Go collects garbage when the heap has doubled, or after two minutes. When many
-// clients disconnect at once, the heap stops growing. So their stacks, buffers and
-// request bodies stay allocated for minutes. Objects in a sync.Pool stay for one more
-// collection. Then the runtime returns the free memory slowly, with one hundredth of
-// a CPU. On a machine that other programs share, this looks like a memory leak.
+// clients disconnect together, the heap stops growing, so their stacks, buffers and
+// request bodies stay allocated for minutes. Objects in a sync.Pool survive one more
+// collection, and the runtime then releases free memory slowly, using 1% of a CPU.
+// On a shared machine, this looks like a memory leak.
 //
-// [ReleaseWhenIdle] runs a garbage collection and returns the free memory when there
-// is no load and enough to gain. After many clients have disconnected it collects
-// twice, because of the pools. A collection takes CPU time in proportion to the size
-// of the store. So the longer the last one took, the more there must be to gain, or
-// the longer it waits.
+// [ReleaseWhenIdle] forces a garbage collection and releases free memory when the
+// member is idle and enough memory can be reclaimed. After many clients have
+// disconnected, it collects twice to empty the pools. The CPU cost of a collection
+// is proportional to the size of the store, so the more expensive the previous
+// collection was, the larger the required gain or the longer the delay.
 //
-// The member counts as idle when the runtime does not collect garbage by itself and
-// less than a megabyte per second is allocated, which is some hundred requests.
+// The member is idle when the runtime is not collecting garbage on its own and the
+// allocation rate is below 1 MiB per second, or a few hundred requests.
 //
-// This package does not limit memory under load. Package limits does that.
+// This package does not limit memory under load; see package limits.
 package memory

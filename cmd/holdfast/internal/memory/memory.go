@@ -9,28 +9,25 @@ import (
 )
 
 const (
-	// checkInterval is the pause between two checks.
+	// checkInterval is how often the runtime's counters are sampled.
 	checkInterval = time.Second
-	// The member is idle if for idleTime there was no collection that the runtime started, and
-	// less than idleBytes were allocated from one check to the next. Under load, memory that
-	// was returned would be needed again at once.
+	// The member is idle if, for idleTime, the runtime has not started a collection and fewer than idleBytes were
+	// allocated between checks. Under load, released memory would be needed again immediately.
 	idleTime  = 2 * time.Second
 	idleBytes = 1 << 20
-	// minGain is the smallest gain, in bytes, that is worth a collection.
+	// minGain is the minimum reclaimable memory, in bytes, that justifies a collection.
 	minGain = 8 << 20
-	// perGoroutine is an estimate of the memory that a finished goroutine has left: its stack,
-	// buffers, and sometimes a request body.
+	// perGoroutine estimates the garbage left by a finished goroutine: its stack, its buffers, and sometimes a request
+	// body.
 	perGoroutine = 1 << 20
-	// manyGoroutines is the number of finished goroutines from which on many clients have
-	// disconnected.
+	// manyGoroutines is the drop in the goroutine count which indicates that many clients have disconnected.
 	manyGoroutines = 8
-	// bytesPerCPUSecond is the gain that justifies one CPU second of collecting every second.
-	// Half the gain justifies it every other second.
+	// bytesPerCPUSecond is the reclaimable memory that justifies one CPU second of collection per second. Half as much
+	// justifies it every two seconds.
 	bytesPerCPUSecond = 4 << 30
 )
 
-// ReleaseWhenIdle returns unused memory to the operating system, whenever the member is idle,
-// until ctx ends.
+// ReleaseWhenIdle returns unused memory to the operating system whenever the member is idle, until ctx is canceled.
 func ReleaseWhenIdle(ctx context.Context) {
 	ticks := time.NewTicker(checkInterval)
 	defer ticks.Stop()
@@ -54,12 +51,12 @@ func ReleaseWhenIdle(ctx context.Context) {
 	}
 }
 
-// usage has counters of the Go runtime.
+// usage is a sample of the Go runtime's counters.
 type usage struct {
 	collections uint64
-	allocated   uint64  // bytes, since the start
-	goroutines  uint64  // current number
-	gcSeconds   float64 // CPU seconds of garbage collection, since the start
+	allocated   uint64  // cumulative bytes allocated
+	goroutines  uint64  // number of live goroutines
+	gcSeconds   float64 // cumulative CPU seconds spent on garbage collection
 }
 
 func readUsage() usage {
@@ -71,15 +68,15 @@ func readUsage() usage {
 	return usage{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Float64()}
 }
 
-// policy compares the gain of a release with its cost.
+// policy decides when to release memory by comparing the expected gain with the CPU cost.
 type policy struct {
-	collections   uint64    // at the last check
-	allocated     uint64    // at the last check
-	busyAt        time.Time // the last time when the member was not idle
-	last          usage     // after the last release
+	collections   uint64    // collection count at the last check
+	allocated     uint64    // cumulative allocation at the last check
+	busyAt        time.Time // when the member was last busy
+	last          usage     // counters after the last release
 	lastAt        time.Time
-	cost          float64 // of the last release, in CPU seconds
-	maxGoroutines uint64  // highest number since then
+	cost          float64 // CPU seconds used by the last release
+	maxGoroutines uint64  // peak goroutine count since the last release
 }
 
 // due reports whether memory should be released now.
@@ -95,8 +92,7 @@ func (p *policy) due(now time.Time, u usage) bool {
 	if now.Sub(p.busyAt) < idleTime {
 		return false
 	}
-	// Everything that was allocated since may be garbage, and so may the memory of finished
-	// goroutines.
+	// Assume that everything allocated since the last release is garbage, as is the memory of finished goroutines.
 	gain := float64(u.allocated-p.last.allocated) + float64(p.maxGoroutines-u.goroutines)*perGoroutine
 	return gain >= minGain && gain*now.Sub(p.lastAt).Seconds() >= p.cost*bytesPerCPUSecond
 }
