@@ -1,3 +1,3 @@
-// Package experiment is the frame of the commands that run real daemons: the flags that all have, and a directory for
-// data and logs, which is kept if something is wrong.
+// Package experiment provides the common flags and working directory for commands that run real daemons. The directory
+// holds data and logs, and is kept on failure.
 package experiment

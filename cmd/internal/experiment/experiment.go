@@ -13,33 +13,33 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// Defaults of --bin.
+// Default paths of the executables under test.
 const (
 	Daemon = "bin/holdfast"
-	Faults = "bin/holdfast-faults" // built with the tag faults, which "make faults" does
+	Faults = "bin/holdfast-faults" // built by "make faults" with the faults tag
 )
 
 // Experiment is a command that runs real daemons.
 type Experiment struct {
 	Name, Usage, Description string
-	Bin                      string // default of --bin; empty: Daemon
+	Bin                      string // default value of --bin; Daemon if empty
 	Flags                    []cli.Flag
-	Others                   []string // flags that name further daemons, which may be empty
-	// Do runs it. An error that is no usage error keeps the directory.
+	Others                   []string // names of optional flags that specify additional daemons
+	// Do runs the experiment. If it returns an error other than a usage error, the directory is kept.
 	Do func(ctx context.Context, r *Run) error
 }
 
-// Run is a call of the command.
+// Run is one invocation of an experiment.
 type Run struct {
-	*cli.Command                            // has the flags
-	Program      process.Program            // of --bin
-	Others       map[string]process.Program // by their flags; an empty flag has none
-	Dir          string                     // empty at the beginning
-	Out          io.Writer                  // for results
-	Progress     io.Writer                  // for a line about each step
+	*cli.Command                            // provides the flag values
+	Program      process.Program            // the daemon specified by --bin
+	Others       map[string]process.Program // keyed by flag name; empty flags are omitted
+	Dir          string                     // working directory, initially empty
+	Out          io.Writer                  // receives the results
+	Progress     io.Writer                  // receives one line per step
 }
 
-// Command returns the command.
+// Command returns the CLI command for e, with the flags --bin and --dir added.
 func (e Experiment) Command() *cli.Command {
 	bin := e.Bin
 	if bin == "" {
@@ -87,8 +87,8 @@ func (r *Run) do(ctx context.Context, do func(context.Context, *Run) error) erro
 	return err
 }
 
-// makeDir makes the directory. It refuses one with files of an earlier run, because these would be taken for those of
-// this one.
+// makeDir creates the working directory. It rejects a non-empty directory, whose files could be mistaken for this run's
+// output.
 func (r *Run) makeDir() (err error) {
 	if r.Dir = r.String("dir"); r.Dir == "" {
 		r.Dir, err = os.MkdirTemp("", r.Root().Name+"-")
