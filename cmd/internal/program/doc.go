@@ -1,3 +1,3 @@
-// Package program is the frame of our programs: exit codes, errors of the command line, the version, and flags with
-// bounds.
+// Package program provides the code shared by Holdfast's executables: exit codes, usage errors, version information,
+// and range-checked flags.
 package program

@@ -9,28 +9,28 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// Int is a flag for a whole number from least to most.
-func Int(name string, value, least, most int, usage string) cli.Flag {
+// Int returns an integer flag whose value must be between minimum and maximum, inclusive.
+func Int(name string, value, minimum, maximum int, usage string) cli.Flag {
 	return &cli.IntFlag{
 		Name: name, Value: value, Usage: usage, Local: true,
-		Validator: func(n int) error { return InBounds(n, least, most) },
+		Validator: func(n int) error { return InBounds(n, minimum, maximum) },
 	}
 }
 
-// Duration is a flag for a time from least to most.
-func Duration(name string, value, least, most time.Duration, usage string) cli.Flag {
+// Duration returns a duration flag whose value must be between minimum and maximum, inclusive.
+func Duration(name string, value, minimum, maximum time.Duration, usage string) cli.Flag {
 	return &cli.DurationFlag{
 		Name: name, Value: value, Usage: usage, Local: true,
-		Validator: func(d time.Duration) error { return InBounds(d, least, most) },
+		Validator: func(d time.Duration) error { return InBounds(d, minimum, maximum) },
 	}
 }
 
-// Text is a flag for a text.
+// Text returns a string flag that is not inherited by subcommands.
 func Text(name, value, usage string) cli.Flag {
 	return &cli.StringFlag{Name: name, Value: value, Usage: usage, Local: true}
 }
 
-// Names is a flag for some of the names, separated by commas. Without a value it stands for all of them.
+// Names returns a flag that accepts a comma-separated subset of names. The default is all names.
 func Names(name string, names []string, usage string) cli.Flag {
 	return &cli.StringFlag{
 		Name: name, Value: strings.Join(names, ","), Usage: usage, Local: true,
@@ -45,10 +45,10 @@ func Names(name string, names []string, usage string) cli.Flag {
 	}
 }
 
-// InBounds returns an error for a value that is not from least to most.
-func InBounds[T int | float64 | time.Duration](n, least, most T) error {
-	if !(n >= least && n <= most) {
-		return fmt.Errorf("must be between %v and %v", least, most)
+// InBounds returns an error unless n is between minimum and maximum, inclusive.
+func InBounds[T int | float64 | time.Duration](n, minimum, maximum T) error {
+	if !(n >= minimum && n <= maximum) {
+		return fmt.Errorf("must be between %v and %v", minimum, maximum)
 	}
 	return nil
 }

@@ -20,15 +20,15 @@ const (
 	ExitUsage   = 2
 )
 
-// UsageError is an incorrect use of the command line. The exit code is ExitUsage.
+// UsageError reports an invalid command line. It results in the exit code ExitUsage.
 type UsageError struct {
-	Text string // without the name of the program
+	Text string // message without the program name
 }
 
 // Error implements error.
 func (e *UsageError) Error() string { return e.Text }
 
-// Usage returns a UsageError that names the command and its help.
+// Usage returns a UsageError that includes the command's name and refers to its help.
 func Usage(cmd *cli.Command, format string, args ...any) error {
 	what := "command line"
 	if name := CommandName(cmd); name != "" {
@@ -37,14 +37,14 @@ func Usage(cmd *cli.Command, format string, args ...any) error {
 	return &UsageError{fmt.Sprintf("%s: %s; see \"%s --help\"", what, fmt.Sprintf(format, args...), cmd.FullName())}
 }
 
-// CommandName returns the full name of a command without that of the program.
+// CommandName returns the full name of a command without the program name.
 func CommandName(cmd *cli.Command) string {
 	return strings.TrimPrefix(strings.TrimPrefix(cmd.FullName(), cmd.Root().Name), " ")
 }
 
-// PlainError is an error that is printed as it is, without the name of the program.
+// PlainError is an error that is printed verbatim, without the program name.
 type PlainError struct {
-	Text string // empty: nothing is printed
+	Text string // if empty, nothing is printed
 	Code int    // exit code
 	Err  error  // the cause, or nil
 }
@@ -55,7 +55,8 @@ func (e *PlainError) Unwrap() error { return e.Err }
 // Error implements error.
 func (e *PlainError) Error() string { return e.Text }
 
-// Main runs a program until it ends or gets SIGINT or SIGTERM, which ends ctx. A second signal ends the process at once.
+// Main calls run and exits with its result. SIGINT or SIGTERM cancels ctx, and a second signal terminates the process
+// immediately.
 func Main(run func(ctx context.Context, args []string, stdout, stderr io.Writer) int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
@@ -74,7 +75,7 @@ func Run(ctx context.Context, app *cli.Command, args []string) int {
 	return failure.Code
 }
 
-// Execute executes a command line. It returns nil, or the message and the exit code of the failure.
+// Execute runs a command line. It returns nil on success, and otherwise the error message and exit code.
 func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
 	prepare(app)
 	err := app.Run(ctx, args)
@@ -82,8 +83,8 @@ func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
 	if err == nil || errors.As(err, &plain) {
 		return plain
 	}
-	// Errors that none of our actions returned are from the flag library, for example for a value in the environment
-	// that does not parse. They are usage errors.
+	// Errors that do not come from an action come from the flag library, for example for an invalid value in the
+	// environment. Treat them as usage errors.
 	var fromAction *actionError
 	var fromUsage *UsageError
 	if !errors.As(err, &fromAction) && !errors.As(err, &fromUsage) {
@@ -96,15 +97,15 @@ func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
 	return failure
 }
 
-// actionError marks an error that one of our actions returned.
+// actionError marks an error returned by a command's action.
 type actionError struct{ error }
 
 func (e *actionError) Unwrap() error { return e.error }
 
-// prepare sets what all commands share. The library does not inherit it from the parent command.
+// prepare applies the common settings to every command, because the library does not propagate them to subcommands.
 func prepare(app *cli.Command) {
 	app.Version, app.HideHelpCommand = Version, app.Command("help") != nil
-	// Otherwise the library would call os.Exit.
+	// Prevent the library from calling os.Exit.
 	app.ExitErrHandler = func(context.Context, *cli.Command, error) {}
 	cli.VersionPrinter = func(cmd *cli.Command) { _ = PrintVersion(cmd.Root().Writer, cmd.Root().Name) }
 	_ = app.Walk(func(cmd *cli.Command) error {
@@ -137,7 +138,7 @@ func group(_ context.Context, cmd *cli.Command) error {
 	return UnknownCommand(cmd, cmd, cmd.Args().First())
 }
 
-// UnknownCommand returns the usage error for a subcommand that group does not have.
+// UnknownCommand returns the usage error for an unknown subcommand of group.
 func UnknownCommand(cmd, group *cli.Command, name string) error {
 	var names []string
 	for _, c := range group.Commands {
@@ -148,20 +149,20 @@ func UnknownCommand(cmd, group *cli.Command, name string) error {
 	return Usage(cmd, "unknown command %q%s", name, DidYouMean("", name, names))
 }
 
-// Arguments returns the arguments if there are between least and most of them. most < 0 means no limit. names has the
-// required arguments for the error message.
-func Arguments(cmd *cli.Command, least, most int, names ...string) ([]string, error) {
+// Arguments returns the command's arguments, or an error unless their number is between minimum and maximum. A negative
+// maximum means no limit. names describes the required arguments in error messages.
+func Arguments(cmd *cli.Command, minimum, maximum int, names ...string) ([]string, error) {
 	args := cmd.Args().Slice()
-	if len(args) < least {
+	if len(args) < minimum {
 		return nil, Usage(cmd, "%s is missing", names[len(args)])
 	}
-	if most >= 0 && len(args) > most {
-		return nil, Usage(cmd, "unexpected argument %q", args[most])
+	if maximum >= 0 && len(args) > maximum {
+		return nil, Usage(cmd, "unexpected argument %q", args[maximum])
 	}
 	return args, nil
 }
 
-// FlagNames returns all names of the flags.
+// FlagNames returns the names and aliases of the flags.
 func FlagNames(flags []cli.Flag) (names []string) {
 	for _, f := range flags {
 		names = append(names, f.Names()...)

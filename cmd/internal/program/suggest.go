@@ -2,8 +2,7 @@ package program
 
 import "fmt"
 
-// DidYouMean returns " (did you mean ...?)" with the most similar name, or "" if no name is
-// similar. The prefix precedes the name.
+// DidYouMean returns " (did you mean ...?)" with prefix and the most similar name, or "" if no name is similar.
 func DidYouMean(prefix, misspelled string, names []string) string {
 	if name := Nearest(misspelled, names); name != "" {
 		return fmt.Sprintf(" (did you mean %s%s?)", prefix, name)
@@ -11,20 +10,20 @@ func DidYouMean(prefix, misspelled string, names []string) string {
 	return ""
 }
 
-// Nearest returns the name that a misspelled one probably stands for, or "".
+// Nearest returns the name most similar to misspelled, or "" if none is close enough.
 func Nearest(misspelled string, names []string) string {
-	const limit = 4 // words with so many different letters are not similar
-	best, least := "", limit
+	const limit = 4 // names at this edit distance or more are never suggested
+	best, minimum := "", limit
 	for _, name := range names {
-		if d := distance(misspelled, name, least); d > 0 && d < least && d <= (len(name)+1)/4 {
-			best, least = name, d
+		if d := distance(misspelled, name, minimum); d > 0 && d < minimum && d <= (len(name)+1)/4 {
+			best, minimum = name, d
 		}
 	}
 	return best
 }
 
-// distance returns the edit distance from a to b, up to limit: how many letters must be
-// inserted, removed, replaced or swapped with the next one.
+// distance returns the number of insertions, deletions, substitutions and transpositions needed to turn a into b. It
+// may return limit if the distance is larger.
 func distance(a, b string, limit int) int {
 	if max(len(a)-len(b), len(b)-len(a)) >= limit {
 		return limit

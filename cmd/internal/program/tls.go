@@ -9,7 +9,7 @@ import (
 	"holdfast/transport/certs"
 )
 
-// ClientTLS reads the certificates that the flags cert-file, key-file and ca-file name.
+// ClientTLS returns a TLS configuration with the files specified by --cert-file, --key-file and --ca-file.
 func ClientTLS(cmd *cli.Command) (*tls.Config, error) {
 	o := certs.Options{CertFile: cmd.String("cert-file"), KeyFile: cmd.String("key-file"), CAFile: cmd.String("ca-file")}
 	if (o.CertFile == "") != (o.KeyFile == "") {

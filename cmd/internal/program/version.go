@@ -7,11 +7,11 @@ import (
 	"runtime/debug"
 )
 
-// Version is the current or next release. It is in the source and not in linker flags, so that the same source gives
-// the same binary.
+// Version is the current or next release. It is defined in the source rather than by linker flags, so that builds are
+// reproducible.
 const Version = "0.1.0-dev"
 
-// APIVersion is the version of etcd's API that the server and the command line use.
+// APIVersion is the etcd API version used by the server and the client commands.
 const APIVersion = "2"
 
 // PrintVersion writes the version of a program.
@@ -20,7 +20,8 @@ func PrintVersion(w io.Writer, name string) error {
 	return err
 }
 
-// Revision returns the commit that was built, with "-dirty" if there were changes, or "unknown" outside version control.
+// Revision returns the commit that was built, with the suffix "-dirty" if there were uncommitted changes, or "unknown"
+// outside version control.
 func Revision() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
