@@ -87,7 +87,7 @@ func (r *runner) compareHashes(ctx context.Context) error {
 		State   string `json:"state_hash"`
 	}
 	all := make([]hashes, r.cfg.Nodes)
-	err := retry(ctx, func(ctx context.Context) error { // keys may still expire
+	err := retry(ctx, func(ctx context.Context) error { // expiring keys may still advance the index
 		err := each(r.members(), func(n *node) error {
 			_, err := r.request(ctx, requestTimeout, http.MethodGet, "http://"+n.opsAddr+"/debug/kernel", nil, &all[slices.Index(r.nodes, n)])
 			return err
@@ -143,7 +143,8 @@ func (r *runner) checkHistory() error {
 	return nil
 }
 
-// checkProgress fails a run that checked nothing. It returns the number of writes of the workloads that were acknowledged.
+// checkProgress returns the number of acknowledged workload writes, and an error if there were none or no operation was
+// checked.
 func checkProgress(result *Result) (writes int, err error) {
 	for _, o := range result.Run.History {
 		if o.Outcome == jepsen.OK && !o.Op.Reads() && o.Client() < firstSessionProcess && o.Call < result.Run.QuietAt {

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// recoveryTimeout bounds each wait for the cluster. Other faults may be active meanwhile.
+	// recoveryTimeout bounds each wait for the cluster to recover. Other faults may be active during the wait.
 	recoveryTimeout = 90 * time.Second
 	pollInterval    = 50 * time.Millisecond
 	// historyEvents is the size of the members' event history. It must cover the writes between two saved snapshots.
@@ -44,9 +44,9 @@ type node struct {
 	agent                               bool
 	namespace                           *process.Namespace
 	host, clientAddr, peerAddr, opsAddr string
-	process                             atomic.Pointer[process.Member] // the current or last one
+	process                             atomic.Pointer[process.Member] // the current or most recent process
 
-	// Only the nemesis that has claimed the node may use these.
+	// The following fields may only be used by the nemesis that has claimed the node.
 	formation []string // flags that form or join the cluster
 	term      uint64   // the highest term found in the data directory
 }
@@ -54,7 +54,7 @@ type node struct {
 // endpoint is the node's URL in the history. TLS is added when dialing.
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
 
-// peerURL has the scheme http even with TLS, as in the list of members.
+// peerURL returns the node's peer URL. As in the member list, the scheme is http even with TLS.
 func (n *node) peerURL() string { return "http://" + n.peerAddr }
 
 // kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.
@@ -213,7 +213,7 @@ func (c *cluster) flags(n *node) []string {
 	return append(flags, c.cfg.Flags...)
 }
 
-// launch starts a node's process. With a plan, it runs the executable that injects disk faults.
+// launch starts a node's process. If plan is not nil, it uses the executable that injects disk faults.
 func (c *cluster) launch(n *node, plan *faults.Plan) error {
 	path, env := c.cfg.Program.Path, c.cfg.Program.Env
 	if plan != nil {
@@ -346,7 +346,7 @@ func retry(ctx context.Context, f func(context.Context) error) error {
 	}
 }
 
-// sleep returns false if ctx ends first.
+// sleep waits for d, and returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

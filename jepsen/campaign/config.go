@@ -33,10 +33,10 @@ type Config struct {
 	// Loopback disables network namespaces even if they are available.
 	Loopback bool
 
-	// Workloads are names from jepsen.KeyWorkloads. Rate is the number of steps per second of all clients together.
+	// Workloads lists names from jepsen.KeyWorkloads. Rate is the total number of steps per second across all clients.
 	Workloads []string
 	Rate      int
-	// Nemeses are names from [Nemeses]. Overlap is the number that can be active concurrently, at least 1.
+	// Nemeses lists names from [Nemeses]. Overlap is the maximum number of concurrent faults, and must be at least 1.
 	Nemeses []string
 	Overlap int
 	// Interval is the mean pause before each fault. A fault lasts about as long, but at most a few seconds.
@@ -83,7 +83,7 @@ func Presets() map[string]Config {
 // holdfast reports whether the program is Holdfast rather than etcd.
 func (cfg *Config) holdfast() bool { return cfg.Program.Ops }
 
-// Validate returns an error if a run with this configuration is impossible.
+// Validate returns an error if the configuration is invalid or not supported by the program.
 func (cfg *Config) Validate() error {
 	switch {
 	case cfg.Nodes < 1 || cfg.Nodes > process.MaxMembers || cfg.Agents < 0 || cfg.Agents > process.MaxMembers:

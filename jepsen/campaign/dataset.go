@@ -20,14 +20,14 @@ var datasetTables = []string{"data0", "data1", "data2"}
 
 const datasetKeys = 20 // per table
 
-// dataset is a set of tables that only restores change. It has the versions 0 and 1, and each value starts with its version,
-// so that a partial restore is visible.
+// dataset is a set of tables that is modified only by restores. It has two versions, 0 and 1. Each value starts with
+// its version, so that a partial restore can be detected.
 type dataset struct {
 	mu        sync.Mutex // held during a restore
-	version   int        // the one in the store
+	version   int        // the version currently in the store
 	index     uint64     // the store index at which both versions had been written
-	snapshots [2][]byte  // by version
-	backups   [2]string  // IDs, by version
+	snapshots [2][]byte  // indexed by version
+	backups   [2]string  // backup IDs, indexed by version
 }
 
 // createDataset writes both versions, and saves a snapshot and a backup of each.
@@ -83,7 +83,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 		in.describe("SIGKILL to the leader %s", victim.name)
 	}
 	killSave, delay := in.rng.IntN(4) == 0, time.Duration(in.rng.Int64N(int64(30*time.Millisecond)))
-	// step runs one step, during which the victim is killed if the condition holds.
+	// step retries f until it succeeds. If kill is set, the victim is killed and restarted concurrently.
 	step := func(f func(context.Context, int) error, version int, kill bool) error {
 		var killer errgroup.Group
 		if kill && victim != nil {
@@ -101,7 +101,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 		return fmt.Errorf("save: %w", err)
 	}
 
-	// A restore clears the event history, which the checkers need.
+	// Save the event history for the checkers, because a restore clears it.
 	in.do(ctx, in.anyMember(), jepsen.Operation{Op: jepsen.StaleSave, Key: "/"})
 	reading, stopReading := context.WithCancel(ctx)
 	var readers errgroup.Group
@@ -116,7 +116,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 	return in.verifyDataset(ctx)
 }
 
-// pollDataset reads a node's local copy of the tables until ctx ends.
+// pollDataset reads a node's local copy of the tables until ctx is canceled, and fails on a partially restored table.
 func (in *injection) pollDataset(ctx context.Context, n *node) error {
 	s := in.session(n)
 	defer s.close()

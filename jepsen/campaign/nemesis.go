@@ -19,13 +19,13 @@ import (
 // nemesis is one kind of fault.
 type nemesis struct {
 	name string
-	// inject injects a fault and heals it. An error is a violation, or means that the run cannot continue.
+	// inject injects a fault and heals it. An error indicates a violation, or that the run cannot continue.
 	inject func(context.Context, *injection) error
-	// needs lists what the nemesis requires.
+	// needs lists the prerequisites of the nemesis.
 	needs []requirement
-	// usesFaults nemeses run Config.FaultsPath.
+	// usesFaults is set if the nemesis runs the executable Config.FaultsPath.
 	usesFaults bool
-	// graceful nemeses do not excuse a broken client connection.
+	// graceful is set if the nemesis must not break client connections.
 	graceful bool
 }
 
@@ -70,11 +70,11 @@ func needsHoldfast(r *runner) error {
 	return nil
 }
 
-// Fault is one injected fault. Times are nanoseconds on the clock of the history.
+// Fault describes one injected fault. Times are in nanoseconds since the start of the run.
 type Fault struct {
 	Nemesis    string
 	Detail     string
-	Nodes      []string // the nodes whose processes it affected
+	Nodes      []string // nodes whose processes were affected
 	Start, End int64
 }
 
@@ -93,7 +93,7 @@ func (in *injection) describe(format string, args ...any) {
 	in.logf("%s: %s", in.Nemesis, text)
 }
 
-// duration draws how long a fault lasts.
+// duration returns a random duration for a fault.
 func (in *injection) duration() time.Duration {
 	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(min(in.cfg.Interval, 3*time.Second)))
 }
@@ -113,12 +113,12 @@ func (in *injection) shuffled(ctx context.Context, nodes []*node) []*node {
 // anyMember returns a random member, which may be down.
 func (in *injection) anyMember() *node { return in.members()[in.rng.IntN(in.cfg.Nodes)] }
 
-// victimCount draws the number of nodes to affect: usually one, sometimes a minority or all.
+// victimCount returns a random number of nodes to affect: usually one, sometimes a minority or all.
 func (in *injection) victimCount() int {
 	return []int{1, 1, 1, 1, max(1, (in.cfg.Nodes-1)/2), len(in.nodes)}[in.rng.IntN(6)]
 }
 
-// restartable returns nodes without the member that a soak test never restarts.
+// restartable returns the nodes that may be restarted. In a soak test, this excludes the first member.
 func (in *injection) restartable(nodes []*node) []*node {
 	if in.cfg.Soak {
 		return nodes[1:]
@@ -155,8 +155,8 @@ func (in *injection) claim(ctx context.Context, candidates []*node, limit int) (
 	return claimed, err
 }
 
-// injectFaults runs the nemeses in a random order, repeatedly, until the time is up and each has run once. A nemesis never
-// overlaps with itself.
+// injectFaults repeatedly runs the nemeses in random order, until end has passed and each has run at least once. A
+// nemesis never overlaps with itself.
 func (r *runner) injectFaults(ctx context.Context, enabled []nemesis, end time.Time) {
 	rng := rand.New(rand.NewPCG(r.cfg.Seed, math.MaxUint64))
 	slots := make(chan struct{}, min(r.cfg.Overlap, len(enabled)))
@@ -194,7 +194,7 @@ func (in *injection) run(ctx context.Context, n nemesis) {
 	defer in.mu.Unlock()
 	in.result.Faults = append(in.result.Faults, in.Fault)
 	for _, x := range in.nodes {
-		// A client agent loses its connections when a member does.
+		// A fault on any member can break a client agent's connections.
 		if x.agent || !n.graceful && slices.Contains(in.claimed, x) {
 			in.result.Run.Outages = append(in.result.Run.Outages, jepsen.Outage{Member: x.name, From: in.Start, To: in.End})
 		}

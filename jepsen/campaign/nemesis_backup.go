@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// backup backs up the tables of the dataset, and restores an older backup with the other version.
+// backup backs up the dataset's tables, then restores an older backup that contains the other version.
 func backup(ctx context.Context, in *injection) error {
 	return in.switchDataset(ctx, in.backUpTables, in.restoreTables)
 }
@@ -18,7 +18,7 @@ func (in *injection) backupRequest(id string) map[string]any {
 	return map[string]any{"backup_id": id, "location": "file://" + in.file("backups"), "table_names": datasetTables}
 }
 
-// backUpTables backs up the dataset, which has the given version.
+// backUpTables backs up the dataset and records the backup as the given version.
 func (in *injection) backUpTables(ctx context.Context, version int) error {
 	id := fmt.Sprint("b", in.serial.Add(1))
 	_, err := in.request(ctx, requestTimeout, http.MethodPost, in.anyMember().endpoint()+"/api/v1/backup", in.backupRequest(id), nil)
@@ -28,7 +28,7 @@ func (in *injection) backUpTables(ctx context.Context, version int) error {
 	return err
 }
 
-// restoreTables starts a restore and waits until it ends.
+// restoreTables starts a restore and waits for it to finish.
 func (in *injection) restoreTables(ctx context.Context, version int) error {
 	type job struct {
 		ID     string `json:"job_id"`

@@ -45,7 +45,7 @@ func membership(ctx context.Context, in *injection) error {
 func (in *injection) changeMember(ctx context.Context, n *node, current []*node, change func(url, id string) error) error {
 	return retry(ctx, func(ctx context.Context) error {
 		via := current[in.rng.IntN(len(current))]
-		// The list is local. After a quorum read, it includes all earlier changes.
+		// The member list is served locally. A quorum read first ensures that it includes all earlier changes.
 		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil, nil); err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 	if err != nil {
 		return err
 	}
-	n.awaitExit(ctx, 2*time.Second) // a partition may keep it from learning of its removal
+	n.awaitExit(ctx, 2*time.Second) // a partitioned node may not learn of its removal
 	n.term = 0
 	return cmp.Or(n.ensureDown(), os.RemoveAll(n.dataDir))
 }
@@ -98,7 +98,7 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 	in.result.Run.Joined = append(in.result.Run.Joined, jepsen.Joined{Member: n.name, At: in.now()})
 	in.mu.Unlock()
 	n.formation = in.formationFlags(n, append(slices.Clone(current), n), "existing")
-	// A new member exits if it cannot reach the others, which another fault may cause. An operator would start it again.
+	// A new member exits if another fault makes the others unreachable. Restart it, as an operator would.
 	var started error
 	err = retry(ctx, func(ctx context.Context) error {
 		if started = in.launch(n, nil); started == nil {

@@ -11,7 +11,7 @@ import (
 func partition(ctx context.Context, in *injection) error {
 	order := in.shuffled(ctx, in.members())
 	size, half := len(order), len(order)/2
-	var drops func(from, to int) bool // by position in order
+	var drops func(from, to int) bool // from and to are indexes into order
 	switch in.rng.IntN(6) {
 	case 0:
 		in.describe("%s is isolated", order[0].name)

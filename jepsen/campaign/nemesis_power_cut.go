@@ -17,7 +17,7 @@ import (
 	"holdfast/wal/faults"
 )
 
-// armedTimeout is how long a member may take to reach the disk operation at which a fault is injected.
+// armedTimeout is how long to wait for a member to reach the disk operation at which a fault is injected.
 const armedTimeout = 4 * time.Second
 
 // cutPoints lists the disk operations at which the power fails. Nth is the maximum of a random count. Most cuts are between
@@ -39,7 +39,7 @@ func faultPlan(n *node, rules ...faults.Rule) *faults.Plan {
 }
 
 // powerCut restarts some members with an executable that records their syncs and kills them at a random disk operation.
-// It then loses or corrupts any data that was not synced. The power may fail a second time, during recovery.
+// It then discards or corrupts unsynced data. The power may fail a second time, during recovery.
 func powerCut(ctx context.Context, in *injection) error {
 	victims, err := in.claim(ctx, in.restartable(in.members()), in.victimCount())
 	if err != nil {
@@ -61,7 +61,8 @@ func powerCut(ctx context.Context, in *injection) error {
 	})
 }
 
-// cutPower runs a stopped member until the power fails. It keeps the intact data directory for debugging.
+// cutPower starts a stopped member and runs it until the simulated power failure. It keeps a copy of the undamaged data
+// directory for debugging.
 func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) error {
 	rule := cutPoints[rng.IntN(len(cutPoints))]
 	rule.Nth = 1 + rng.IntN(rule.Nth)
@@ -72,7 +73,7 @@ func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) erro
 	}
 	_, signal, exited := n.awaitExit(ctx, armedTimeout)
 	switch {
-	case !exited: // the record is only exact at the chosen operation, so the files stay intact
+	case !exited: // the sync record is only accurate at the chosen operation, so leave the files intact
 		in.logf("power-cut: %s did not reach the chosen disk operation, and is killed instead", n.name)
 		return n.ensureDown()
 	case signal != syscall.SIGKILL:

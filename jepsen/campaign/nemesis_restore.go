@@ -16,7 +16,7 @@ func restore(ctx context.Context, in *injection) error {
 	})
 }
 
-// saveSnapshot saves the whole store, which has the given version of the dataset.
+// saveSnapshot saves a snapshot of the store and records it as the given version of the dataset.
 func (in *injection) saveSnapshot(ctx context.Context, version int) error {
 	archive, err := in.request(ctx, requestTimeout, http.MethodGet, in.anyMember().endpoint()+"/v1/snapshot", nil, nil)
 	if err == nil {

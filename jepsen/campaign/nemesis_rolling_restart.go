@@ -6,8 +6,8 @@ import (
 	"context"
 )
 
-// rollingRestart restarts the nodes one at a time, and waits for each to become healthy. It skips nodes that another
-// fault occupies.
+// rollingRestart restarts the nodes one at a time, and waits for each to become healthy. It skips nodes claimed by
+// another fault.
 func rollingRestart(ctx context.Context, in *injection) error {
 	nodes, err := in.claim(ctx, in.restartable(in.nodes), len(in.nodes))
 	if err != nil {

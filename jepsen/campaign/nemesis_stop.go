@@ -10,7 +10,7 @@ import (
 	"holdfast/jepsen"
 )
 
-// The burst of writes to a stopping node. It must fit in the event history.
+// Size of the burst of writes sent to a stopping node. The burst must fit in the event history.
 const (
 	burstWriters = 32
 	burstWrites  = 12 // per writer; SIGTERM is sent after a third of them

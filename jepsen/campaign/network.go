@@ -13,7 +13,7 @@ import (
 
 // network connects the nodes through a bridge in the hub namespace, from which clients also connect.
 type network struct {
-	hub        *process.Namespace // nil on loopback
+	hub        *process.Namespace // nil if the nodes use loopback ports
 	namespaces []*process.Namespace
 }
 

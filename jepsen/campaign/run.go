@@ -32,14 +32,14 @@ const ClientsPerWorkload = 3
 
 // Result is the outcome of a run.
 type Result struct {
-	// Nodes has the names of the members and client agents.
+	// Nodes lists the names of the members and client agents.
 	Nodes []string
 	// Run is the input of the checkers.
 	Run jepsen.Run
 	// Faults is ordered by start time. Omitted lists the nemeses that were unavailable, each as "name: reason".
 	Faults  []Fault
 	Omitted []string
-	// Checks has a result for each checker that ran.
+	// Checks contains one result for each checker that ran.
 	Checks []jepsen.Result
 }
 
@@ -58,21 +58,21 @@ type runner struct {
 	cluster
 	began        time.Time
 	recorder     *jepsen.Recorder
-	cancel       context.CancelFunc // ends the run early
+	cancel       context.CancelFunc // aborts the run
 	noNamespaces error              // why the nodes use loopback ports; nil if they do not
 	clockHook    process.ClockHook
 	dataset      dataset
-	serial       atomic.Int64 // for unique values
+	serial       atomic.Int64 // counter for generating unique values
 	sessions     sync.Map     // process numbers in use
 	stalls       []jepsen.Stall
 
 	mu     sync.Mutex     // guards the fields below, and cfg.Progress
-	owned  map[*node]bool // by a fault
+	owned  map[*node]bool // nodes claimed by a fault
 	result Result
 }
 
-// Run performs a run, and stops all processes before it returns. An error means that the run could not be performed
-// or that ctx ended. Violations are reported by [Result.Failed].
+// Run runs a campaign, and stops all processes before it returns. An error means that the run could not be completed or
+// that ctx was canceled. Violations are reported by [Result.Failed].
 func Run(ctx context.Context, cfg Config) (result *Result, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func Run(ctx context.Context, cfg Config) (result *Result, err error) {
 	return &r.result, nil
 }
 
-// now returns the time on the clock of the history, in nanoseconds.
+// now returns the time since the start of the run, in nanoseconds.
 func (r *runner) now() int64 { return int64(time.Since(r.began)) }
 
 func (r *runner) logf(format string, args ...any) {
@@ -119,13 +119,14 @@ func (r *runner) report(checker string, count int, err error) {
 	r.result.Checks = append(r.result.Checks, check)
 }
 
-// abort reports a violation and ends the run.
+// abort reports a violation and cancels the run.
 func (r *runner) abort(checker string, err error) {
 	r.report(checker, 1, err)
 	r.cancel()
 }
 
-// run does everything that requires running nodes. ctx also ends when the run is aborted.
+// run starts the cluster, runs the workloads and nemeses, and checks recovery. ctx is also canceled when the run is
+// aborted.
 func (r *runner) run(ctx context.Context, history io.Writer) error {
 	enabled, err := r.setUp(ctx)
 	if err != nil {
@@ -144,7 +145,7 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 	for _, name := range r.cfg.Workloads {
 		own := env
 		background.Go(func() error {
-			defer stopWorking() // it only returns early if it failed
+			defer stopWorking() // a workload returns early only on failure
 			return jepsen.RunWorkload(working, name, own)
 		})
 		env.Process += env.Clients
@@ -234,7 +235,7 @@ func (r *runner) env() jepsen.Env {
 		Bulk:  1000, // so that log records cross disk sectors
 		Pause: jepsen.PauseFor(ClientsPerWorkload*len(r.cfg.Workloads), float64(r.cfg.Rate)),
 	}
-	if !r.cfg.holdfast() { // without a log, writes with an unknown outcome make the search expensive
+	if !r.cfg.holdfast() { // without access to the log, writes with an unknown outcome make the linearizability search expensive
 		env.Keys, env.Timeout = 12, 3*time.Second
 	}
 	for _, n := range r.nodes {

@@ -10,20 +10,20 @@ import (
 	"holdfast/jepsen"
 )
 
-// requestTimeout bounds a request of the runner itself. A node gives up on the cluster earlier.
+// requestTimeout bounds the runner's own requests. It is longer than a node's internal timeout.
 const requestTimeout = 10 * time.Second
 
-// firstSessionProcess is above the process numbers of the workloads' clients.
+// firstSessionProcess is the first process number for sessions. Workload clients use lower numbers.
 const firstSessionProcess = 100
 
-// session is a client of the runner itself. Its operations are part of the history, because the checkers require a
-// cause for every change.
+// session is a client used by the runner itself. Its operations are recorded in the history, because the checkers must
+// account for every change.
 type session struct {
 	runner *runner
 	client jepsen.Client
 }
 
-// session returns a client of a node, with the lowest free process number.
+// session returns a client for n with the lowest unused process number.
 func (r *runner) session(n *node) *session {
 	s := &session{r, jepsen.Client{Process: firstSessionProcess, Endpoint: n.endpoint(), Dial: r.dial, Now: r.now, Timeout: requestTimeout}}
 	if r.cfg.Auth {
@@ -65,7 +65,7 @@ func (r *runner) mustDo(ctx context.Context, n *node, o jepsen.Operation) (done 
 	return done, err
 }
 
-// write returns a write of a unique value.
+// write returns an operation that writes a unique value to key.
 func (r *runner) write(key string) jepsen.Operation {
 	return jepsen.Operation{Op: jepsen.Write, Key: key, Arg: fmt.Sprint("runner-", r.serial.Add(1))}
 }

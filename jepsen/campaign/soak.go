@@ -19,14 +19,14 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// resource is a sampled quantity. An increase by share of its initial level plus margin does not count as growth.
+// resource is a sampled quantity. An increase of up to share times the initial level, plus margin, is tolerated.
 type resource struct {
 	name          string
 	share, margin float64
 }
 
-// resources is in the order of the values that sample returns. Goroutines and descriptors vary with the number of
-// connections, memory with garbage collection, and disk usage with segments and snapshots.
+// resources lists the quantities in the order that sample returns them. Goroutines and descriptors vary with the number
+// of connections, memory with garbage collection, and disk usage with segments and snapshots.
 var resources = []resource{
 	{"goroutines", 0.10, 20},
 	{"file descriptors", 0.10, 15},
@@ -37,11 +37,11 @@ var resources = []resource{
 
 const (
 	mebibyte = 1 << 20
-	// retainedLogMiB is the size that the log reaches before it is compacted. Disk usage below it is not growth.
+	// retainedLogMiB is the size that the log reaches before it is compacted. Growth below this size is ignored.
 	retainedLogMiB = 40
 	// minSamples is the minimum number of samples in the first and in the last third of a series.
 	minSamples = 5
-	// settleTime is how long after a fault requests may still fail, because there may be an election.
+	// settleTime is how long requests may keep failing after a fault, to allow for an election.
 	settleTime = 3 * time.Second
 )
 
@@ -51,7 +51,7 @@ type point struct {
 	value float64
 }
 
-// checkGrowth samples each member from the end of a warm-up period until ctx ends, and reports resources that grow.
+// checkGrowth samples each member after a warm-up period until ctx is canceled, and reports growing resource usage.
 func (r *runner) checkGrowth(ctx context.Context) {
 	sleep(ctx, min(5*time.Minute, r.cfg.Time/3))
 	r.report("growth", r.cfg.Nodes*len(resources), each(r.members(), func(n *node) (all error) {
@@ -101,8 +101,8 @@ var (
 	errTooFewSamples = errors.New("too few samples; run the test for longer")
 )
 
-// evaluate reports growth if the median of the last third exceeds that of the first by more than the tolerance, or if the
-// Theil-Sen slope adds up to more than the tolerance. Spikes and cycles affect neither.
+// evaluate reports growth if the median of the last third of the samples exceeds the median of the first third by more
+// than the tolerance, or if the Theil-Sen trend does. Both measures are robust to spikes and cycles.
 func (res resource) evaluate(points []point) (summary string, err error) {
 	var first, last, slopes []float64
 	for i, p := range points {
@@ -152,14 +152,14 @@ func checkAvailability(h jepsen.History, faults []Fault, stalls []jepsen.Stall, 
 	return nil
 }
 
-// snapshotThinner drops most saved snapshots from a history. They would take gigabytes in a long run, and the checkers
-// only need enough of them for their event histories to overlap.
+// snapshotThinner drops most saved snapshots from a history, because they would occupy gigabytes in a long run. The
+// checkers only need enough snapshots for their event histories to overlap.
 type snapshotThinner struct {
 	w    io.Writer
 	last time.Time
 }
 
-// Write takes one operation.
+// Write implements io.Writer. line must contain exactly one encoded operation.
 func (t *snapshotThinner) Write(line []byte) (int, error) {
 	var o struct {
 		Op      jepsen.Kind

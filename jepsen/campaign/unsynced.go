@@ -14,34 +14,34 @@ import (
 	"holdfast/wal/faults"
 )
 
-// sector is the unit that a disk writes completely or not at all.
+// sector is the size in bytes of an atomic disk write.
 const sector = 512
 
 // damageMode is what happens to the unsynced bytes of a file.
 type damageMode string
 
-// The modes. In all of them a sector with synced bytes keeps those.
+// Damage modes. Synced bytes are preserved in every mode.
 const (
-	lost      damageMode = "lost"      // all are lost
-	kept      damageMode = "kept"      // all are kept
-	cut       damageMode = "cut"       // those from a random byte on are lost
-	zeros     damageMode = "zeros"     // the length is kept, their sectors are zeros
-	scattered damageMode = "scattered" // the length is kept, and any of their sectors
-	garbage   damageMode = "garbage"   // the same, but with random bytes in place of the lost sectors
+	lost      damageMode = "lost"      // all unsynced bytes are lost
+	kept      damageMode = "kept"      // all unsynced bytes are kept
+	cut       damageMode = "cut"       // the file is truncated at a random offset
+	zeros     damageMode = "zeros"     // the length is kept, but unsynced sectors are zeroed
+	scattered damageMode = "scattered" // the length is kept, but only random sectors are persisted
+	garbage   damageMode = "garbage"   // like scattered, but lost sectors contain random bytes
 )
 
 var damageModes = []damageMode{lost, kept, cut, zeros, scattered, garbage}
 
-// crashedDisk has the files of a killed daemon, and what of them was durable.
+// crashedDisk holds the files of a killed daemon and the record of which data was synced.
 type crashedDisk struct {
 	root   string
 	record *faults.Record
 	rng    *rand.Rand
-	paths  map[uint64]string // of everything in the directory now
-	// counts records by name what happened to files and directory entries.
+	paths  map[uint64]string // current paths, keyed by inode
+	// counts tallies the outcomes for files and directory entries.
 	counts map[string]int
-	// damageMode is the mode of all files, or drawn for each if empty. entries is the probability that
-	// an unsynced change of a directory is lost.
+	// damageMode applies to all files; if empty, a random mode is chosen for each file. entries is the probability that
+	// an unsynced directory change is lost.
 	damageMode damageMode
 	entries    float64
 }
@@ -66,8 +66,8 @@ func newCrashedDisk(root, record string, rng *rand.Rand) (*crashedDisk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("inspect %s: %w", root, err)
 	}
-	// Half of the power cuts treat all files alike. This tests what one file says about another,
-	// such as the hint about the log.
+	// Half of the power cuts use the same mode for all files. This tests dependencies between files, such as the hint
+	// file and the log.
 	if rng.IntN(2) == 0 {
 		r.damageMode = damageModes[rng.IntN(len(damageModes))]
 	}
@@ -75,8 +75,8 @@ func newCrashedDisk(root, record string, rng *rand.Rand) (*crashedDisk, error) {
 	return r, nil
 }
 
-// build creates the directory as the power cut left it. The directory itself exists, because it had
-// been synced before the daemon got it.
+// build re-creates the directory as it would be after the power cut. The directory itself always survives, because it
+// was synced before the daemon started.
 func (r *crashedDisk) build(to string) error {
 	info, err := os.Stat(r.root)
 	if err != nil {
@@ -85,11 +85,11 @@ func (r *crashedDisk) build(to string) error {
 	return r.buildInode(faults.Inode(info), to)
 }
 
-// buildInode creates what the power cut left of an inode.
+// buildInode re-creates a file or directory as it would be after the power cut.
 func (r *crashedDisk) buildInode(inode uint64, to string) error {
-	path, there := r.paths[inode]
+	path, exists := r.paths[inode]
 	old, isDir := r.record.Directories[inode]
-	if there && !isDir {
+	if exists && !isDir {
 		info, err := os.Stat(path)
 		if err != nil {
 			return err
@@ -103,7 +103,7 @@ func (r *crashedDisk) buildInode(inode uint64, to string) error {
 		return err
 	}
 	now := map[string]uint64{}
-	if there {
+	if exists {
 		var err error
 		if now, err = entriesOf(path); err != nil {
 			return err
@@ -134,7 +134,7 @@ func entriesOf(dir string) (map[string]uint64, error) {
 	return entries, nil
 }
 
-// survivors draws the entries of a directory. Each unsynced change is lost or kept.
+// survivors returns the directory entries that survive. Each unsynced change is randomly lost or kept.
 func (r *crashedDisk) survivors(old, now map[string]uint64) map[string]uint64 {
 	all := maps.Clone(now)
 	maps.Copy(all, old)
@@ -156,7 +156,7 @@ func (r *crashedDisk) survivors(old, now map[string]uint64) map[string]uint64 {
 	return left
 }
 
-// lossOf describes the loss of a change of a directory entry from before to now.
+// lossOf describes the effect of losing a directory entry's change from inode before to inode now.
 func lossOf(before, now uint64) string {
 	switch {
 	case before == 0:
@@ -167,11 +167,11 @@ func lossOf(before, now uint64) string {
 	return "replaced entry reappeared"
 }
 
-// buildFile creates what is left of a file, whatever its name is.
+// buildFile writes the surviving content of an inode to the path to.
 func (r *crashedDisk) buildFile(inode uint64, to string) error {
 	old := r.record.Files[inode]
 	now := old
-	if path, there := r.paths[inode]; there {
+	if path, exists := r.paths[inode]; exists {
 		var err error
 		if now, err = os.ReadFile(path); err != nil {
 			return err
@@ -180,7 +180,8 @@ func (r *crashedDisk) buildFile(inode uint64, to string) error {
 	return os.WriteFile(to, r.damagedContent(old, now), 0o600)
 }
 
-// damagedContent draws the content of a file that was old at the last sync and is now.
+// damagedContent returns a file's content after the power cut, given its last synced content (old) and its current
+// content (now).
 func (r *crashedDisk) damagedContent(old, now []byte) []byte {
 	if string(old) == string(now) {
 		return old
