@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// starter returns the channel to the single thread that starts processes. Linux ends such a child
-// when the thread that started it ends, so this thread must live as long as this process.
+// starter returns the work queue of the thread that starts all child processes. Linux sends Pdeathsig when the thread
+// that started the child exits, so that thread must live as long as the process.
 var starter = sync.OnceValue(func() chan<- func() {
 	work := make(chan func())
 	go serveStarts(work)
 	return work
 })
 
-// serveStarts runs everything on one thread and never ends.
+// serveStarts runs each function on a single locked thread. It never returns.
 func serveStarts(work <-chan func()) {
 	runtime.LockOSThread()
 	for f := range work {
@@ -23,8 +23,7 @@ func serveStarts(work <-chan func()) {
 	}
 }
 
-// startBound starts cmd so that it ends when this process ends, even if this one is killed or a
-// test runs out of time.
+// startBound starts cmd so that it is killed when this process exits, even after SIGKILL or a test timeout.
 func startBound(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	result := make(chan error)

@@ -4,5 +4,5 @@ package process
 
 import "os/exec"
 
-// startBound starts cmd. On this system the child does not end with this process.
+// startBound starts cmd. On this platform, the child may outlive this process.
 func startBound(cmd *exec.Cmd) error { return cmd.Start() }

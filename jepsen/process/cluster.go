@@ -13,13 +13,13 @@ import (
 // MaxMembers is the maximum size of a cluster on one machine.
 const MaxMembers = 7
 
-// Cluster is a static cluster of daemons of one program.
+// Cluster is a static cluster whose members all run the same program.
 type Cluster struct {
 	Members []*Member
 }
 
-// StartCluster starts n members below dir, named n1 to nN, and waits until all are ready. Extra
-// arguments come last on each command line. If it fails no process is left running.
+// StartCluster starts n members, named n1 to nN, under dir and waits until all are ready. The extra arguments are
+// appended to each command line. On error, no process is left running.
 func StartCluster(ctx context.Context, p Program, dir string, n int, extra ...string) (*Cluster, error) {
 	if n < 1 || n > MaxMembers {
 		return nil, fmt.Errorf("start cluster: invalid size %d; must be between 1 and %d members", n, MaxMembers)
@@ -58,7 +58,7 @@ func (c *Cluster) startAll(ctx context.Context) error {
 	}
 	for _, m := range c.Members {
 		if m.program.V3 || m.program.Consul {
-			continue // its list of members is not available over HTTP
+			continue // the member list is not available over HTTP
 		}
 		if err := c.waitPublished(ctx, m); err != nil {
 			return err
@@ -67,8 +67,8 @@ func (c *Cluster) startAll(ctx context.Context) error {
 	return nil
 }
 
-// ServeTLS restarts the members one after the other. Then each also serves clients at an https URL of its own. The
-// extra flags name the certificates. It returns the URLs.
+// ServeTLS restarts the members one at a time with an additional https client URL each, and returns those URLs. flags
+// must specify the certificates.
 func (c *Cluster) ServeTLS(ctx context.Context, flags ...string) (urls []string, err error) {
 	for _, m := range c.Members {
 		url, err := FreeURL()
@@ -82,7 +82,7 @@ func (c *Cluster) ServeTLS(ctx context.Context, flags ...string) (urls []string,
 	return urls, c.Restart(ctx)
 }
 
-// Restart stops the members and starts them with further flags, one after the other.
+// Restart restarts the members one at a time with additional flags.
 func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 	for _, m := range c.Members {
 		m.Extra = append(m.Extra, flags...)
@@ -93,8 +93,8 @@ func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 	return nil
 }
 
-// waitPublished waits until m lists every member with its client URLs. Members write these to the
-// log after their start. Such a write between two of a test would change the index unexpectedly.
+// waitPublished waits until m lists every member's client URLs. Members publish their URLs through the log after
+// starting, which would otherwise advance the index in the middle of a test.
 func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
 	for {
 		published := 0
@@ -116,12 +116,12 @@ func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("wait until %s lists all members: %d of %d, status %d: %w", m.Name, published, len(c.Members), status, errors.Join(ctx.Err(), err))
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// KillAll ends every process with SIGKILL. It skips members without a process.
+// KillAll kills all running members with SIGKILL.
 func (c *Cluster) KillAll() error {
 	var all error
 	for _, m := range c.Members {
@@ -132,7 +132,7 @@ func (c *Cluster) KillAll() error {
 	return all
 }
 
-// StopAll ends every process with SIGTERM. It skips members without a process.
+// StopAll stops all running members with SIGTERM.
 func (c *Cluster) StopAll() error {
 	var all error
 	for _, m := range c.Members {
@@ -152,7 +152,7 @@ func (c *Cluster) URLs() []string {
 	return u
 }
 
-// PIDs returns the ids of the members' processes.
+// PIDs returns the members' process IDs.
 func (c *Cluster) PIDs() []int {
 	var all []int
 	for _, m := range c.Members {
@@ -161,7 +161,7 @@ func (c *Cluster) PIDs() []int {
 	return all
 }
 
-// IsLeader reports whether a member believes that it is the leader.
+// IsLeader reports whether the member considers itself the leader.
 func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 	if m.program.Consul {
 		leader, err := m.consulLeader(ctx)
@@ -184,7 +184,7 @@ func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 	return self.State == "StateLeader", nil
 }
 
-// Leader waits until a running member reports to be the leader, and returns it.
+// Leader waits until a running member reports that it is the leader, and returns that member.
 func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 	for {
 		var last error
@@ -203,7 +203,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 		select {
 		case <-ctx.Done():
 			return nil, errors.Join(fmt.Errorf("find the leader: %w", ctx.Err()), last)
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -222,15 +222,15 @@ func (c *Cluster) Follower(ctx context.Context) (*Member, error) {
 	return nil, errors.New("find a follower: the leader is the only running member; start more members")
 }
 
-// retryTime is the longest time after which a leader of either store tries again to reach a member
-// that is down.
-const retryTime = 11 * time.Second
+// maxRetryInterval is the maximum interval between a leader's attempts to reach a failed member, in both Holdfast and
+// etcd.
+const maxRetryInterval = 11 * time.Second
 
-// AfterRetry waits until the leader has failed once more to reach a member that is down. This is
-// the worst moment for the member to come back, because the leader may now wait longest until the
-// next attempt. It also returns after eleven seconds without a failure.
+// AfterRetry waits for the leader's next failed attempt to reach a member that is down. Restarting the member then is
+// the worst case, because the delay until the next attempt is longest. AfterRetry also returns after 11 seconds without
+// a failure.
 func (c *Cluster) AfterRetry(ctx context.Context) error {
-	enough := time.After(retryTime)
+	enough := time.After(maxRetryInterval)
 	for before := uint64(math.MaxUint64); ; {
 		leader, err := c.Leader(ctx)
 		if err != nil {
@@ -249,12 +249,12 @@ func (c *Cluster) AfterRetry(ctx context.Context) error {
 			return fmt.Errorf("wait for a failure of %s: %w", leader.Name, ctx.Err())
 		case <-enough:
 			return nil
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// failures returns how often a leader has failed to send entries to others.
+// failures returns the leader's total number of failed attempts to send entries to followers.
 func (m *Member) failures(ctx context.Context) (sum uint64, err error) {
 	body, status, err := Fetch(ctx, m.ClientURL+"/v2/stats/leader")
 	if err != nil {

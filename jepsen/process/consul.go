@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// consulArgs returns the command line of a Consul server without its peers. Everything but its HTTP and server ports is
-// switched off, except for gossip, which it needs.
+// consulArgs returns the command line of a Consul server, excluding its peers. Only the HTTP, server and LAN gossip
+// ports are enabled.
 func (m *Member) consulArgs() []string {
 	return append([]string{
 		"agent", "-server", "-node", m.Name, "-data-dir", m.DataDir, "-bind", "127.0.0.1", "-log-level", "warn",
@@ -29,7 +29,7 @@ func (c *Cluster) consulPeers() []string {
 
 func port(url string) string { return url[strings.LastIndexByte(url, ':')+1:] }
 
-// consulLeader returns the address of the leader's server port, as a Consul server knows it.
+// consulLeader queries a Consul server for the leader's server address.
 func (m *Member) consulLeader(ctx context.Context) (string, error) {
 	body, status, err := Fetch(ctx, m.ClientURL+"/v1/status/leader")
 	address := strings.Trim(string(body), "\"\n")

@@ -1,11 +1,11 @@
-// Package process runs real daemons for tests: Holdfast and, for comparison, etcd, alone or as a
-// static cluster, on free loopback ports. It also runs programs that use them.
+// Package process runs real daemons for tests: Holdfast and, for comparison, etcd and Consul. They
+// run alone or as a static cluster on free loopback ports. The package also runs client programs.
 //
-// A [Program] knows the command line of a daemon. A [Member] is one daemon with its data directory.
-// It can be started, killed (SIGKILL), stopped (SIGTERM), and started again with the same data. A
-// [Cluster] is several members that know each other. On Linux, the package also creates network namespaces and
-// changes the wall clock of a process.
+// A [Program] describes a daemon's command line. A [Member] is one daemon with its data directory.
+// It can be started, killed (SIGKILL), stopped (SIGTERM), and restarted with the same data. A
+// [Cluster] is a group of members. On Linux, the package can also create network namespaces and
+// change the wall clock of a process.
 //
-// A started process ends with its parent if the system supports that. Every failed start returns
-// the last output of the daemon. Processes are not restarted automatically.
+// Where supported, child processes are killed when their parent exits. Startup errors include
+// the end of the daemon's log. Processes are not restarted automatically.
 package process

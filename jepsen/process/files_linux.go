@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LimitFiles sets the size beyond which the process can write no file, as if its disk were full. -1 stands for no
-// limit.
+// LimitFiles limits the size of the files that the process can write, to simulate a full disk. A value of -1 removes
+// the limit.
 func (m *Member) LimitFiles(bytes int64) error {
 	limit := unix.Rlimit{Cur: uint64(bytes), Max: unix.RLIM_INFINITY}
 	if err := unix.Prlimit(m.PID(), unix.RLIMIT_FSIZE, &limit, nil); err != nil {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// LimitFiles needs Linux.
+// LimitFiles is supported only on Linux.
 func (m *Member) LimitFiles(int64) error {
 	return fmt.Errorf("limit open files of %s: %w; run this on Linux", m.Name, errors.ErrUnsupported)
 }

@@ -17,41 +17,41 @@ import (
 )
 
 const (
-	// stopGrace is how long a stopped member may take to end.
+	// stopGrace is how long a member has to exit after SIGTERM.
 	stopGrace = 10 * time.Second
-	// pollEvery is the pause between two checks while waiting for something.
-	pollEvery = 20 * time.Millisecond
-	// logTailBytes is how much of a member's output an error contains.
+	// pollInterval is how often a condition is checked while waiting for it.
+	pollInterval = 20 * time.Millisecond
+	// logTailBytes is the maximum amount of a member's log that is included in an error.
 	logTailBytes = 4 << 10
 )
 
-// ErrNotRunning is returned if a member has no process.
+// ErrNotRunning is returned if a member's process is not running.
 var ErrNotRunning = errors.New("not running")
 
 // Member is one daemon and its data directory.
 type Member struct {
 	Name      string
 	DataDir   string
-	LogFile   string // all output of the daemon, over all its starts
+	LogFile   string // the daemon's output, appended across restarts
 	ClientURL string
 	PeerURL   string
-	OpsURL    string // empty if the program has none
-	// Env is added to the environment at the next start, "NAME=value" each.
+	OpsURL    string // empty if the program has no ops port
+	// Env lists "NAME=value" pairs to add to the environment at the next start.
 	Env []string
-	// Extra are the arguments at the next start beyond addresses and directory.
+	// Extra lists additional command-line arguments for the next start.
 	Extra []string
 
 	program   Program
-	gossipURL string // of Consul
+	gossipURL string // used only by Consul
 
-	mu   sync.Mutex
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
-	end  error         // how it ended; read after done
-	told bool          // it was told to end
+	mu       sync.Mutex
+	cmd      *exec.Cmd
+	done     chan struct{} // closed when the process exits
+	end      error         // result of cmd.Wait; valid after done is closed
+	signaled bool          // Kill or Stop has been called
 }
 
-// New assigns addresses and a directory below dir to a member, without starting it.
+// New returns a member with free ports and a data directory under dir. It does not start the member.
 func New(p Program, dir, name string) (*Member, error) {
 	m := &Member{Name: name, DataDir: filepath.Join(dir, name+".data"), LogFile: filepath.Join(dir, name+".log"), Env: p.Env, program: p}
 	urls := []*string{&m.ClientURL, &m.PeerURL}
@@ -70,7 +70,7 @@ func New(p Program, dir, name string) (*Member, error) {
 	return m, nil
 }
 
-// With returns a member at the same place that runs another program. Neither has been started.
+// With returns a member with the same addresses and directory that runs p instead. The new member is not started.
 func (m *Member) With(p Program) *Member {
 	return &Member{
 		Name: m.Name, DataDir: m.DataDir, LogFile: m.LogFile, ClientURL: m.ClientURL, PeerURL: m.PeerURL, OpsURL: m.OpsURL,
@@ -78,8 +78,8 @@ func (m *Member) With(p Program) *Member {
 	}
 }
 
-// StartSingle starts a cluster of one below dir and waits until it is ready.
-// Extra arguments come last.
+// StartSingle starts a single-member cluster under dir and waits until it is ready. The extra arguments are appended to
+// the command line.
 func StartSingle(ctx context.Context, p Program, dir string, extra ...string) (*Member, error) {
 	c, err := StartCluster(ctx, p, dir, 1, extra...)
 	if err != nil {
@@ -88,8 +88,7 @@ func StartSingle(ctx context.Context, p Program, dir string, extra ...string) (*
 	return c.Members[0], nil
 }
 
-// Place assigns addresses and a directory below dir to a cluster of one, without starting it. Extra
-// arguments come last.
+// Place is like [StartSingle], but does not start the member.
 func Place(p Program, dir string, extra ...string) (*Member, error) {
 	m, err := New(p, dir, "n1")
 	if err != nil {
@@ -99,8 +98,8 @@ func Place(p Program, dir string, extra ...string) (*Member, error) {
 	return m, nil
 }
 
-// Other makes a member of a program that is not a store, so that it can be started and stopped like
-// one. Its addresses are not known here.
+// Other returns a Member for an arbitrary program, so that it can be started and stopped like a store. Its URL fields
+// are empty.
 func Other(dir, name, path string, args ...string) *Member {
 	return &Member{Name: name, LogFile: filepath.Join(dir, name+".log"), program: Program{Title: name, Path: path, Other: true}, Extra: args}
 }
@@ -123,7 +122,7 @@ func (m *Member) Args() []string {
 	return append(a, m.Extra...)
 }
 
-// Start starts the process, which must not be running. It does not wait until it is ready.
+// Start starts the process, which must not be running. It does not wait for the member to become ready.
 func (m *Member) Start() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,7 +141,7 @@ func (m *Member) Start() error {
 		return fmt.Errorf("start %s: %w", m.Name, err)
 	}
 	done := make(chan struct{})
-	m.cmd, m.done, m.told = cmd, done, false
+	m.cmd, m.done, m.signaled = cmd, done, false
 	go func() {
 		err := cmd.Wait()
 		m.mu.Lock()
@@ -153,14 +152,14 @@ func (m *Member) Start() error {
 	return nil
 }
 
-// Running reports whether the member has a process.
+// Running reports whether the member's process is running.
 func (m *Member) Running() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.cmd != nil
 }
 
-// PID returns the id of the process, 0 if there is none.
+// PID returns the process ID, or 0 if the member is not running.
 func (m *Member) PID() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -170,12 +169,12 @@ func (m *Member) PID() int {
 	return m.cmd.Process.Pid
 }
 
-// Unexpected returns an error if the process ended without Kill or Stop. It says how it ended, with
-// its last output.
+// Unexpected returns an error if the process exited without a call to Kill or Stop. The error includes the exit status
+// and the end of the log.
 func (m *Member) Unexpected() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cmd != nil || m.done == nil || m.told {
+	if m.cmd != nil || m.done == nil || m.signaled {
 		return nil
 	}
 	how := "exit status 0"
@@ -185,21 +184,21 @@ func (m *Member) Unexpected() error {
 	return fmt.Errorf("%s exited unexpectedly: %s; its last output:\n%s", m.Name, how, m.LogTail())
 }
 
-// signal sends sig and returns a channel that is closed when the process has ended.
+// signal sends sig and returns a channel that is closed when the process exits.
 func (m *Member) signal(sig os.Signal) (<-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.cmd == nil {
 		return nil, fmt.Errorf("signal %s: %w", m.Name, ErrNotRunning)
 	}
-	m.told = true
+	m.signaled = true
 	if err := m.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return nil, fmt.Errorf("signal %s: %w", m.Name, err)
 	}
 	return m.done, nil
 }
 
-// Kill ends the process with SIGKILL and waits until it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (m *Member) Kill() error {
 	done, err := m.signal(syscall.SIGKILL)
 	if err != nil {
@@ -209,8 +208,8 @@ func (m *Member) Kill() error {
 	return nil
 }
 
-// Stop ends the process with SIGTERM. It returns an error if the process is still there after ten
-// seconds, or if its status is neither 0 nor that of the signal.
+// Stop sends SIGTERM and waits for the process to exit. It returns an error unless the process exits within 10 seconds,
+// either with status 0 or by SIGTERM.
 func (m *Member) Stop() error {
 	done, err := m.signal(syscall.SIGTERM)
 	if err != nil {
@@ -228,7 +227,7 @@ func (m *Member) Stop() error {
 	defer m.mu.Unlock()
 	var exit *exec.ExitError
 	if errors.As(m.end, &exit) {
-		// etcd sends itself the signal again after its cleanup.
+		// etcd re-raises the signal after cleaning up.
 		if ws, ok := exit.Sys().(syscall.WaitStatus); ok && ws.Signaled() && ws.Signal() == syscall.SIGTERM {
 			return nil
 		}
@@ -239,8 +238,8 @@ func (m *Member) Stop() error {
 	return nil
 }
 
-// WaitReady waits until /health answers that the member is healthy. If the process or ctx ends
-// before that it returns an error with the daemon's last output.
+// WaitReady waits until /health reports that the member is healthy. If the process exits or ctx is canceled first, the
+// error includes the end of the log.
 func (m *Member) WaitReady(ctx context.Context) error {
 	m.mu.Lock()
 	done, running := m.done, m.cmd != nil
@@ -258,12 +257,12 @@ func (m *Member) WaitReady(ctx context.Context) error {
 			return fmt.Errorf("wait for %s: the process exited (%w); its last output:\n%s", m.Name, m.end, m.LogTail())
 		case <-ctx.Done():
 			return fmt.Errorf("wait for %s: %w (%w); its last output:\n%s", m.Name, ctx.Err(), last, m.LogTail())
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// healthy reads /health once, or asks Consul for its leader.
+// healthy queries /health once. For Consul, it queries the leader instead.
 func (m *Member) healthy(ctx context.Context) error {
 	if m.program.Consul {
 		_, err := m.consulLeader(ctx)
@@ -279,8 +278,8 @@ func (m *Member) healthy(ctx context.Context) error {
 	return nil
 }
 
-// Wait waits for the process to end, if there is one, and returns its exit code, or -1 and the
-// signal that ended it. It fails only if ctx ends before the process.
+// Wait waits for the process to exit and returns its exit code, or -1 and the signal that terminated it. It fails if
+// the process was never started or ctx is canceled first.
 func (m *Member) Wait(ctx context.Context) (code int, signal syscall.Signal, err error) {
 	m.mu.Lock()
 	done := m.done
@@ -305,7 +304,7 @@ func (m *Member) Wait(ctx context.Context) (code int, signal syscall.Signal, err
 	return exit.ExitCode(), 0, nil
 }
 
-// LogTail returns the last output of the daemon.
+// LogTail returns the last 4 KiB of the daemon's log.
 func (m *Member) LogTail() string {
 	b, err := os.ReadFile(m.LogFile)
 	if err != nil {
@@ -314,10 +313,10 @@ func (m *Member) LogTail() string {
 	return string(b[max(0, len(b)-logTailBytes):])
 }
 
-// fetchTimeout limits one request to a member.
+// fetchTimeout bounds a request sent by Fetch.
 const fetchTimeout = 2 * time.Second
 
-// Fetch sends one GET on its own connection, so that a killed member leaves no dead connection behind.
+// Fetch sends a GET request on a new connection, so that it never reuses a connection to a killed member.
 func Fetch(ctx context.Context, url string) (body []byte, status int, err error) {
 	u, err := client.ParseURL(url)
 	if err != nil {

@@ -15,19 +15,19 @@ import (
 // MetricsPath is the path at which Holdfast and etcd serve metrics.
 const MetricsPath = "/metrics"
 
-// ErrNoMetric is wrapped by the error about a metric that a page does not have.
+// ErrNoMetric indicates that a requested metric does not exist.
 var ErrNoMetric = errors.New("no such metric")
 
-// Metrics has the values of a page of metrics, by name with labels.
+// Metrics maps series names, including labels, to their values.
 type Metrics map[string]float64
 
-// ReadMetrics reads a page in the text format of Prometheus, without time stamps.
+// ReadMetrics parses the Prometheus text format. Timestamps are not supported.
 func ReadMetrics(page io.Reader) (Metrics, error) {
 	metrics := Metrics{}
 	lines := bufio.NewScanner(page)
 	for lines.Scan() {
 		line := lines.Text()
-		at := strings.LastIndexByte(line, ' ') // labels may have spaces
+		at := strings.LastIndexByte(line, ' ') // labels may contain spaces
 		if at < 0 || line[0] == '#' {
 			continue
 		}
@@ -43,8 +43,7 @@ func ReadMetrics(page io.Reader) (Metrics, error) {
 	return metrics, nil
 }
 
-// Metrics reads /metrics of the member: at the port for operators if there is one, as Holdfast has, and otherwise at
-// that for clients, as etcd does.
+// Metrics fetches the member's /metrics from the ops port (Holdfast) or, if there is none, from the client port (etcd).
 func (m *Member) Metrics(ctx context.Context) (Metrics, error) {
 	url := m.OpsURL
 	if url == "" {
@@ -60,8 +59,8 @@ func (m *Member) Metrics(ctx context.Context) (Metrics, error) {
 	return ReadMetrics(strings.NewReader(string(body)))
 }
 
-// Sum adds up the values whose names, with labels, begin with one of the given ones. The error is [ErrNoMetric] if
-// there is none.
+// Sum returns the sum of all series whose names, including labels, start with one of names. It returns [ErrNoMetric] if
+// none match.
 func (m Metrics) Sum(names ...string) (sum float64, err error) {
 	found := false
 	for series, value := range m {

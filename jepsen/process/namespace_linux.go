@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace is an anonymous network namespace. The kernel removes it when it is closed, or this process exits, and no
-// process runs in it. The nil namespace is that of this process.
+// Namespace is an anonymous network namespace. The kernel removes it once it is closed, or this process exits, and no
+// process is running in it. A nil *Namespace refers to the current namespace.
 type Namespace struct{ file *os.File }
 
 // onOwnThread calls f on a thread that is discarded afterward, so that f may change the thread's namespace.
@@ -24,7 +24,7 @@ func onOwnThread(f func() error) error {
 	return <-done
 }
 
-// NewNamespace creates a namespace without links. It requires root privileges.
+// NewNamespace creates an empty network namespace. It requires root privileges.
 func NewNamespace() (*Namespace, error) {
 	ns := &Namespace{}
 	return ns, onOwnThread(func() (err error) {
@@ -39,7 +39,7 @@ func NewNamespace() (*Namespace, error) {
 // Close releases the namespace.
 func (ns *Namespace) Close() error { return ns.file.Close() }
 
-// Path identifies the namespace to other programs.
+// Path returns a path by which other programs can refer to the namespace.
 func (ns *Namespace) Path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.file.Fd()) }
 
 // Command returns a command line that runs args in the namespace. nsenter does not fork, so signals reach the program.

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// Ports are below the range that systems use for outgoing connections. A client could take a port
-// of that range while its member is down, and the member could not come back.
+// Ports are allocated below the ephemeral range. Otherwise, an outgoing connection could take a stopped member's port
+// and prevent it from restarting.
 const (
 	firstPort = 20000
 	lastPort  = 32000
@@ -19,8 +19,8 @@ var ports struct {
 	given map[int]bool
 }
 
-// FreeURL returns a loopback URL with a free port that neither this program nor another running one
-// has returned before. It returns an error if too many ports are in use.
+// FreeURL returns a loopback URL with a free port. The port is never returned again, by this or any other process,
+// until this process exits. FreeURL fails if too many ports are in use.
 func FreeURL() (string, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -44,7 +44,7 @@ func FreeURL() (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("reserve port %d: %w", p, err)
 		}
-		ports.given[p] = true // whether it is usable or not
+		ports.given[p] = true // never try this port again, even if another process reserved it
 		if !ours {
 			continue
 		}

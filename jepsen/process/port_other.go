@@ -2,5 +2,5 @@
 
 package process
 
-// reserve cannot keep a port from other programs here.
+// reserve is a no-op on this platform.
 func reserve(int) (ours bool, err error) { return true, nil }

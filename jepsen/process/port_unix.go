@@ -9,9 +9,8 @@ import (
 	"syscall"
 )
 
-// reserve prevents other programs with this package, such as the tests of other packages, from
-// using a port. A member that is down for a moment does not occupy its port. The reservation ends
-// with this process.
+// reserve locks a port until this process exits, so that other users of this package, such as concurrent tests, do not
+// take it while its member is down.
 func reserve(port int) (ours bool, err error) {
 	dir := filepath.Join(os.TempDir(), "holdfast-ports")
 	if err := os.MkdirAll(dir, 0o777); err != nil {
@@ -22,12 +21,12 @@ func reserve(port int) (ours bool, err error) {
 		return false, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = f.Close() // another program has it
+		_ = f.Close() // another process holds the lock
 		return false, nil
 	}
 	reserved = append(reserved, f)
 	return true, nil
 }
 
-// reserved has the open files of the reservations, which end when the files are closed.
+// reserved keeps the lock files open, because closing them would release the reservations.
 var reserved []*os.File

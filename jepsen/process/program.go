@@ -10,35 +10,35 @@ import (
 	"strings"
 )
 
-// ErrNoEtcd is returned if no etcd is installed.
+// ErrNoEtcd is returned if etcd is not installed.
 var ErrNoEtcd = errors.New("etcd: not found in PATH; install it with: apt-get install etcd-server")
 
-// Program is a daemon to run.
+// Program describes how to run a daemon.
 type Program struct {
-	// Title is the name of the program in errors.
+	// Title is the program's name in error messages.
 	Title string
-	// Path is the executable; Lead are the arguments before all others.
+	// Path is the executable. Lead lists the arguments that precede all others.
 	Path string
 	Lead []string
-	// Ops reports whether the program has the flag --listen-ops-urls.
+	// Ops is set if the program supports --listen-ops-urls.
 	Ops bool
-	// V3 reports that the program has only etcd's v3 API.
+	// V3 is set if the program supports only etcd's v3 API.
 	V3 bool
-	// Consul reports that the program is Consul, whose API package bench supports in part.
+	// Consul is set if the program is Consul, whose API is partially supported by package bench.
 	Consul bool
-	// Other reports that the program is not a store. It only gets its own arguments.
+	// Other is set if the program is not a store. No address or directory flags are passed to it.
 	Other bool
-	// Env is the Env of new members.
+	// Env is the initial value of Member.Env.
 	Env []string
 }
 
-// Holdfast returns the daemon with the executable at path.
+// Holdfast returns the Program for the Holdfast executable at path.
 func Holdfast(path string) Program {
 	return Program{Title: "holdfast", Path: path, Lead: []string{"agent"}, Ops: true}
 }
 
-// BuildHoldfast builds the daemon of this module into dir, with optional build tags. It must be
-// called inside the module, as in tests.
+// BuildHoldfast builds the daemon into dir, with optional build tags. The working directory must be inside the module,
+// as it is in tests.
 func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	path := filepath.Join(dir, "holdfast")
 	out, err := exec.Command("go", "build", "-tags", strings.Join(tags, ","), "-o", path, "holdfast/cmd/holdfast").CombinedOutput()
@@ -48,8 +48,7 @@ func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	return Holdfast(path), nil
 }
 
-// Etcd returns the etcd installed on this machine, with its v2 API enabled. The error is
-// [ErrNoEtcd] if there is none.
+// Etcd returns the installed etcd, with its v2 API enabled. It returns [ErrNoEtcd] if etcd is not installed.
 func Etcd() (Program, error) {
 	p, err := FromPath("etcd")
 	if err != nil {
@@ -58,8 +57,8 @@ func Etcd() (Program, error) {
 	return p, nil
 }
 
-// FromPath returns the program for the executable at path: etcd or Consul if that is its file name, etcd 3.5 or 3.6
-// if that is "etcd35" or "etcd36", and Holdfast otherwise.
+// FromPath returns the Program for the executable at path. The file names "etcd", "etcd35", "etcd36" and "consul"
+// select those programs, and any other name selects Holdfast.
 func FromPath(path string) (Program, error) {
 	full, err := exec.LookPath(path)
 	if err != nil {
@@ -84,7 +83,7 @@ func FromPath(path string) (Program, error) {
 	return Holdfast(full), nil
 }
 
-// advice says where a program comes from.
+// advice returns instructions for installing or building the named program.
 func advice(name string) string {
 	switch name {
 	case "etcd":
@@ -99,7 +98,7 @@ func advice(name string) string {
 	return "build it with: make build"
 }
 
-// Command runs a command of a program in a directory, and gives it one line of input.
+// Command runs the program at path in dir, with input and a newline on its standard input.
 func Command(ctx context.Context, path, dir, input string, words ...string) error {
 	cmd := exec.CommandContext(ctx, path, words...)
 	cmd.Dir, cmd.Stdin = dir, strings.NewReader(input+"\n")

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// startTimeout limits the start of members in a test.
+// startTimeout is how long a test waits for members to start.
 const startTimeout = 30 * time.Second
 
 // TB is the part of testing.TB that the helpers need.
@@ -29,8 +29,8 @@ func TestProgram(t TB, tags ...string) Program {
 	return p
 }
 
-// TestEtcd returns the installed etcd. Without one the test fails and says how to install it. If it
-// were skipped a missing comparison would look like a successful one.
+// TestEtcd returns the installed etcd. If etcd is missing, the test fails with installation instructions, because a
+// skipped comparison could be mistaken for a successful one.
 func TestEtcd(t TB) Program {
 	t.Helper()
 	p, err := Etcd()
@@ -40,9 +40,8 @@ func TestEtcd(t TB) Program {
 	return p
 }
 
-// TestCluster starts n members in a temporary directory of the test and stops them with SIGTERM at
-// its end. The test fails if one has ended by itself. If the test failed the ends of their logs are
-// shown.
+// TestCluster starts n members in a temporary directory and stops them with SIGTERM during test cleanup. The test fails
+// if a member exits unexpectedly. On failure, the end of each member's log is printed.
 func TestCluster(t TB, p Program, n int, extra ...string) *Cluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)

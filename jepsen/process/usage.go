@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// Usage is what a process uses.
+// Usage is the resource usage of a process.
 type Usage struct {
-	CPU       time.Duration // user and system time since its start
-	Resident  int64         // bytes of memory
-	Anonymous int64         // bytes of it that are not pages of files
-	Peak      int64         // the most that Resident has been
+	CPU       time.Duration // total user and system time
+	Resident  int64         // resident set size in bytes
+	Anonymous int64         // resident bytes that are not file-backed
+	Peak      int64         // peak resident set size in bytes
 }
 
-// UsageOf reads the usage of a process. It needs Linux.
+// UsageOf returns the resource usage of a process. It requires Linux.
 func UsageOf(pid int) (Usage, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -33,7 +33,7 @@ func UsageOf(pid int) (Usage, error) {
 	return u, nil
 }
 
-// parseMemory reads proc_pid_status(5).
+// parseMemory parses the memory fields of proc_pid_status(5).
 func parseMemory(status string) (u Usage, err error) {
 	for line := range strings.Lines(status) {
 		name, rest, _ := strings.Cut(line, ":")
@@ -54,7 +54,7 @@ func parseMemory(status string) (u Usage, err error) {
 	return u, nil
 }
 
-// Descriptors counts the open files and connections of a process. It needs Linux.
+// Descriptors returns the number of open file descriptors of a process. It requires Linux.
 func Descriptors(pid int) (int, error) {
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
@@ -63,13 +63,13 @@ func Descriptors(pid int) (int, error) {
 	return len(open), nil
 }
 
-// RunsIn reports whether a process exists and has this working directory. It needs Linux.
+// RunsIn reports whether a process exists and its working directory is dir. It requires Linux.
 func RunsIn(pid int, dir string) bool {
 	at, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
 	return err == nil && at == dir
 }
 
-// Usage returns what the member's process uses.
+// Usage returns the resource usage of the member's process.
 func (m *Member) Usage() (Usage, error) {
 	u, err := UsageOf(m.PID())
 	if err != nil {
@@ -78,9 +78,9 @@ func (m *Member) Usage() (Usage, error) {
 	return u, nil
 }
 
-// ForgetPeak makes Usage.Peak begin anew, with the memory that the process has now.
+// ForgetPeak resets Usage.Peak to the current resident set size.
 func (m *Member) ForgetPeak() error {
-	// 5 stands for the peak: proc_pid_clear_refs(5).
+	// Writing 5 resets the peak resident set size; see proc_pid_clear_refs(5).
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", m.PID()), []byte("5"), 0); err != nil {
 		return fmt.Errorf("memory of %s: %w", m.Name, err)
 	}

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuTime reads the CPU clock of a process. It counts nanoseconds. The times in /proc count hundredths of a second,
-// so short work costs nothing there.
+// cpuTime reads the CPU clock of a process, which has nanosecond resolution. The times in /proc have a resolution of 10
+// ms, which is too coarse for short measurements.
 func cpuTime(pid int) (time.Duration, error) {
-	// The id that clock_getcpuclockid(3) computes. 2 stands for the time that the scheduler has counted.
+	// Compute the clock ID as clock_getcpuclockid(3) does. The value 2 is CPUCLOCK_SCHED.
 	clock := ^int32(pid)<<3 | 2
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {
