@@ -27,7 +27,7 @@ func (s *state) exits(args []string) error {
 	return nil
 }
 
-// exitCode returns the exit code for the error of a program, and false for any other error.
+// exitCode returns the exit code for the result of running a program. It returns false if err is not an exit status.
 func exitCode(err error) (int, bool) {
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -69,7 +69,7 @@ func (s *state) expect(args []string) error {
 	return nil
 }
 
-// pattern compiles an argument.
+// pattern compiles a regular expression, and aborts the script if it is invalid.
 func (s *state) pattern(arg string) *regexp.Regexp {
 	pattern, err := regexp.Compile(arg)
 	s.ts.Check(err)

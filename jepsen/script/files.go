@@ -67,7 +67,7 @@ func (s *state) edit(b []byte, edit string) []byte {
 			offset += len(b)
 		}
 		b[offset] ^= 0x40
-	case "clear": // the last bytes before the preallocated zeros
+	case "clear": // zero the last bytes before the preallocated space
 		clear(b[len(bytes.TrimRight(b, "\x00"))-s.number(arg):])
 	case "cut":
 		b = b[:len(b)-s.number(arg)]

@@ -16,7 +16,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// errLost reports that a node responded without an acknowledged write. Waiting cannot fix that.
+// errLost indicates that a node's response lacked an acknowledged write. This error is never retried.
 var errLost = errors.New("acknowledged writes are lost")
 
 // keySet tracks the acknowledged writes below one directory. Each key is written only once, because the outcome of
@@ -61,7 +61,7 @@ func (k *keySet) put(ctx context.Context, c *client, endpoint string) (key, valu
 	return key, value, nil
 }
 
-// missing returns the acknowledged keys that found lacks or maps to another value.
+// missing returns the acknowledged keys that are absent from found or have a different value.
 func (k *keySet) missing(found map[string]string) (keys []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -137,7 +137,7 @@ type workload struct {
 	keys      *keySet
 	client    *client
 	endpoints []string
-	stopping  atomic.Bool // the writers should finish
+	stopping  atomic.Bool // signals the writers to stop
 
 	mu      sync.Mutex
 	watched map[string]string

@@ -18,10 +18,10 @@ import (
 type node struct {
 	*process.Member
 	host string
-	args []string // of the last start
+	args []string // arguments of the last start
 }
 
-// declare implements "node".
+// declare implements the "node" verb.
 func (s *state) declare(names []string) error {
 	if s.subnet == "" {
 		// A reserved port is unique among all running tests, so a subnet that is derived from it is unique too.
@@ -53,7 +53,7 @@ func (s *state) node(name string) *node {
 	return n
 }
 
-// eachNode calls f for the nodes until it fails.
+// eachNode calls f for each named node, and stops at the first error.
 func (s *state) eachNode(names []string, f func(context.Context, *node) error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()

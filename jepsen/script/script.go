@@ -77,8 +77,8 @@ type state struct {
 	ctx    context.Context // canceled at the end of the script
 	cancel context.CancelFunc
 
-	stdout, stderr string // of the last command
-	published      bool   // testscript already has this output
+	stdout, stderr string // output of the last command
+	published      bool   // the output has already been passed to testscript
 
 	subnet     string // first three octets of the nodes' addresses
 	nodes      map[string]*node
@@ -86,7 +86,7 @@ type state struct {
 	compressed int // number of compressed responses saved
 
 	background sync.WaitGroup
-	pending    []func() (string, error) // each finishes a background request
+	pending    []func() (string, error) // functions that finish the background requests
 }
 
 // dispatch runs one line of the script.
@@ -124,7 +124,7 @@ func (s *state) call(words []string) error {
 	return v.run(s, words[1:])
 }
 
-// number parses an argument.
+// number parses an integer, and aborts the script if it is invalid.
 func (s *state) number(arg string) int {
 	n, err := strconv.Atoi(arg)
 	s.ts.Check(err)
