@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/sim/disk"
 )
 
@@ -52,6 +53,15 @@ func newNemesis(s *scenario, faults []Fault) *nemesis {
 // onlyHung reports whether the hung disk of a member has been the only fault since a little before a moment, and all members
 // run.
 func (n *nemesis) onlyHung(m *machine, since int64) bool {
+	for _, c := range slices.Backward(n.s.w.reported) {
+		if c.Member != m.Name {
+			continue
+		}
+		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.Server) bool { return !s.Votes }); len(voters) < MinNodes {
+			return false // no election is possible without this member
+		}
+		break
+	}
 	since -= int64(time.Second)
 	return len(n.s.w.plan.Upgrades) == 0 && len(n.changes) == 0 &&
 		!slices.ContainsFunc(n.struck, func(f Fault) bool {
