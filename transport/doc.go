@@ -1,38 +1,37 @@
-// Package transport connects the members of a cluster. All parts of a member that communicate (raft,
-// requests between members, HTTP) get a [Network] and use nothing else. So the same replica runs on
-// TCP, in a test with several members in one process, and in the simulator.
+// Package transport connects the members of a cluster. Raft, peer RPCs and HTTP communicate only through a [Network],
+// so the same replica can run over TCP, in a single-process test, and in the simulator.
 //
 // # Contents
 //
-//   - [Network]: the interface to listen and to dial.
+//   - [Network]: the interface for listening and dialing.
 //   - [TCP]: the operating system's TCP.
-//   - [TLS]: another network with TLS on it. Package certs reads the certificates.
-//   - [Secret]: another network whose ends first prove that they know a key.
-//   - [NewMemory]: a network within one process whose links can be cut, for tests.
+//   - [TLS]: adds TLS to a network. Package certs loads the certificates.
+//   - [Secret]: adds shared-key authentication to a network.
+//   - [NewMemory]: an in-process network with partitions, for tests.
 //   - [TryWriter]: writes to a connection without blocking.
-//   - [Mux] and [DialProto]: several protocols on one listening port.
-//   - Package raftrpc: raft's transport on top of a Network.
+//   - [Mux] and [DialProto]: multiplex several protocols on one port.
+//   - Package raftrpc: the raft transport on top of a Network.
 //
 // # The preamble
 //
-// The peer port serves several protocols. The dialing member first sends a preamble with the protocol
-// and the identity of its cluster. The answer has the same form:
+// The peer port serves several protocols. The dialer first sends a preamble with the protocol and its cluster identity.
+// The response has the same format:
 //
 //	offset  size  field
 //	0       4     magic, "HFST"
-//	4       1     protocol: 1 raft, 2 member (requests between members), 3 reserved, 4 gossip, 5 node;
-//	              in an answer 0 served, 1 refused because the peer belongs to
-//	              another cluster; docs/formats.md has the others
+//	4       1     protocol: 1 raft, 2 member, 3 control, 4 gossip, 5 node;
+//	              in a response: 0 accepted, 1 rejected because the peer is in
+//	              another cluster; see docs/formats.md for other values
 //	5       1     version of the preamble, 4
 //	6       2     feature level of the member's build, little-endian
-//	8       8     cluster id, little-endian
-//	16      16    lineage id; zero if none is committed
+//	8       8     cluster ID, little-endian
+//	16      16    lineage ID; zero if none is committed
 //
-// A connection is closed and counted if its preamble is invalid, late, or for a protocol without a
-// listener. What follows the preamble is defined by the protocol, its version included.
+// A connection is closed and counted if its preamble is invalid, late, or for a protocol without a listener. Each
+// protocol defines the data that follows the preamble.
 //
-// # Limits of this package
+// # Limitations
 //
-// It knows nothing of messages, retries or membership. Without [TLS] and [Secret] it neither authenticates nor
-// encrypts: then use the peer port only on a trusted network.
+// This package does not handle messages, retries or membership. Without [TLS] or [Secret], connections are neither
+// authenticated nor encrypted, and the peer port must be on a trusted network.
 package transport

@@ -8,20 +8,19 @@ import (
 )
 
 var (
-	// ErrNoTCP means that this build has no sockets.
+	// ErrNoTCP means that this build does not support sockets.
 	ErrNoTCP = errors.New("TCP is not available under wasip1; use the simulated or in-memory network")
-	// ErrRefused means that nothing listens at the dialled address, or that the listener's queue is
-	// full (in-memory network).
+	// ErrRefused is returned by the in-memory network if the address has no listener or the listener's queue is full.
 	ErrRefused = errors.New("connection refused")
-	// ErrAddrInUse means that the address already has a listener (in-memory network).
+	// ErrAddrInUse is returned by the in-memory network if the address already has a listener.
 	ErrAddrInUse = errors.New("address already in use")
 	// ErrPreamble means that a connection did not begin with a valid preamble.
 	ErrPreamble = errors.New("not a holdfast preamble")
 	// ErrForeign means that two members belong to different clusters.
 	ErrForeign = errors.New("the two members belong to different clusters")
-	// ErrNeedsTLS means that a peer accepts only connections with TLS.
+	// ErrNeedsTLS means that the peer accepts only TLS connections.
 	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
-	// ErrWithoutTLS means that a peer accepts only connections without TLS.
+	// ErrWithoutTLS means that the peer accepts only plaintext connections.
 	ErrWithoutTLS = errors.New("this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/tls.md")
 	// ErrNeedsSecret means that the peer has a secret and this node has none. See [Secret].
 	ErrNeedsSecret = errors.New("the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")
@@ -29,23 +28,22 @@ var (
 	ErrWithoutSecret = errors.New("this node has an --encrypt key, but the peer has none; start the peer with the same --encrypt KEY")
 	// ErrOtherSecret means that the two ends of a connection have different secrets.
 	ErrOtherSecret = errors.New("the peer uses a different --encrypt key; start both nodes with the same --encrypt KEY")
-	// ErrPassedOn means that both ends know the secret, and somebody is between them.
+	// ErrRelayed means that both ends have the secret, but the connection passes through an intermediary.
 	ErrRelayed = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
-	// ErrAgentCertificate means that the certificate of a client agent was used for something that only members may do.
+	// ErrAgentCertificate means that a client agent's certificate was used for a member-only operation.
 	ErrAgentCertificate = errors.New("a client agent certificate cannot be used by a member; issue server certificates without --agent")
-	// ErrNoLineage is wrapped together with ErrForeign if the cluster ids are equal and one of the
-	// two members has no lineage yet. Usually that member is about to get the other's.
+	// ErrNoLineage is wrapped together with ErrForeign if the cluster IDs match but one member has no lineage yet. The
+	// condition is usually temporary.
 	ErrNoLineage = errors.New("one of the members has not been assigned a lineage ID yet")
 )
 
-// IsRefused reports whether a Dial was refused, on any network. The peer's host has answered then:
-// usually no process listens at the address.
+// IsRefused reports whether err is a "connection refused" error from any Network. It usually means that the host is up
+// but no process is listening.
 func IsRefused(err error) bool {
 	return errors.Is(err, ErrRefused) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// IsSettingsError reports whether a Dial has failed although a node runs at the address, because the two have
-// different settings for TLS, or different secrets.
+// IsSettingsError reports whether Dial reached a node but failed because of mismatched TLS settings or secrets.
 func IsSettingsError(err error) bool {
 	for _, rejection := range rejections {
 		if errors.Is(err, rejection) {

@@ -5,22 +5,20 @@ import (
 	"fmt"
 )
 
-// ClusterIdentity tells a peer to which cluster a member belongs. The two ends of a connection between
-// peers exchange it first. Members of two clusters can reach each other by mistake, for example
-// when an address is reused or a list of members is wrong. Without this check the cluster with the
-// higher term would overwrite the log of the other's members.
+// ClusterIdentity identifies a member's cluster. Peers exchange it at the start of each connection. Members of
+// different clusters can connect by mistake, for example when an address is reused or a member list is wrong. Without
+// this check, the cluster with the higher term would overwrite the other cluster's log.
 type ClusterIdentity struct {
-	// Cluster is the cluster id that clients see. It is computed from the flags. It is 0 if the
-	// member does not know it yet.
+	// Cluster is the cluster ID that clients see. It is derived from the flags, and is 0 if not yet known.
 	Cluster uint64
-	// Lineage is a random number, drawn when a cluster is created. It distinguishes clusters that
-	// were created with the same flags. It is zero while no lineage is committed on this member.
+	// Lineage is a random ID generated when a cluster is created. It distinguishes clusters created with the same
+	// flags. It is zero until a lineage is committed on this member.
 	Lineage [16]byte
-	// FeatureLevel says which operations the member's build can apply (see kernel.BuildFeatureLevel).
+	// FeatureLevel indicates which operations the member's build can apply (see kernel.BuildFeatureLevel).
 	FeatureLevel uint16
 }
 
-// String returns cluster and lineage id in hexadecimal.
+// String returns the cluster and lineage IDs in hexadecimal.
 func (id ClusterIdentity) String() string {
 	lineage := "none"
 	if id.Lineage != ([16]byte{}) {
@@ -29,17 +27,15 @@ func (id ClusterIdentity) String() string {
 	return fmt.Sprintf("cluster ID %x, lineage ID %s", id.Cluster, lineage)
 }
 
-// Check returns nil if this member, whose identity is id, may serve a connection of proto from peer.
-// Otherwise it returns an error that wraps [ErrForeign].
+// Check returns an error that wraps [ErrForeign] if the member with identity id must not serve a proto connection from
+// peer.
 //
-// A member without a lineage is new. It serves all peers with the same cluster id, which makes the
-// first election possible. A member with a lineage serves raft connections only from peers with the
-// same lineage. For the other protocols it also serves peers without a lineage: they ask for the
-// list of members, or forward requests to their leader.
+// A member without a lineage is new and serves all peers with the same cluster ID, which allows the first election. A
+// member with a lineage accepts raft connections only from the same lineage. For other protocols it also serves peers
+// without a lineage, which fetch the member list or forward requests to the leader.
 //
-// Gossip is open to everybody, because servers that have no cluster yet find one by it. It checks
-// itself that two clusters do not join. A server without a cluster serves nothing else, and so has
-// nothing to refuse.
+// Gossip is always allowed, because servers use it to discover their cluster; the gossip layer itself keeps clusters
+// from merging. A server without a cluster accepts all peers.
 func (id ClusterIdentity) Check(peer ClusterIdentity, proto Proto) error {
 	var none [16]byte
 	if proto == ProtoGossip || id.Cluster == 0 {
@@ -53,7 +49,7 @@ func (id ClusterIdentity) Check(peer ClusterIdentity, proto Proto) error {
 	return id.foreignError(peer)
 }
 
-// foreignError returns the error for a peer of another cluster. It contains both identities.
+// foreignError returns the error for a peer from another cluster, including both identities.
 func (id ClusterIdentity) foreignError(peer ClusterIdentity) error {
 	var none [16]byte
 	if peer.Cluster == id.Cluster && (peer.Lineage == none || id.Lineage == none) {

@@ -8,15 +8,13 @@ import (
 	"sync"
 )
 
-// Memory is a network within one process, for tests with several members. It has hosts, ports,
-// buffers and deadlines. It adds no delay, and never loses or reorders bytes. Links can be cut:
-// bytes that were sent then wait until the link is healed, as with TCP's retransmission, and a dial
-// waits until its context ends. Its methods may be called from any goroutine.
+// Memory is an in-process network for multi-member tests. It supports hosts, ports, buffers and deadlines, and never
+// delays, drops or reorders bytes. While a link is cut, sent bytes are held until it is healed, as with TCP
+// retransmission, and dials block. It is safe for concurrent use.
 type Memory struct {
-	// mu guards all fields, and the pipes of all connections. With a single lock a cut takes effect
-	// for all of them at the same moment.
+	// mu guards all fields and all connections' pipes, so that a cut affects every connection atomically.
 	mu        sync.Mutex
-	listeners map[string]*memListener // by "host:port"; looked up, never ranged over
+	listeners map[string]*memListener // keyed by "host:port"; never iterated
 	cut       map[memLink]bool        // never iterated
 	conns     []*memConn              // open connections, woken when a link changes
 	changed   chan struct{}           // closed and replaced when a link changes
@@ -26,8 +24,7 @@ type Memory struct {
 // memLink is one direction between two hosts.
 type memLink struct{ from, to string }
 
-// firstEphemeralPort is the first port that is chosen automatically, for listeners on port 0 and
-// for dialled connections.
+// firstEphemeralPort is the first port assigned to listeners on port 0 and to outbound connections.
 const firstEphemeralPort = 32768
 
 // NewMemory returns a network without listeners, in which all links are up.
@@ -40,19 +37,17 @@ func NewMemory() *Memory {
 	}
 }
 
-// Host returns the network as seen by the host called name. The addresses of this host are
-// "name:port". A host need not be created or removed.
+// Host returns the network as seen by the named host, whose addresses are "name:port". Hosts exist implicitly.
 func (m *Memory) Host(name string) Network { return memHost{m: m, name: name} }
 
-// Cut stops both directions between a and b. Connections stay open, and their buffers keep what is
-// sent.
+// Cut blocks traffic between a and b in both directions. Connections stay open and buffer the data sent.
 func (m *Memory) Cut(a, b string) { m.setCut(true, memLink{a, b}, memLink{b, a}) }
 
-// CutOneWay stops only the direction from from to to. No new connection can be opened between the
-// two hosts, whichever of them dials.
+// CutOneWay blocks traffic in one direction only. It also blocks new connections between the two hosts, whichever one
+// dials.
 func (m *Memory) CutOneWay(from, to string) { m.setCut(true, memLink{from, to}) }
 
-// Heal restores both directions between a and b. What was sent in the meantime arrives.
+// Heal restores both directions between a and b, and delivers any buffered data.
 func (m *Memory) Heal(a, b string) { m.setCut(false, memLink{a, b}, memLink{b, a}) }
 
 // HealAll restores all links.
@@ -203,7 +198,7 @@ func (a memAddr) String() string { return string(a) }
 type memListener struct {
 	m      *Memory
 	addr   memAddr
-	cond   sync.Cond // on m.mu; signalled when queue or closed changes
+	cond   sync.Cond // on m.mu; signaled when queue or closed changes
 	queue  []*memConn
 	closed bool
 }

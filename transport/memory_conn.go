@@ -23,7 +23,7 @@ type memConn struct {
 type memPipe struct {
 	m      *Memory
 	link   memLink
-	cond   sync.Cond // on m.mu; signalled when a field below or the link changes
+	cond   sync.Cond // on m.mu; signaled when a field below or the link changes
 	buf    []byte
 	ended  bool // the writing end is closed: readers get io.EOF when buf is empty
 	broken bool // the reading end is closed: writers get an error
@@ -40,8 +40,8 @@ func newMemPipe(m *Memory, from, to string) *memPipe {
 // linkUp reports whether the pipe's link is up. The caller holds the lock.
 func (p *memPipe) linkUp() bool { return !p.m.cut[p.link] }
 
-// memDeadline is a read or write deadline. When it passes, a timer sets passed and wakes the
-// waiting goroutines. A timer may fire although it was stopped; generation tells that apart.
+// memDeadline is a read or write deadline. When it expires, a timer sets passed and wakes the waiting goroutines.
+// generation detects a timer that fires after it was stopped.
 type memDeadline struct {
 	timer      *time.Timer
 	generation int
@@ -115,7 +115,7 @@ func (c *memConn) write(b []byte, wait bool) (int, error) {
 			return written, c.fail("write", net.ErrClosed)
 		case p.writeBy.passed:
 			return written, c.fail("write", os.ErrDeadlineExceeded)
-		case p.ended || p.broken && c.rd.linkUp(): // the writer learns of the broken pipe over the other direction
+		case p.ended || p.broken && c.rd.linkUp(): // the reset arrives over the reverse link
 			return written, c.fail("write", syscall.EPIPE)
 		}
 		if room := memoryBuffer - len(p.buf); room > 0 {
@@ -153,8 +153,7 @@ func (c *memConn) CloseWrite() error {
 	return nil
 }
 
-// closeLocked closes both directions. What this end has written still arrives. What it has received
-// and not read is lost.
+// closeLocked closes both directions. Data already written is still delivered, but unread data is discarded.
 func (c *memConn) closeLocked() {
 	if c.closed {
 		return

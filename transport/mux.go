@@ -10,8 +10,7 @@ import (
 	"holdfast/transport/fair"
 )
 
-// Mux distributes the connections of its listeners to one listener per protocol, according to their
-// preambles. Its methods may be called from any goroutine.
+// Mux routes inbound connections to per-protocol listeners based on their preambles. It is safe for concurrent use.
 type Mux struct {
 	ls   []net.Listener // at least one
 	done chan struct{}  // closed when the mux accepts no more connections
@@ -26,21 +25,19 @@ type Mux struct {
 	stats     MuxStats
 }
 
-// MuxStats counts the connections that a [Mux] has accepted since its start, and what was done with
-// them.
+// MuxStats counts the connections that a [Mux] has accepted, by outcome.
 type MuxStats struct {
 	Accepted          uint64 // connections accepted from the listener
-	ClosedBadPreamble uint64 // closed: wrong magic or version, or incomplete
-	ClosedTimeout     uint64 // closed: no preamble within PreambleTimeout
-	ClosedEvicted     uint64 // closed: more than MaxPending had no preamble yet
-	ClosedNoListener  uint64 // closed: no listener for the protocol
-	ClosedQueueFull   uint64 // closed: AcceptQueue connections of the protocol were waiting already
-	ClosedForeign     uint64 // closed: the peer belongs to another cluster
-	Pending           int    // open connections without a preamble yet, at most MaxPending
+	ClosedBadPreamble uint64 // invalid or incomplete preamble
+	ClosedTimeout     uint64 // no preamble within PreambleTimeout
+	ClosedEvicted     uint64 // evicted because MaxPending was exceeded
+	ClosedNoListener  uint64 // no listener for the protocol
+	ClosedQueueFull   uint64 // the protocol's accept queue was full
+	ClosedForeign     uint64 // the peer belongs to another cluster
+	Pending           int    // connections awaiting a preamble, at most MaxPending
 }
 
-// NewMux starts a mux on l and more listeners, and closes them when it is closed. It sends the identity
-// self to peers.
+// NewMux starts a mux that takes ownership of the given listeners. It sends the identity self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
 		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), identity: self, rejection: func(net.Addr, error) {},
@@ -51,10 +48,9 @@ func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	return m
 }
 
-// Listener returns the listener of a protocol. It returns the same one until that is closed, and
-// then a new one. Connections that arrive while there is none are closed and counted as unserved.
-// Listener panics if the protocol is not defined in this package, because that is a programming
-// error.
+// Listener returns the listener for a protocol, creating it if there is none or the previous one was closed.
+// Connections for a protocol without a listener are closed and counted in ClosedNoListener. Listener panics if the
+// protocol is unknown.
 func (m *Mux) Listener(proto Proto) net.Listener {
 	if proto == 0 || proto >= protoEnd {
 		panic(fmt.Sprintf("transport: cannot create a listener for unknown %v", proto))
@@ -79,15 +75,15 @@ func (m *Mux) Identity() ClusterIdentity {
 	return m.identity
 }
 
-// SetIdentity changes the identity that is sent to peers and used to check theirs.
+// SetIdentity sets the identity that is sent to peers and checked against their identities.
 func (m *Mux) SetIdentity(self ClusterIdentity) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.identity = self
 }
 
-// OnReject sets the function that is called for each connection that was refused because its peer
-// belongs to another cluster. Close waits until it returns.
+// OnReject sets a callback for connections rejected because of the peer's cluster or protocol version. Close waits for
+// running callbacks.
 func (m *Mux) OnReject(f func(peer net.Addr, cause error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,8 +98,8 @@ func (m *Mux) Peer(c net.Conn) ClusterIdentity {
 	return ClusterIdentity{}
 }
 
-// Check returns an error that wraps [ErrForeign] if this mux would no longer accept the connection c,
-// which it has accepted before. That happens when this member has got its lineage in the meantime.
+// Check returns an error that wraps [ErrForeign] if the previously accepted connection c would now be rejected. This
+// can happen after the member is assigned a lineage.
 func (m *Mux) Check(c net.Conn) error {
 	if pc, ok := c.(peerConn); ok {
 		return m.Identity().Check(pc.peer, pc.proto)
@@ -130,9 +126,8 @@ func (m *Mux) Stats() MuxStats {
 	return s
 }
 
-// Close closes the underlying listeners, the listeners of all protocols, and all connections that
-// were not accepted yet. Accepted connections stay open. It returns when all goroutines of the mux
-// have ended.
+// Close closes all listeners and all connections that have not been accepted. Accepted connections stay open. It waits
+// for the mux's goroutines to exit.
 func (m *Mux) Close() error {
 	var errs error
 	for _, l := range m.ls {
@@ -188,14 +183,14 @@ func (m *Mux) acceptLoop(l net.Listener) {
 	}
 }
 
-// pendingConn is an accepted connection without a preamble yet.
+// pendingConn is an accepted connection that is awaiting its preamble.
 type pendingConn struct {
 	net.Conn
 	share *fair.Share[*pendingConn]
 }
 
-// awaitPreamble starts to wait for the preamble of c. If there are too many such connections, it closes
-// the oldest one of the address that has the most.
+// awaitPreamble starts reading the preamble of c. If too many connections are pending, it closes the oldest one from
+// the address that has the most.
 func (m *Mux) awaitPreamble(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -231,8 +226,7 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 	case evicted || m.closed:
 	case errors.Is(err, ErrForeign):
 		m.stats.ClosedForeign++
-		// Called after the lock is released: the function may wait for a goroutine that calls
-		// Identity.
+		// Call the callback after unlocking, because it may wait for a goroutine that calls Identity.
 		defer func() { rejection(c.RemoteAddr(), err) }()
 	case errors.Is(err, errPeerVersion):
 		m.stats.ClosedBadPreamble++
@@ -257,7 +251,7 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 	}
 }
 
-// handshake reads the preamble of an accepted connection and answers it.
+// handshake reads the preamble of an accepted connection and sends the response.
 func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	if err := c.SetDeadline(time.Now().Add(PreambleTimeout)); err != nil {
 		return preamble{}, err
@@ -293,7 +287,7 @@ type muxListener struct {
 	addr  net.Addr
 	queue chan net.Conn
 
-	mu     sync.Mutex // guards closed, and makes sure that no connection is queued after Close
+	mu     sync.Mutex // guards closed and prevents queuing after Close
 	closed bool
 	done   chan struct{}
 }

@@ -16,10 +16,10 @@ type Proto byte
 
 // The protocols of the peer port. The numbers are part of the wire format: never reuse one.
 const (
-	ProtoRaft    Proto = 1 // raft's RPCs: see package raftrpc
+	ProtoRaft    Proto = 1 // raft RPCs; see package raftrpc
 	ProtoMember  Proto = 2 // client requests that a follower forwards: see node/replica/peerwire.go
 	ProtoControl Proto = 3 // RPCs between members: see package peer
-	ProtoGossip  Proto = 4 // the streams of gossip, whose packets use UDP
+	ProtoGossip  Proto = 4 // gossip streams; gossip packets use UDP
 	ProtoNode    Proto = 5 // RPCs that also serve nodes without a cluster: see package peer
 
 	protoEnd Proto = 6
@@ -44,13 +44,13 @@ func (p Proto) String() string {
 
 const (
 	preambleMagic = "HFST"
-	// headBytes is the length of the part that all versions have.
+	// headBytes is the length of the prefix common to all preamble versions.
 	headBytes = 8
 	// preambleVersion covers the preamble and the formats of all protocols. Versions 1 and 2 were used by development
 	// builds only, and 3 is preambleSecret.
 	preambleVersion = 4
 
-	// These are in an answer in the place of the protocol.
+	// Status codes, which replace the protocol in a response.
 	served        = 0
 	refused       = 1
 	needsTLS      = 2
@@ -62,14 +62,15 @@ const (
 	onlyMembers   = 8
 )
 
-// refusals are the answers to who has not said yet to which cluster it belongs.
+// rejections maps the status codes sent before the cluster identity is checked to their errors.
 var rejections = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
 	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, relayed: ErrRelayed,
 	onlyMembers: ErrAgentCertificate,
 }
 
-// rejectionOf returns the error for a refusal that begins with head, of at least five bytes. For all else it returns nil.
+// rejectionOf returns the error for the rejection that starts with head, or nil if head is not a rejection. head must
+// be at least five bytes long.
 func rejectionOf(head []byte) error {
 	if string(head[:4]) != preambleMagic {
 		return nil
@@ -77,8 +78,7 @@ func rejectionOf(head []byte) error {
 	return rejections[Proto(head[4])]
 }
 
-// appendPreamble appends the preamble for protocol p. With p set to served or another constant above it
-// appends an answer.
+// appendPreamble appends the preamble for protocol p. If p is a status code, the result is a response.
 func appendPreamble(b []byte, p Proto, self ClusterIdentity) []byte {
 	b = append(append(b, preambleMagic...), byte(p), preambleVersion)
 	return self.append(binary.LittleEndian.AppendUint16(b, self.FeatureLevel))
@@ -92,9 +92,8 @@ type preamble struct {
 	peer  ClusterIdentity
 }
 
-// readPreamble reads the preamble and not a byte more, so that the connection can be passed on as
-// it is. If the preamble is invalid the error wraps [ErrPreamble]. An unknown protocol is no error
-// here.
+// readPreamble reads exactly the preamble, so that the connection can be handed off without buffering. The error wraps
+// [ErrPreamble] if the preamble is invalid. It does not validate the protocol.
 func readPreamble(r io.Reader) (preamble, error) {
 	var b [headBytes + identityBytes]byte
 	head, rest := b[:headBytes], b[headBytes:]
@@ -116,10 +115,9 @@ func readPreamble(r io.Reader) (preamble, error) {
 	return p, nil
 }
 
-// DialProto opens a connection to the peer port at addr for proto. Both ends exchange their
-// identities; peer is that of the other end. If the peer belongs to another cluster, the error
-// wraps [ErrForeign]. If the peer does not serve proto it closes the connection: the first read then
-// returns io.EOF. A peer with an agent certificate may serve only gossip; for other protocols the error
+// DialProto opens a proto connection to the peer port at addr and returns the peer's identity. If the peer belongs to
+// another cluster, the error wraps [ErrForeign]. If the peer does not serve proto, it closes the connection and the
+// first read returns io.EOF. A peer with an agent certificate can serve only gossip; for other protocols the error
 // wraps [ErrAgentCertificate].
 func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
 	c, err = dialAndHandshake(ctx, nw, addr, func(c net.Conn) (err error) {
@@ -137,13 +135,13 @@ func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self C
 	return c, peer, nil
 }
 
-// dialAndShake opens a connection and calls handshake, which has PreambleTimeout.
+// dialAndHandshake opens a connection and runs handshake within PreambleTimeout.
 func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake func(net.Conn) error) (net.Conn, error) {
 	c, err := nw.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	// Closing the connection ends the handshake also when ctx is cancelled before its deadline.
+	// Close the connection to interrupt the handshake if ctx is canceled.
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	deadline := time.Now().Add(PreambleTimeout)
 	ends, bounded := ctx.Deadline()
@@ -159,12 +157,12 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	}
 	switch {
 	case !stop():
-		err = ctx.Err() // err is a consequence of that
+		err = ctx.Err() // the cancellation caused err
 	case bounded && errors.Is(err, os.ErrDeadlineExceeded):
-		err = context.DeadlineExceeded // the deadline of ctx was the earlier one
+		err = context.DeadlineExceeded // the context's deadline expired first
 	}
 	if err != nil {
-		c.Close() // err is the error to return
+		c.Close()
 		return nil, err
 	}
 	return c, nil

@@ -13,25 +13,24 @@ import (
 
 // SecretConfig configures [Secret].
 type SecretConfig struct {
-	// Keys are the secrets that are accepted from who dials. This node proves the first when it dials. An
-	// empty key stands for no proof, and so does an empty list. So the nodes of a running cluster can change their
-	// secret one after the other.
+	// Keys lists the secrets accepted from dialers. This node uses the first key when it dials. An empty key or list
+	// means no authentication. Multiple keys allow a rolling key change in a running cluster.
 	Keys [][]byte
-	// Refused, if not nil, is called for each accepted connection whose peer is refused.
+	// Refused, if not nil, is called for each inbound connection that fails authentication.
 	Refused func(peer net.Addr, cause error)
-	// OtherKey, if not nil, is called for each accepted connection whose peer has proved another than the first key.
+	// OtherKey, if not nil, is called for each inbound connection that authenticates with a key other than the first.
 	OtherKey func(peer net.Addr)
 }
 
-// Secret returns a [Network] whose connections are those of nw. Both ends first prove that they know the same
-// secret. Nothing else of a stranger is decoded.
+// Secret returns a [Network] that wraps nw and requires both ends to prove possession of the same secret. No other data
+// from an unauthenticated peer is decoded.
 //
-// The proof holds for one connection. With TLS it is bound to the TLS session, so nobody can be between the two
-// ends, whatever their certificates. For that nw must be the network that [TLS] returns. Without TLS the proof is bound
-// to the address that was dialled. A stranger cannot pass it on to another node, but who can change what the
-// network carries can take over the connection afterwards.
+// A proof is valid for one connection. If nw was returned by [TLS], the proof is bound to the TLS session, which
+// prevents man-in-the-middle attacks regardless of the certificates. Without TLS, it is bound to the dialed address. An
+// attacker then cannot relay it to another node, but can hijack the connection by tampering with traffic.
 //
-// Dial returns after the proof. An accepted connection makes it in the first Read. Until then Write fails.
+// Dial returns after authentication. An accepted connection authenticates during the first Read, and Write fails until
+// then.
 func Secret(nw Network, cfg SecretConfig) Network {
 	if len(cfg.Keys) == 0 {
 		cfg.Keys = [][]byte{nil}
@@ -53,7 +52,7 @@ func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	return dialAndHandshake(ctx, n.under, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
 }
 
-// proveAsDialer exchanges proofs on a connection that this end has dialled.
+// proveAsDialer exchanges proofs on an outbound connection.
 func proveAsDialer(c net.Conn, key []byte) error {
 	channel, err := channelOf(c, c.RemoteAddr())
 	if err != nil {
@@ -77,24 +76,25 @@ func proveAsDialer(c net.Conn, key []byte) error {
 	return err
 }
 
-// preambleSecret is the version of the messages with which both ends prove that they know the secret. The dialer
-// sends them before its preamble.
+// preambleSecret is the preamble version that marks authentication messages, which the dialer sends before its
+// preamble.
 const preambleSecret = 3
 
-// secretBytes is the length of each field of these messages: a nonce, a proof, or what identifies the connection.
+// secretBytes is the length of a nonce, proof or channel binding in an authentication message.
 const secretBytes = sha256.Size
 
-// appendSecretMessage appends a message of the proof.
+// appendSecretMessage appends an authentication message with the given body.
 func appendSecretMessage(b, body []byte) []byte {
 	return append(append(append(b, preambleMagic...), served, preambleSecret, 0, 0), body...)
 }
 
-// isSecretMessage reports whether a message of the proof begins with head.
+// isSecretMessage reports whether head is the header of an authentication message.
 func isSecretMessage(head []byte) bool {
 	return string(head) == string(appendSecretMessage(nil, nil))
 }
 
-// readSecretResponse reads the field of an answer. If the listener refuses this end, that is the error.
+// readSecretResponse reads the body of an authentication response. It returns an error if the listener rejected the
+// connection.
 func readSecretResponse(r io.Reader) ([]byte, error) {
 	response := make([]byte, headBytes+secretBytes)
 	head, field := response[:headBytes], response[headBytes:]
@@ -117,13 +117,13 @@ func newNonce() []byte {
 	return nonce
 }
 
-// The two ends prove different things, so that no proof can be sent back.
+// Each end uses a different label to prevent reflection attacks.
 const (
 	byDialer   = "holdfast peer port: dialer"
 	byListener = "holdfast peer port: listener"
 )
 
-// proof returns what only who knows the key can compute. hello and nonce have what both ends have drawn for this
+// proof returns an HMAC that proves possession of key. hello and nonce contain the two ends' random values for this
 // connection.
 func proof(key []byte, by string, hello, nonce []byte) []byte {
 	return digest(digest(key, []byte(by)), hello, nonce)
@@ -137,15 +137,15 @@ func digest(key []byte, parts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// channelOf returns what identifies a connection for both ends, and is different if somebody is between them. With TLS
-// it is that of RFC 9266. Without TLS it is the address of the listener.
+// channelOf returns a channel binding, which differs between the two ends if the connection is relayed. With TLS it is
+// the RFC 9266 exporter value; otherwise it is a hash of the listener's address.
 func channelOf(c net.Conn, listener net.Addr) ([]byte, error) {
 	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsEstablished {
 		state := t.ConnectionState()
 		return state.ExportKeyingMaterial("EXPORTER-Channel-Binding", []byte{}, secretBytes)
 	}
 	address := listener.String()
-	if tcp, ok := listener.(*net.TCPAddr); ok { // the two ends may name different zones
+	if tcp, ok := listener.(*net.TCPAddr); ok { // omit the IPv6 zone, which can differ between the ends
 		address = net.JoinHostPort(tcp.IP.String(), strconv.Itoa(tcp.Port))
 	}
 	return digest(nil, []byte(address)), nil

@@ -31,16 +31,16 @@ func (l *secretListener) Accept() (net.Conn, error) {
 	return &secretConn{Conn: c, cfg: l.cfg}, nil
 }
 
-// secretConn is an accepted connection.
+// secretConn is an inbound connection that authenticates its peer on the first Read.
 type secretConn struct {
 	net.Conn
 	cfg      *SecretConfig
 	admitted atomic.Bool
-	// first has what was read of a peer that proves nothing, and which Read returns again.
+	// first holds the bytes read from a peer that skipped authentication. Read replays them.
 	first []byte
 }
 
-// Read implements net.Conn. The first Read asks the peer for its proof.
+// Read implements net.Conn. The first Read authenticates the peer.
 func (c *secretConn) Read(p []byte) (int, error) {
 	if !c.admitted.Load() {
 		if err := c.admit(); err != nil {
@@ -66,7 +66,7 @@ func (c *secretConn) Write(p []byte) (int, error) {
 
 func isNone(key []byte) bool { return len(key) == 0 }
 
-// admit returns nil if the peer has proved a key, or needs none.
+// admit returns nil if the peer authenticates or authentication is optional.
 func (c *secretConn) admit() error {
 	head := make([]byte, headBytes)
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
@@ -74,7 +74,7 @@ func (c *secretConn) admit() error {
 	}
 	if head[0] == handshakeRecord {
 		sendFinalResponse(c.Conn, appendPreamble(nil, withoutTLS, ClusterIdentity{}))
-		return ErrPreamble // the peer says what is wrong, or tries again without TLS
+		return ErrPreamble // the peer reports the error or retries without TLS
 	}
 	key := slices.IndexFunc(c.cfg.Keys, isNone)
 	switch proves := isSecretMessage(head); {
@@ -125,7 +125,7 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 	return key, err
 }
 
-// refuse tells the peer why it is refused, and returns the cause.
+// reject sends a rejection to the peer and returns cause.
 func (c *secretConn) reject(response Proto, cause error) error {
 	if c.cfg.Refused != nil {
 		c.cfg.Refused(c.RemoteAddr(), cause)

@@ -27,7 +27,7 @@ func (tcpNetwork) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Go sets TCP_NODELAY by default, on accepted and dialled connections. A test checks that.
+// Dial implements Network. Go enables TCP_NODELAY on all connections by default; a test verifies this.
 func (tcpNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAlive: keepAlive}
 	c, err := d.DialContext(ctx, "tcp", addr)

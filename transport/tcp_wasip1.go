@@ -6,7 +6,7 @@ import (
 	"net"
 )
 
-// noTCP takes the place of TCP, because WASI preview 1 cannot open sockets.
+// noTCP is a stub Network for WASI preview 1, which cannot open sockets.
 type noTCP struct{}
 
 // TCP returns a [Network] whose methods fail with [ErrNoTCP].

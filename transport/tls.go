@@ -11,28 +11,28 @@ import (
 	"time"
 )
 
-// TLSConfig configures [TLS]. Its functions are called for each connection, so that a change of
-// certificates needs no restart. What they return must not be changed later.
+// TLSConfig configures [TLS]. Its functions are called for each connection, so certificates can change without a
+// restart. The returned configurations must not be modified.
 type TLSConfig struct {
-	// Server returns the configuration for accepted connections. Without it Listen fails.
+	// Server returns the configuration for inbound connections. If it is nil, Listen fails.
 	Server func() *tls.Config
-	// Client returns the configuration for dialled connections. Without it Dial fails.
+	// Client returns the configuration for outbound connections. If it is nil, Dial fails.
 	Client func() *tls.Config
-	// PeerPort marks the connections of peers with an agent certificate: see [IsAgent].
+	// PeerPort enables detection of agent certificates; see [IsAgent].
 	PeerPort bool
-	// Optional accepts connections without TLS, too, and dials again without it if TLS fails. So members can begin
-	// to use TLS one after the other. It protects from nobody who can change what the network carries.
+	// Optional accepts plaintext connections and falls back to plaintext if a TLS dial fails, which allows a rolling
+	// upgrade to TLS. It offers no protection against an active attacker.
 	Optional bool
-	// Plain, if not nil, is called when a connection was dialled without TLS, with the reason.
+	// Plain, if not nil, is called with the TLS error when Dial falls back to plaintext.
 	Plain func(addr string, cause error)
 	// Refused, if not nil, is called for each accepted connection whose handshake has failed.
 	Refused func(peer net.Addr, cause error)
 }
 
-// TLS returns a [Network] whose connections are those of nw, with TLS on them.
+// TLS returns a [Network] that wraps the connections of nw in TLS.
 //
-// Dial returns after the handshake. An accepted connection makes its handshake in the first Read, so that a
-// silent client keeps nobody else waiting. Until then Write fails.
+// Dial returns after the handshake. An accepted connection performs its handshake during the first Read, so that a
+// stalled client does not block others. Write fails until then.
 func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{nw, cfg} }
 
 // WithServerName returns a context with which a TLS network checks the server's certificate against name instead of the
@@ -80,7 +80,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err == nil {
 		return secured, nil
 	}
-	_ = c.Close() // err is the error to return
+	_ = c.Close() // the handshake error takes precedence
 	if header := (tls.RecordHeaderError{}); errors.As(err, &header) {
 		err = cmp.Or(rejectionOf(header.RecordHeader[:]), err)
 	}
@@ -109,5 +109,5 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	return secured, nil
 }
 
-// HandshakeTimeout limits the handshake of an accepted connection, besides its read deadline.
+// HandshakeTimeout bounds the handshake of an accepted connection. The read deadline also applies.
 const HandshakeTimeout = 10 * time.Second

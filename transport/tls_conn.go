@@ -23,31 +23,31 @@ var (
 	errUnreadResponse  = errors.New("the peer is sending TLS messages without reading the responses")
 )
 
-// maxRecordBytes is how much is encrypted at a time. It is the largest payload of a TLS record.
+// maxRecordBytes is the maximum payload of a TLS record, and the amount encrypted at a time.
 const maxRecordBytes = 16 << 10
 
-// tlsConn is a connection with TLS. Unlike a bare tls.Conn it can write without blocking (see TryWriter):
-// what is encrypted and does not fit into the socket waits in out.
+// tlsConn is a TLS connection that, unlike tls.Conn, supports nonblocking writes (see TryWriter). Ciphertext that does
+// not fit in the socket buffer is held in out.
 type tlsConn struct {
 	*tls.Conn
 	out      *tlsOut
-	optional bool // the peer may speak without TLS
+	optional bool // plaintext connections are allowed
 	refused  func(peer net.Addr, cause error)
 	state    atomic.Int32
-	name     string // the user that the peer's certificate names
+	name     string // the user name in the peer's certificate
 	agent    bool   // the peer has an agent certificate
 	peerPort bool   // see TLSConfig.PeerPort
 
 	mu sync.Mutex // held during writes
-	// encrypted is how many of the next bytes to write are in out already.
+	// encrypted is the number of pending plaintext bytes whose ciphertext is already in out.
 	encrypted int
 }
 
 // The states of a tlsConn.
 const (
 	tlsNew         = iota // before the handshake
-	tlsEstablished        // after it
-	tlsPlain              // the peer speaks without TLS
+	tlsEstablished        // after the handshake
+	tlsPlain              // the peer uses plaintext
 )
 
 func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
@@ -55,8 +55,8 @@ func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
 	return &tlsConn{Conn: wrap(out), out: out}
 }
 
-// PeerName returns the common name of the verified certificate of a connection's peer. It is empty without
-// TLS, without a certificate, before the handshake, and for member and agent certificates, which are not users.
+// PeerName returns the common name in the peer's verified certificate. It returns "" if there is no such certificate,
+// before the handshake, and for member and agent certificates, which do not identify users.
 func PeerName(c net.Conn) string {
 	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsEstablished {
 		return t.name
@@ -64,7 +64,7 @@ func PeerName(c net.Conn) string {
 	return ""
 }
 
-// IsTLS reports whether a connection comes from a network of [TLS] and has completed its handshake.
+// IsTLS reports whether c belongs to a [TLS] network and has completed its handshake.
 func IsTLS(c net.Conn) bool {
 	t, ok := c.(*tlsConn)
 	return ok && t.state.Load() == tlsEstablished
@@ -89,7 +89,7 @@ func IsAgent(c net.Conn) bool {
 	return ok
 }
 
-// shake makes the handshake.
+// doHandshake performs the TLS handshake and records the peer's identity.
 func (c *tlsConn) doHandshake(ctx context.Context) error {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 	return nil
 }
 
-// Read implements net.Conn. The first Read of an accepted connection makes the handshake.
+// Read implements net.Conn. The first Read on an accepted connection performs the handshake.
 func (c *tlsConn) Read(p []byte) (int, error) {
 	if c.state.Load() == tlsNew {
 		if err := c.begin(); err != nil {
@@ -120,7 +120,7 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// begin finds out whether the peer speaks TLS, and makes the handshake.
+// begin detects whether the peer uses TLS and, if so, performs the handshake.
 func (c *tlsConn) begin() error {
 	if c.optional {
 		usesTLS, err := c.out.peek()
@@ -141,13 +141,13 @@ func (c *tlsConn) begin() error {
 	return err
 }
 
-// plainHTTP is the answer of Go's servers, and so of etcd's.
+// plainHTTP is the response that net/http, and therefore etcd, sends to a plaintext request on a TLS port.
 const plainHTTP = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
 
-// httpStarts are how requests without TLS begin.
+// httpStarts lists the first five bytes of plaintext HTTP requests.
 var httpStarts = []string{"GET /", "HEAD ", "POST ", "PUT /", "OPTIO", "DELET", "PATCH"}
 
-// refuse reports a failed handshake, and answers a client or member that speaks without TLS.
+// reject reports a failed handshake and sends an error response to a plaintext client or member.
 func (c *tlsConn) reject(cause error) {
 	var header tls.RecordHeaderError
 	var response []byte
@@ -159,7 +159,7 @@ func (c *tlsConn) reject(cause error) {
 			cause, response = errPlainMember, appendPreamble(nil, needsTLS, ClusterIdentity{})
 		}
 	}
-	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // as a check of the port does
+	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
 	if c.refused != nil && !ended {
 		c.refused(c.RemoteAddr(), cause)
 	}
@@ -168,11 +168,11 @@ func (c *tlsConn) reject(cause error) {
 	}
 }
 
-// lastResponseTime limits the answer to a peer that is refused.
+// finalResponseTimeout bounds sending a rejection to a peer.
 const finalResponseTimeout = time.Second
 
-// sendFinalResponse tells a peer why it is refused, and waits until it closes the connection. Otherwise it could lose the
-// answer.
+// sendFinalResponse sends a rejection and waits for the peer to close the connection. Closing first could discard the
+// response.
 func sendFinalResponse(c net.Conn, response []byte) {
 	if c.SetDeadline(time.Now().Add(finalResponseTimeout)) != nil {
 		return
@@ -191,8 +191,8 @@ func (c *tlsConn) Write(p []byte) (int, error) { return c.write(p, true) }
 // WriteNonblocking implements nonblockingConn.
 func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, false) }
 
-// write encrypts and sends one record after the other. A record counts as written when all of it was sent.
-// If that takes until the next call, the bytes of this record are not encrypted again.
+// write encrypts and sends p one record at a time. A record counts as written only when it is fully sent. A partly sent
+// record is completed by the next call without being encrypted again.
 func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
 	switch c.state.Load() {
 	case tlsNew:
@@ -238,35 +238,35 @@ func (c *tlsConn) CloseWrite() error {
 // Close implements net.Conn.
 func (c *tlsConn) Close() error {
 	if c.state.Load() != tlsEstablished {
-		return c.out.Close() // without an alert, which could wait for a handshake
+		return c.out.Close() // skip the TLS alert, which could block on the handshake
 	}
-	// Any other error is that the peer does not get TLS's last message.
+	// Ignore other errors, which only mean that close_notify was not delivered.
 	if err := c.Conn.Close(); errors.Is(err, net.ErrClosed) {
 		return err
 	}
 	return nil
 }
 
-// tlsOut is the connection below the TLS of a tlsConn. After the handshake its Write never blocks, since the
-// goroutine that reads writes answers of TLS itself, and holds a lock meanwhile that WriteNonblocking needs.
+// tlsOut is the connection underlying a tlsConn. After the handshake its Write never blocks, because the reading
+// goroutine sends TLS control messages while holding a lock that WriteNonblocking needs.
 type tlsOut struct {
 	net.Conn
 	established atomic.Bool
-	first       []byte // what peek has read and nobody else yet
+	first       []byte // the byte read by peek, until Read returns it
 
-	mu       sync.Mutex // guards all below; not held while a write waits
+	mu       sync.Mutex // guards the fields below; released during blocking writes
 	try      *TryWriter
-	waiting  []byte // encrypted, and not sent yet
-	flushing bool   // flush waits for the peer, and sends what is added meanwhile, too
+	waiting  []byte // unsent ciphertext
+	flushing bool   // flush is blocked in a write, and will also send data added meanwhile
 }
 
-// maxWaitingBytes limits what waits to be sent: the record that was written last, and answers of TLS itself.
+// maxWaitingBytes limits the unsent ciphertext, which consists of the last record and any TLS control messages.
 const maxWaitingBytes = 4 * maxRecordBytes
 
-// handshakeRecord is the first byte of a connection with TLS. No preamble begins with it, and no request.
+// handshakeRecord is the first byte of a TLS connection. No preamble or HTTP request starts with it.
 const handshakeRecord = 0x16
 
-// peek reads the first byte, and reports whether TLS begins with it. Read returns it again.
+// peek reads the first byte and reports whether it starts a TLS handshake. The next Read returns the same byte.
 func (o *tlsOut) peek() (usesTLS bool, err error) {
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(o.Conn, first); err != nil {
@@ -315,7 +315,7 @@ func (o *tlsOut) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// flush sends what waits. It reports whether all was sent.
+// flush sends the buffered ciphertext and reports whether all of it was sent.
 func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -339,7 +339,7 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	return true, nil
 }
 
-// sent removes n bytes from those that wait.
+// sent removes the first n bytes from the buffer.
 func (o *tlsOut) sent(n int) {
 	if o.waiting = o.waiting[n:]; len(o.waiting) == 0 {
 		o.waiting = nil

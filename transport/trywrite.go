@@ -11,13 +11,12 @@ type nonblockingConn interface {
 	WriteNonblocking(p []byte) (n int, err error)
 }
 
-// TryWriter writes to a connection without blocking. It serves to send an event to thousands of
-// clients from one goroutine. The caller needs a blocking goroutine only for a client that reads too
-// slowly.
+// TryWriter writes to a connection without blocking. It lets one goroutine send an event to thousands of clients, so
+// that only slow clients need their own goroutine.
 type TryWriter struct {
 	own nonblockingConn
 	raw syscall.RawConn
-	try func(fd uintptr) bool // created once: a closure per call would be allocated
+	try func(fd uintptr) bool // cached to avoid allocating a closure per call
 	p   []byte
 	n   int
 	err error
@@ -36,9 +35,9 @@ func NewTryWriter(c net.Conn) *TryWriter {
 	return w
 }
 
-// TryWrite writes as much as the connection accepts without blocking. If n is less than len(p) and
-// err is nil, the rest has to wait. For connections of an unknown type it always returns 0. It must
-// not be called concurrently, nor together with Write.
+// TryWrite writes as much of p as possible without blocking. A short write with a nil error means that the connection
+// is full. For unsupported connection types it always returns 0. It must not be called concurrently with itself or with
+// Write.
 func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	switch {
 	case w.own != nil:

@@ -22,23 +22,23 @@ const (
 	AuthorityLife = 10 * 365 * 24 * time.Hour
 	// CertificateLife is the default lifetime of other certificates.
 	CertificateLife = 365 * 24 * time.Hour
-	// clockError is how much the clock of another machine may be late.
+	// maxClockSkew is how far certificates are backdated to allow for slow clocks.
 	maxClockSkew = time.Hour
 )
 
-// Authority issues certificates.
+// Authority is a certificate authority (CA).
 type Authority struct {
 	certificate *x509.Certificate
 	key         crypto.Signer
 }
 
-// Issued is a new certificate with its key, both in PEM.
+// Issued holds a newly issued certificate and its key, both PEM-encoded.
 type Issued struct {
 	Certificate, Key []byte
-	Until            time.Time // the end of its validity
+	Until            time.Time // expiry time
 }
 
-// NewAuthority makes a certificate authority. A number follows its name, so that messages tell one from another.
+// NewAuthority creates a CA. A random suffix is added to name to distinguish CAs in messages.
 func NewAuthority(name string, life time.Duration) (Issued, error) {
 	template := newTemplate(name, life)
 	template.Subject.CommonName += fmt.Sprintf(" %x", template.SerialNumber.Bytes()[:4])
@@ -47,7 +47,7 @@ func NewAuthority(name string, life time.Duration) (Issued, error) {
 	return issue(template, nil, nil)
 }
 
-// OpenAuthority reads an authority from its files. It may have expired, so that it can be renewed.
+// OpenAuthority loads a CA from its files. It accepts an expired CA, so that the CA can be renewed.
 func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	pair, _, err := readCertificate(certFile, keyFile)
 	if err != nil {
@@ -60,17 +60,17 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	return &Authority{pair.Leaf, key}, nil
 }
 
-// Kind is what a certificate is for. It is stored as an organizational unit (OU) of the subject.
+// Kind is the purpose of a certificate. It is stored as an organizational unit (OU) of the subject.
 type Kind string
 
 // The kinds of certificates.
 const (
-	// User is any certificate without one of the other OUs. The peer port accepts it as a member's if it is
-	// valid for servers, as the member certificates of other CAs are.
+	// User is any certificate without one of the other OUs. The peer port treats it as a member certificate if it
+	// allows server authentication, as member certificates from external CAs do.
 	User Kind = ""
-	// Member permits everything on the peer port, and never names a user.
+	// Member permits everything on the peer port, and never identifies a user.
 	Member Kind = "holdfast-member"
-	// Agent permits only gossip and status queries on the peer port, and never names a user.
+	// Agent permits only gossip and status queries on the peer port, and never identifies a user.
 	Agent Kind = "holdfast-agent"
 )
 
@@ -84,8 +84,9 @@ func KindOf(c *x509.Certificate) Kind {
 	return User
 }
 
-// Issue issues a certificate with a common name. With hosts, names or addresses, it is one for a server at
-// these. Each is one for clients, too: members connect to each other. It is valid for life, but no longer than the CA.
+// Issue issues a certificate with the given common name. It always allows client authentication, and also server
+// authentication for any DNS names or IP addresses in hosts. It expires after life or with the CA, whichever is
+// earlier.
 func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Duration) (_ Issued, err error) {
 	template := newTemplate(name, life)
 	if kind != User {
@@ -106,17 +107,17 @@ func (a *Authority) limit(notAfter time.Time) (time.Time, error) {
 	return notAfter, checkValidity("the CA", a.certificate)
 }
 
-// SelfSigned makes a certificate for a server that signs itself.
+// SelfSigned creates a self-signed server certificate for hosts.
 func SelfSigned(hosts []string) (Issued, error) {
 	template := newTemplate("holdfast", CertificateLife)
 	template.addHosts(hosts)
 	return issue(template, nil, nil)
 }
 
-// renewBefore is how long before its end a self-signed certificate is replaced.
+// renewBefore is how long before expiry a self-signed certificate is replaced.
 const renewBefore = 30 * 24 * time.Hour
 
-// Covers reports whether there is a certificate that is valid for all hosts, and will be for some time.
+// Covers reports whether certFile holds a certificate that is valid for all hosts and is not due for renewal.
 func Covers(certFile, keyFile string, hosts []string) bool {
 	pair, _, err := readCertificate(certFile, keyFile)
 	return err == nil && checkValidity(certFile, pair.Leaf) == nil && time.Until(pair.Leaf.NotAfter) > renewBefore &&
@@ -151,7 +152,7 @@ func (t *template) addHosts(hosts []string) {
 	}
 }
 
-// issue signs a certificate with a new key. Without a parent it signs itself.
+// issue generates a key and signs a certificate for it. If parent is nil, the certificate is self-signed.
 func issue(t *template, parent *x509.Certificate, signer crypto.Signer) (Issued, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -175,7 +176,7 @@ func issue(t *template, parent *x509.Certificate, signer crypto.Signer) (Issued,
 	}, nil
 }
 
-// Save writes the certificate and its key into new files. Only the owner can read the key. It never replaces a
+// Save writes the certificate and key to new files. The key is readable only by its owner. Save never overwrites a
 // file.
 func (i Issued) Save(certFile, keyFile string) error {
 	if err := writeNew(keyFile, i.Key, 0o600); err != nil {

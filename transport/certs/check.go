@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Expiry is the time at which one of a store's files stops working.
+// Expiry describes when a certificate in one of a store's files expires.
 type Expiry struct {
 	File string
 	// Name is the common name of the certificate that expires.
@@ -18,9 +18,9 @@ type Expiry struct {
 	NotAfter time.Time
 }
 
-// Expiries returns when the certificate file and the CA file in use expire. For a chain, that is its first certificate to
-// expire. For a CA bundle it is the last one among the issuers of the store's certificate, or among all if none is an
-// issuer, because a bundle keeps its old CA during a rotation.
+// Expiries returns the expiry times of the certificate and CA files in use. A chain expires with its earliest
+// certificate. A CA bundle keeps its old CA during a rotation, so it expires with the latest issuer of the store's
+// certificate, or with its latest CA if none is an issuer.
 func (s *Store) Expiries() (list []Expiry) {
 	l := s.now()
 	if s.options.CertFile != "" {
@@ -49,8 +49,7 @@ func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 	return slices.MaxFunc(issuers, byExpiry)
 }
 
-// Check returns the reasons why the other side of a connection would reject the files in use, assuming that all members
-// have the same options.
+// Check returns an error if a peer with the same options would reject the certificates in use.
 func (s *Store) Check() error {
 	l, o := s.now(), &s.options
 	var expired error
@@ -93,7 +92,7 @@ func (l *loaded) checkPurpose(o *Options) error {
 	return nil
 }
 
-// allows reports whether a certificate has an extended key usage. One without restrictions has all.
+// allows reports whether a certificate permits an extended key usage. A certificate that lists no usages permits all.
 func allows(c *x509.Certificate, usage x509.ExtKeyUsage) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(c.ExtKeyUsage, usage) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)

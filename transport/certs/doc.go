@@ -1,13 +1,13 @@
-// Package certs reads the certificates for TLS, and makes them for who has none.
+// Package certs loads and issues TLS certificates.
 //
-//   - [Store] has the certificates of one port. It reads its files again when they change.
-//   - [Authority] is a small certificate authority of its own.
+//   - [Store] holds the certificates for one port and reloads them when their files change.
+//   - [Authority] is a minimal built-in certificate authority (CA).
 //
-// Rules for connections:
+// Connections follow these rules:
 //
-//   - TLS 1.2 is the least version.
-//   - A session is never resumed. So a certificate that is revoked, or whose authority is no longer trusted,
-//     opens no new connection. Connections that are open stay open.
-//   - If changed files cannot be used, the certificates from before stay in use, the log says why, and the files are
-//     retried every second.
+//   - The minimum version is TLS 1.2.
+//   - Sessions are never resumed, so a revoked or untrusted certificate cannot open
+//     new connections. Existing connections stay open.
+//   - If changed files are invalid, the previous certificates stay in use, the error is
+//     logged, and the reload is retried every second.
 package certs

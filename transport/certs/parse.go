@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// decodePEM returns all blocks of a PEM file, and the text outside them. pem.Decode silently skips a damaged block; here that
-// is an error.
+// decodePEM returns all blocks of a PEM file and the text outside them. Unlike pem.Decode, it returns an error for a
+// malformed block.
 func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte, err error) {
 	begin := []byte("-----BEGIN")
 	for {
@@ -43,8 +43,8 @@ func readAuthorities(name string) ([]*x509.Certificate, error) {
 	return parseCertificates(name, content)
 }
 
-// parseCertificates returns the certificates of a PEM file. There is at least one. Bundles often contain comments and
-// private keys, so those are allowed.
+// parseCertificates returns the certificates in a PEM file, which must contain at least one. Comments and private keys
+// are common in bundles and are ignored.
 func parseCertificates(name string, content []byte) (list []*x509.Certificate, err error) {
 	blocks, outside, err := decodePEM(name, content)
 	if err != nil {
@@ -79,7 +79,7 @@ type certificateID struct{ issuer, serial string }
 
 var errRevoked = errors.New("the certificate is revoked")
 
-// readRevocations reads all lists of a file. Each must be signed by one of the authorities.
+// readRevocations reads all CRLs in a file. Each must be signed by one of the given CAs.
 func readRevocations(name string, authorities []*x509.Certificate) (revocationList, error) {
 	lists, err := parseRevocations(name)
 	if err != nil {
@@ -103,8 +103,8 @@ func revokedIn(lists []*x509.RevocationList) revocationList {
 	return revoked
 }
 
-// parseRevocations returns the lists in a file of PEM blocks or concatenated DER. There is at least one. Anything else in
-// the file is an error, because it could be a list that would not take effect.
+// parseRevocations returns the CRLs in a PEM or concatenated DER file, which must contain at least one. Any other
+// content is an error, because it could be a CRL that would be silently ignored.
 func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 	der, err := readFile(name)
 	if err != nil {

@@ -12,13 +12,14 @@ import (
 	"time"
 )
 
-// replacedSuffix marks the file with the certificates that renewals have replaced. They have the same key as the current
-// one, so Revoke revokes them too.
+// replacedSuffix is the suffix of the file that keeps certificates replaced by renewal. They share the current
+// certificate's key, so Revoke revokes them too.
 const replacedSuffix = ".replaced"
 
-// Renew replaces certFile with a certificate that is valid for life from now on, but no longer than the CA. The key, subject
-// and hosts stay the same, so nodes need only this one file. certFile may have expired, and may be the CA's own. Renew
-// rejects a certificate that is revoked in listFile, if that exists. It returns the new expiry time.
+// Renew replaces certFile with a certificate that expires after life or with the CA, whichever is earlier, and returns
+// the new expiry time. The key, subject and hosts are unchanged, so only this file has to be distributed. certFile can
+// be expired or be the CA's own certificate. Renew rejects a certificate that is revoked in listFile, if that file
+// exists.
 func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.Time, error) {
 	chain, err := a.readIssued(certFile)
 	if err != nil {
@@ -92,7 +93,7 @@ func encodeCertificates(list []*x509.Certificate) (content []byte) {
 	return content
 }
 
-// replace writes a public file atomically: a node that reads it meanwhile gets the old or the new content.
+// replace atomically replaces a world-readable file, so that concurrent readers see either the old or the new content.
 func replace(name string, content []byte) error {
 	next := name + ".new"
 	if err := writeNew(next, content, 0o644); err != nil {

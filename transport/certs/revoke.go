@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Revoke adds a certificate, and those that it has replaced by renewal, to the authority's list of revoked ones, or begins that list.
+// Revoke adds a certificate and its predecessors with the same key to the CA's CRL, creating the CRL if necessary.
 func (a *Authority) Revoke(listFile, certFile string) error {
 	chain, err := a.readIssued(certFile)
 	if err != nil {
@@ -23,7 +23,7 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 		return err
 	}
 	list := &x509.RevocationList{Number: big.NewInt(0), ThisUpdate: time.Now(), NextUpdate: a.certificate.NotAfter}
-	var others []byte // the lists of other authorities stay as they are
+	var others []byte // CRLs from other CAs are preserved
 	if _, err := os.Stat(listFile); !errors.Is(err, fs.ErrNotExist) {
 		lists, err := parseRevocations(listFile)
 		if err != nil {

@@ -10,60 +10,59 @@ import (
 	"time"
 )
 
-// Options say which certificates a port uses. All are PEM files.
+// Options configures the certificates of a port. All files are PEM-encoded.
 type Options struct {
-	// CertFile and KeyFile have the own certificate. CertFile may have those of the authorities between it and
-	// the root, too. Without them the store serves only to connect to servers that ask for no certificate.
+	// CertFile and KeyFile hold this node's certificate and key. CertFile can include intermediate CAs. Without them,
+	// the store can only connect to servers that do not require a client certificate.
 	CertFile, KeyFile string
-	// SelfSigned makes a certificate in the place of CertFile, which only this process has. The other side must trust
-	// any, or know this side by other means.
+	// SelfSigned generates an in-memory certificate instead of using CertFile. The peer must skip verification or
+	// authenticate this node by other means.
 	SelfSigned bool
-	// CAFile has the authorities that are trusted. Without it those of the operating system are.
+	// CAFile holds the trusted CAs. If it is empty, the system roots are used.
 	CAFile string
-	// CRLFile lists revoked certificates. It may be empty.
+	// CRLFile is an optional certificate revocation list.
 	CRLFile string
-	// VerifyClients refuses clients without a certificate of a trusted authority.
+	// VerifyClients requires a client certificate from a trusted CA.
 	VerifyClients bool
-	// AllowedName is the only common name that the certificate of the other side may have, unless it is empty.
+	// AllowedName, if set, is the common name that the peer's certificate must have.
 	AllowedName string
-	// Members refuses certificates that are only for clients: who may use the store may not speak as a member.
+	// Members rejects client-only certificates, so that a user cannot impersonate a member.
 	Members bool
-	// Hosts are the names and addresses at which others connect to this port. Dials is set if this side presents its
-	// certificate as a client, too. Both are for [Store.Check]. Changed files that fail these checks do not replace
-	// files that pass them.
+	// Hosts lists this port's advertised names and addresses. Dials is set if the certificate is also used as a client
+	// certificate. [Store.Check] verifies both, and a reload never replaces files that pass these checks with files
+	// that fail them.
 	Hosts []string
 	Dials bool
-	// NoAgentServers refuses to connect to a server with an agent certificate, which could pose as a member on the same host.
+	// NoAgentServers rejects servers with an agent certificate, which could impersonate a member on the same host.
 	NoAgentServers bool
-	// Tolerate, if not nil, is called with the reason when a client's certificate would be refused. The client is
-	// then accepted.
+	// Tolerate, if not nil, is called when a client certificate fails verification. The client is then accepted anyway.
 	Tolerate func(cause error)
-	// TrustAnyServer connects to servers whatever certificate they have.
+	// TrustAnyServer disables verification of server certificates.
 	TrustAnyServer bool
-	// MinVersion is the least version of TLS. Default: 1.2.
+	// MinVersion is the minimum TLS version. Default: 1.2.
 	MinVersion uint16
-	// CipherSuites are those for TLS 1.2. Default: those of package tls.
+	// CipherSuites lists the TLS 1.2 cipher suites. If it is nil, the crypto/tls defaults are used.
 	CipherSuites []uint16
-	// Changed, if not nil, is called when changed files are in use, or with the reason why they are not.
+	// Changed, if not nil, is called with the result of reloading changed files.
 	Changed func(err error)
 }
 
-// Store has the certificates of a port. Its methods may be called from any goroutine.
+// Store holds the certificates for a port. It is safe for concurrent use.
 type Store struct {
 	options Options
 
 	mu      sync.Mutex
-	stamps  stamps    // of the files when they were read last
-	retry   time.Time // when files that could not be used are read again; zero if they are in use
-	failure string    // why they could not be used
+	stamps  stamps    // file metadata at the last load
+	retry   time.Time // when to retry a failed load; zero if the last load succeeded
+	failure string    // error from the last load
 	current *loaded
 }
 
-// retryInterval is the pause between attempts to load files that could not be used. The cause may go away without a change
-// of the files' stamps: a clock catches up, or permissions are corrected.
+// retryInterval is the delay before retrying a failed load. The cause can disappear without the files changing, for
+// example when the clock or the file permissions are corrected.
 const retryInterval = time.Second
 
-// stamps tell whether the files have changed. An entry is nil if there is no such file.
+// stamps holds file metadata for detecting changes. An entry is nil if the file does not exist.
 type stamps [4]os.FileInfo
 
 func (s stamps) equal(other stamps) bool {
@@ -76,17 +75,17 @@ func (s stamps) equal(other stamps) bool {
 	return true
 }
 
-// loaded is what the files contain.
+// loaded holds the parsed contents of the files.
 type loaded struct {
-	certificate    *tls.Certificate    // nil: none
-	authorities    *x509.CertPool      // nil: those of the operating system
-	chain          []*x509.Certificate // of CertFile
+	certificate    *tls.Certificate    // may be nil
+	authorities    *x509.CertPool      // nil means the system roots
+	chain          []*x509.Certificate // parsed from CertFile
 	lastAuthority  *x509.Certificate   // see Expiries; nil without a CAFile
 	revoked        revocationList
 	server, client *tls.Config
 }
 
-// Open reads the files. The errors name the file, and say what to do.
+// Open loads the files specified in o. Errors identify the file and suggest a fix.
 func Open(o Options) (*Store, error) {
 	s := &Store{options: o, stamps: o.stamps()}
 	var err error
@@ -94,10 +93,10 @@ func Open(o Options) (*Store, error) {
 	return s, err
 }
 
-// Server returns the configuration for a connection that is accepted now.
+// Server returns the current TLS configuration for inbound connections.
 func (s *Store) Server() *tls.Config { return s.now().server }
 
-// Client returns the configuration for a connection that is dialled now.
+// Client returns the current TLS configuration for outbound connections.
 func (s *Store) Client() *tls.Config { return s.now().client }
 
 // Kind returns the kind of the store's own certificate.
@@ -108,7 +107,7 @@ func (s *Store) Kind() Kind {
 	return User
 }
 
-// Reload reads the files again, even if they seem unchanged.
+// Reload reloads the files, even if they appear unchanged.
 func (s *Store) Reload() {
 	s.mu.Lock()
 	s.retry, s.failure = time.Now(), ""
@@ -116,7 +115,7 @@ func (s *Store) Reload() {
 	s.now()
 }
 
-// now reads the files again if they have changed, or if a retry is due.
+// now returns the current certificates, reloading them if the files have changed or a retry is due.
 func (s *Store) now() *loaded {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,12 +181,12 @@ func (o *Options) load() (*loaded, error) {
 	return l, nil
 }
 
-// configure makes the configurations for connections.
+// configure builds the server and client TLS configurations.
 func (l *loaded) configure(o *Options) {
 	common := tls.Config{
 		MinVersion: max(o.MinVersion, tls.VersionTLS12), CipherSuites: o.CipherSuites,
 		SessionTicketsDisabled:      true,
-		DynamicRecordSizingDisabled: true, // a response takes fewer system calls
+		DynamicRecordSizingDisabled: true, // reduces the system calls per response
 	}
 	l.server, l.client = common.Clone(), common.Clone()
 	check := func(state tls.ConnectionState) error { return l.checkPeer(o, state) }
@@ -218,12 +217,12 @@ func (l *loaded) configure(o *Options) {
 		return
 	}
 	l.server.Certificates = []tls.Certificate{*l.certificate}
-	// Always the same one: package tls would send none if the server lists other authorities, and the server's
-	// error would not say why.
+	// Always send the certificate. By default, crypto/tls sends none if the server lists other CAs, which obscures the
+	// server's error.
 	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.certificate, nil }
 }
 
-// checkPeer applies the rules that package tls does not know to the other side's certificate.
+// checkPeer performs the peer certificate checks that crypto/tls does not.
 func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	switch name := peer.Subject.CommonName; {
@@ -235,7 +234,7 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	return l.revoked.check(state)
 }
 
-// verifyClient does what package tls does for tls.RequireAndVerifyClientCert.
+// verifyClient verifies a chain as crypto/tls does for tls.RequireAndVerifyClientCert.
 func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the client did not provide a certificate")
@@ -248,7 +247,7 @@ func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 	return err
 }
 
-// makeCertificate returns a new certificate that signs itself.
+// makeCertificate returns a new self-signed certificate.
 func makeCertificate() (*tls.Certificate, error) {
 	issued, err := SelfSigned(nil)
 	if err != nil {
@@ -290,7 +289,7 @@ func checkValidity(file string, c *x509.Certificate) error {
 	return nil
 }
 
-// maxFileBytes is the largest file that is read. A bundle of all public authorities has 250 KiB.
+// maxFileBytes is the maximum file size. A bundle of all public CAs is about 250 KiB.
 const maxFileBytes = 4 << 20
 
 func readFile(name string) ([]byte, error) {

@@ -2,12 +2,11 @@ package fair
 
 import "sync"
 
-// Queue limits how many callers run concurrently. Waiting callers are admitted round-robin by client, so a
-// client that sends many requests only delays itself. Set the limits before the first use; after that the
-// methods may be called from any goroutine.
+// Queue limits how many callers run concurrently. Waiting callers are admitted round-robin by client, so a client that
+// sends many requests delays only itself. The limits must be set before first use. A Queue is safe for concurrent use.
 type Queue struct {
-	// Running limits the callers that run, Waiting those that wait, and WaitingPerClient the waiting callers
-	// of one client.
+	// Running, Waiting and WaitingPerClient are the maximum numbers of running callers, queued callers, and queued
+	// callers per client.
 	Running, Waiting, WaitingPerClient int
 
 	mu       sync.Mutex
@@ -21,8 +20,8 @@ type waiter struct {
 	admitted chan bool
 }
 
-// Acquire waits for the client's turn. It returns false if too many callers are waiting, or if the client had to
-// give up its place in a full queue. After true the caller must call Release.
+// Acquire blocks until the caller is admitted. It returns false if the queue is full or the caller is evicted from it.
+// If it returns true, the caller must call Release.
 func (q *Queue) Acquire(c Client) bool {
 	w := &waiter{admitted: make(chan bool, 1)}
 	q.mu.Lock()
@@ -54,7 +53,8 @@ func (q *Queue) Rejects(c Client) bool {
 	return true
 }
 
-// isFull reports whether c has used up its places. In a full queue it gets one from a client that would still have more.
+// isFull reports whether c cannot queue another caller. In a full queue, c can evict a waiter of a client that has at
+// least two more waiters.
 func (q *Queue) isFull(c Client) bool {
 	if q.waiters.Held(c) >= q.WaitingPerClient {
 		return true
@@ -77,7 +77,7 @@ func (q *Queue) evict(c Client) {
 	newest.admitted <- false
 }
 
-// Release ends a turn and admits the next caller.
+// Release releases the caller's slot and admits the next waiter.
 func (q *Queue) Release() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 
 // Client identifies the holder of a share.
 type Client struct {
-	// Host is the address from which the connection comes, without the port.
+	// Host is the connection's remote address, without the port.
 	Host string
 	// Origin is the client on whose behalf a proxy at Host claims to act, or "". It need not be verified:
 	// it only subdivides the share of Host.
@@ -24,8 +24,8 @@ func ClientAt(addr net.Addr) Client {
 	return Client{Host: host}
 }
 
-// Shares records which client holds which items. The zero value is empty. It is not safe for concurrent use.
-// Its results never depend on the order of a map, which the simulator requires.
+// Shares records which client holds which items. The zero value is empty. It is not safe for concurrent use. Results
+// never depend on map iteration order, because the simulator requires determinism.
 type Shares[T any] struct{ root Share[T] }
 
 // Share is a node of the tree in Shares, whose levels are hosts, origins and items.
@@ -34,8 +34,8 @@ type Share[T any] struct {
 	name     string
 	weight   int // including all descendants
 	parent   *Share[T]
-	element  *list.Element // in parent.children
-	children list.List     // of *Share[T], oldest first
+	element  *list.Element // this node's element in parent.children
+	children list.List     // elements are *Share[T], oldest first
 	named    map[string]*Share[T]
 }
 
@@ -99,9 +99,9 @@ func (n *Share[T]) total() int {
 	return n.weight
 }
 
-// Largest returns the items, oldest first, of the client that has to give way when c needs more: the origin
-// that holds the most, at the host that holds the most. Ties go against c. lead is how much more that client
-// holds than c, compared by host if their hosts differ.
+// Largest returns the items, oldest first, of the client to preempt when c needs more: the largest origin on the
+// largest host. In a tie, c is chosen. lead is how much more that client holds than c, compared by host if their hosts
+// differ.
 func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 	n, own := &s.root, &s.root
 	for _, name := range [...]string{c.Host, c.Origin} {

@@ -28,7 +28,7 @@ type Client struct {
 type Error struct {
 	// Peer is the identity that the peer has sent, or zero if the call failed before that.
 	Peer transport.ClusterIdentity
-	// Remote is set if the error is the peer's response.
+	// Remote is set if the peer returned the error.
 	Remote bool
 
 	message string
@@ -50,8 +50,8 @@ func (c Client) Handshake(ctx context.Context, addr string) (transport.ClusterId
 	return peer, err
 }
 
-// Call calls the method on the node with a peer address. Only ctx limits its duration. The error is an *[Error]. Unless
-// it is Remote, the node may have executed the request.
+// Call calls the method on the node at addr. Only ctx bounds the call. The error is an *[Error]; if its Remote field is
+// false, the node may have executed the request.
 func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P) (R, error) {
 	var result, zero R
 	conn, peer, err := transport.DialProto(ctx, c.Network, addr, m.Service.Proto, c.Identity)

@@ -18,11 +18,11 @@ type Service struct {
 type Access int
 
 const (
-	// Members must also have sent the ID of the server's cluster.
+	// Members requires member credentials and the server's cluster ID.
 	Members Access = iota
-	// Servers need member credentials, but no cluster.
+	// Servers requires member credentials, but no cluster ID.
 	Servers
-	// Nodes includes peers with the certificate of a client agent.
+	// Nodes also allows peers with a client agent certificate.
 	Nodes
 )
 
@@ -31,8 +31,8 @@ type Method[P, R any] struct {
 	Service Service
 	Name    string
 	Access  Access
-	// Errors has the errors that the caller can test for with errors.Is, by their code on the wire. Only the text
-	// of other errors is preserved.
+	// Errors maps wire codes to the errors that callers can test for with errors.Is. For other errors, only the text is
+	// preserved.
 	Errors map[string]error
 }
 

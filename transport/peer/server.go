@@ -16,7 +16,7 @@ import (
 	"holdfast/transport/fair"
 )
 
-// maxCalls limits the concurrent calls of a server. Beyond it, the host with the most calls loses its oldest.
+// maxCalls limits a server's concurrent calls. Beyond it, the oldest call of the host with the most calls is closed.
 const maxCalls = 256
 
 var errNotMember = errors.New("only members of this cluster may send this request")
@@ -25,7 +25,7 @@ var errNotMember = errors.New("only members of this cluster may send this reques
 type Caller struct {
 	Addr     net.Addr
 	Identity transport.ClusterIdentity
-	agent    bool // it has the certificate of a client agent
+	agent    bool // the caller presented a client agent certificate
 }
 
 // Server serves the methods of one service.
@@ -37,7 +37,7 @@ type Server struct {
 	methods  map[string]method
 }
 
-// method is a registered method without its types.
+// method is a registered Method with its type parameters erased.
 type method struct {
 	access Access
 	errors map[string]error
@@ -80,7 +80,7 @@ func (s *Server) Serve(ctx context.Context) {
 			return
 		}
 		c, from := &call{Conn: conn}, fair.ClientAt(conn.RemoteAddr())
-		if transport.IsAgent(conn) { // all client agents together get the share of one server
+		if transport.IsAgent(conn) { // all client agents count as a single host
 			from = fair.Client{Host: "agents", Origin: from.Host}
 		}
 		mu.Lock()
@@ -88,7 +88,7 @@ func (s *Server) Serve(ctx context.Context) {
 			largest, _ := calls.Largest(from)
 			for oldest := range largest {
 				calls.Remove(oldest.share)
-				wg.Go(func() { _ = oldest.Close() }) // closing TLS may block
+				wg.Go(func() { _ = oldest.Close() }) // closing a TLS connection can block
 				break
 			}
 		}

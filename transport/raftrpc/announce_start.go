@@ -6,13 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AnnounceStart tells peers that this server has started. A leader among them then sends the requests
-// that it delayed for this server (see [delayedRequest]). So this server hears from its leader at
-// once, and does not start an election. Call it as soon as raft handles requests. It returns at once.
-// A leader that misses the announcement sends heartbeats anyway. A peer whose ID is not known has an empty one.
+// AnnounceStart notifies peers that this server has started. The leader then sends its delayed requests (see
+// [delayedRequest]) before this server can start an election. Call it as soon as raft is handling requests. It does not
+// block. A leader that misses the announcement still sends heartbeats. A peer's ID can be empty if it is unknown.
 //
-// The announcement is a RequestPreVote for term 0. There is no such term: every version of raft
-// rejects the request and does nothing else. This version answers it without asking raft.
+// The announcement is a RequestPreVote for term 0, which every version of raft rejects without side effects. This
+// package responds to it without involving raft.
 func (t *Transport) AnnounceStart(peers []raft.Server) {
 	it := t.current.Load()
 	if it == nil {
@@ -23,14 +22,13 @@ func (t *Transport) AnnounceStart(peers []raft.Server) {
 			continue
 		}
 		t.run(func() {
-			// After an error there is nobody who could have delayed requests.
+			// Ignore errors: an unreachable peer has no delayed requests to send.
 			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()}, new(raft.RequestPreVoteResponse))
 		})
 	}
 }
 
-// startedPeer returns the peer that announces its start with a request, and false if the request is
-// no such announcement.
+// startedPeer reports whether command is a start announcement and, if so, returns its sender.
 func startedPeer(command any) (raft.ServerID, bool) {
 	r, ok := command.(*raft.RequestPreVoteRequest)
 	if !ok || r.Term != 0 {
@@ -39,8 +37,8 @@ func startedPeer(command any) (raft.ServerID, bool) {
 	return raft.ServerID(r.ID), true
 }
 
-// onPeerStarted is called when a peer has announced its start. All requests sent to it before are
-// lost, an InstallSnapshot included. After a power cut nothing else would tell this server so.
+// onPeerStarted is called when a peer announces its start. All earlier requests to the peer are lost, including
+// InstallSnapshot. After a power failure, this server has no other way to detect that.
 func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	if it := t.current.Load(); it != nil {
 		it.abandonRequests(peer)
@@ -51,8 +49,8 @@ func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	t.onPeerResponse(peer)
 }
 
-// abandonRequests closes the connections of the inflight AppendEntries and InstallSnapshot requests
-// to a peer, heartbeats excluded.
+// abandonRequests closes the connections of in-flight AppendEntries and InstallSnapshot requests to a peer, except for
+// heartbeats.
 func (it *instanceTransport) abandonRequests(peer raft.ServerID) {
 	it.mu.Lock()
 	defer it.mu.Unlock()

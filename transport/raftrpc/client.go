@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// outboundRequest is a request to a peer. Request and answer are a single frame each.
+// outboundRequest is a request to a peer. The request and its response are one frame each.
 type outboundRequest struct {
 	class   Class
 	kind    kind
@@ -32,8 +32,8 @@ func releaseBuffer(p *[]byte, b []byte) {
 	}
 }
 
-// call sends a request and waits for the answer. It returns how long that took, without the time to
-// open a connection. It never sends a request twice: only raft knows whether it is still needed.
+// call sends a request and waits for the response. It returns the round-trip time, excluding dialing. It never retries,
+// because only raft can determine whether the request is still needed.
 func (it *instanceTransport) call(req outboundRequest) (time.Duration, error) {
 	took, err := it.exchange(req)
 	if err != nil {
@@ -57,7 +57,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 		return 0, err
 	}
 	if rc.lastRequest == 0 {
-		begin = time.Now() // the time to open the connection does not count
+		begin = time.Now() // exclude the dial time
 	}
 	rc.peer = req.target
 	it.addInflight(rc)
@@ -76,8 +76,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 	it.t.closeConn(rc.conn, false)
 	if err != nil && !errors.Is(err, ErrRemote) {
-		// What ended this connection, usually a restart of the peer, has probably ended the other
-		// connections to it as well.
+		// The cause, usually a peer restart, has probably broken the other connections to the peer too.
 		it.t.dropIdle(rc.addr)
 	}
 	return took, it.closeCause(err)
@@ -111,9 +110,9 @@ func (it *instanceTransport) closeCause(err error) error {
 	return err
 }
 
-// connect returns an idle connection of the class to addr, or opens a new one. Only heartbeats and
-// AppendEntries reuse connections. Votes and snapshots are so rare that an idle connection may have
-// died by then, and a vote that is lost in that way may cost an election.
+// connect returns an idle connection of the given class to addr, or dials a new one. Only heartbeats and AppendEntries
+// reuse connections. Votes and snapshots are rare enough that an idle connection may be dead, and a lost vote can cost
+// an election.
 func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.ServerAddress, now, deadline time.Time) (*rpcConn, error) {
 	if it.ctx.Err() != nil {
 		return nil, it.closeCause(it.ctx.Err())
@@ -145,8 +144,8 @@ func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.
 	return rc, nil
 }
 
-// takeIdle returns the idle connection of the class to addr that was used last, or nil. It closes
-// connections that have been idle for so long that the peer may be about to close them.
+// takeIdle returns the most recently used idle connection of the given class to addr, or nil. It closes connections
+// that are nearing the peer's idle timeout.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
 	fresh := now.Add(-t.cfg.IdleTimeout / 2)
 	t.dropIdleIf(func(rc *rpcConn) bool { return rc.idleSince.Before(fresh) })
@@ -188,8 +187,7 @@ func (t *Transport) dropIdle(addr raft.ServerAddress) {
 	t.dropIdleIf(func(rc *rpcConn) bool { return rc.addr == addr })
 }
 
-// DropIdle closes all idle connections, so that new ones are opened. Call it when [Config.Dial]
-// would now send another identity.
+// DropIdle closes all idle connections. Call it when the identity that [Config.Dial] sends has changed.
 func (t *Transport) DropIdle() {
 	t.dropIdleIf(func(*rpcConn) bool { return true })
 }

@@ -8,9 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Payloads are made of unsigned varints for numbers, one byte for flags, and a varint length before
-// bytes. Appending cannot fail. Sizes are limited by the decoder and, before sending, by the
-// callers.
+// Payloads encode numbers as unsigned varints, flags as one byte, and byte strings with a varint length prefix.
+// Appending cannot fail. The decoder and the callers enforce size limits.
 
 func appendBytes(b, v []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
@@ -123,10 +122,10 @@ func (d *decoder) header() raft.RPCHeader {
 	}
 }
 
-// envelope is at the beginning of every request.
+// envelope is the common prefix of every request.
 type envelope struct {
 	target  raft.ServerID // any other server rejects the request
-	timeout time.Duration // how long the sender waits; in whole milliseconds
+	timeout time.Duration // the sender's timeout, truncated to milliseconds
 }
 
 func (e envelope) append(b []byte) []byte {
@@ -140,8 +139,7 @@ func (d *decoder) envelope() envelope {
 	return envelope{target: target, timeout: time.Duration(min(ms, uint64(maxRaftWait.Milliseconds()))) * time.Millisecond}
 }
 
-// checkConfiguration returns an error if raft cannot decode a configuration. raft itself would
-// panic.
+// checkConfiguration returns an error if b is not a valid configuration, on which raft would panic.
 func checkConfiguration(b []byte) (err error) {
 	if len(b) > maxConfigurationBytes {
 		return fmt.Errorf("configuration is too large (%d bytes, limit %d): %w", len(b), maxConfigurationBytes, ErrFrame)

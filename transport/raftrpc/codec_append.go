@@ -9,18 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entryOverhead is the largest encoded size of an entry without its data and extensions: seven
-// varints and two bytes.
+// entryOverhead is the maximum encoded size of an entry, excluding data and extensions: seven varints and two bytes.
 const entryOverhead = 7*binary.MaxVarintLen64 + 2
 
-// minEntryBytes is the smallest encoded size of an entry. It limits how many entries a payload can
-// contain.
+// minEntryBytes is the minimum encoded size of an entry. It bounds the number of entries in a payload.
 const minEntryBytes = 6
 
 func entrySize(l *raft.Log) int { return len(l.Data) + len(l.Extensions) + entryOverhead }
 
-// fitEntries returns how many of the entries to send in one request: the first one, and then as
-// many as stay within appendSoftBytes and maxEntries.
+// fitEntries returns how many entries fit within appendSoftBytes and maxEntries. The first entry is always included.
 func fitEntries(entries []*raft.Log) int {
 	total := 0
 	for i, l := range entries {
@@ -80,9 +77,8 @@ func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, 
 	return e, r, nil
 }
 
-// entries decodes and checks the entries of r. Their indices must follow the previous index without
-// a gap. Their terms must never decrease, nor exceed the term of r. raft relies on that: it would
-// store invalid entries, or panic.
+// entries decodes and validates the entries of r. Indexes must be consecutive from the previous index, and terms must
+// neither decrease nor exceed r.Term. Without this check, raft would store invalid entries or panic.
 func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
 	n := d.uvarint("entries")
 	if n > maxEntries || n > uint64(len(d.b)/minEntryBytes) {

@@ -9,27 +9,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// These timeouts are used when a [Config] sets none.
+// Default timeouts for [Config].
 const (
-	// DefaultHeartbeatTimeout is twice the heartbeat timeout of raft in the daemon (500 ms).
+	// DefaultHeartbeatTimeout is twice the daemon's raft heartbeat timeout (500 ms).
 	DefaultHeartbeatTimeout = time.Second
-	// DefaultVoteTimeout is twice the daemon's election timeout. A vote is useful only for one.
+	// DefaultVoteTimeout is twice the daemon's election timeout, after which a vote is useless.
 	DefaultVoteTimeout = time.Second
 	// DefaultAppendTimeout leaves a follower enough time for a slow fsync.
 	DefaultAppendTimeout = 10 * time.Second
-	// DefaultInstallProgressTimeout allows senders down to 26 KB/s: one chunk in 10 seconds.
+	// DefaultInstallProgressTimeout allows transfers as slow as 26 KB/s, or one chunk per 10 seconds.
 	DefaultInstallProgressTimeout = 10 * time.Second
-	// DefaultInstallAnswerTimeout leaves the receiver time to restore the snapshot.
+	// DefaultInstallResponseTimeout gives the receiver time to restore the snapshot.
 	DefaultInstallResponseTimeout = time.Minute
-	// DefaultIdleTimeout is much longer than the pauses of any connection in use.
+	// DefaultIdleTimeout is much longer than any gap between requests on an active connection.
 	DefaultIdleTimeout = time.Minute
 )
 
-// TermOnly is the raft.LogType of an entry that the log store of package replica returns when only
-// index and term are known: the last entry of the newest snapshot, if the log no longer has it. raft
-// reads the entries of a request one by one, and meanwhile a snapshot may remove some of them from the
-// log. So raft may pass such an entry to this package. It is never sent. If a peer sends one, the
-// request is rejected.
+// TermOnly is the raft.LogType that the log store returns for the last entry of the latest snapshot after that entry
+// has been compacted, when only its index and term are known. raft can include such an entry in a request if the log is
+// compacted while it reads the entries. The entry is never sent, and inbound requests that contain one are rejected.
 const TermOnly raft.LogType = 255
 
 // Config configures a [Transport]. Fields without a default are required.
@@ -37,74 +35,63 @@ type Config struct {
 	// LocalID and LocalAddr identify this server, as in raft's configuration.
 	LocalID   raft.ServerID
 	LocalAddr raft.ServerAddress
-	// Listener accepts the connections of peers. Their preamble has been read already. The
-	// transport closes the listener.
+	// Listener accepts peer connections whose preamble has already been read. The transport closes it.
 	Listener net.Listener
-	// Dial opens a connection to a peer and sends the preamble. It must return when its context
-	// ends.
+	// Dial opens a connection to a peer and sends the preamble. It must return when ctx is done.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Locate returns the address to dial for a peer that has the address addr in raft's configuration. A wrong result
-	// is harmless: every request names its target. The default is [HostPort]. It is called from any goroutine and must not block.
+	// Locate returns the address to dial for a peer whose configured address is addr. A wrong result is harmless,
+	// because every request identifies its target. The default is [HostPort]. It must be safe for concurrent use and
+	// must not block.
 	Locate func(peer raft.ServerID, addr raft.ServerAddress) raft.ServerAddress
-	// AppliedIndex returns the last log index that the state machine itself has applied. raft's own
-	// applied index is not enough, because it runs ahead. AppliedIndex is called from any goroutine
-	// and must not block.
+	// AppliedIndex returns the last log index that the state machine has applied; raft's own applied index can run
+	// ahead of it. It must be safe for concurrent use and must not block.
 	AppliedIndex func() uint64
-	// LastSnapshot returns the last log index and term of the newest snapshot whose entries the state
-	// machine has all applied, or zeros if there is none. The default returns zeros. raft's log store
-	// must know the term of that entry even when the entry is gone, and then returns it with the
-	// type [TermOnly]. LastSnapshot is called from any goroutine, for requests that begin below the
-	// applied index.
+	// LastSnapshot returns the last log index and term of the latest fully applied snapshot, or zeros (the default) if
+	// there is none. If that entry is compacted, the log store must return it with type [TermOnly]. LastSnapshot is
+	// called concurrently for requests that start below the applied index.
 	LastSnapshot func() (index, term uint64)
-	// Admit is called before a request is handled, with its connection and its header. An error
-	// rejects the request and is sent to the peer. By default all requests are admitted. Admit is
-	// called from any goroutine.
+	// Admit is called before each inbound request is handled. An error rejects the request and is sent to the peer. By
+	// default all requests are admitted. It must be safe for concurrent use.
 	Admit func(c net.Conn, class Class, sender raft.RPCHeader) error
-	// CheckCampaign is called before a vote or a pre-vote is requested, with the last index and
-	// term of this server's log. An error stops the request. By default all are sent.
+	// CheckCampaign, if not nil, is called with this server's last log index and term before each vote or pre-vote
+	// request. An error aborts the request.
 	CheckCampaign func(index, term uint64) error
-	// CheckAppend is called before each AppendEntries, heartbeats included. An error stops it, and the
-	// peer hears nothing. By default all are sent. It is called from any goroutine and must not block.
+	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
+	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
-	// CurrentTerm returns raft's current term. Entries and snapshots are not sent in an earlier one. By default all
-	// are sent. It is called from any goroutine and must not block.
+	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
+	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
-	// OnDisconnect is called when an inbound connection has ended, whichever side closed it, with
-	// the peer that sent the last AppendEntries on it. It is called from the connection's goroutine
-	// and must return at once. By default nothing is called.
+	// OnDisconnect, if not nil, is called when either side closes an inbound connection, with the sender of the
+	// connection's last AppendEntries. It runs on the connection's goroutine and must not block.
 	OnDisconnect func(peer raft.ServerID)
-	// Replicates reports whether this server is the leader of term and the peer at addr belongs to
-	// its configuration. Requests to an unresponsive peer are delayed for as long as it returns
-	// true: see [Transport.Recheck]. By default it returns false. It is called from any goroutine
-	// and must not block.
+	// Replicates reports whether this server is the leader of term and the peer at addr is in its configuration.
+	// Requests to an unresponsive peer are delayed while it returns true; see [Transport.Recheck]. By default it
+	// returns false. It must be safe for concurrent use and must not block.
 	Replicates func(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool
-	// OnAppend is called with the round-trip time of each AppendEntries that a peer has responded to, except
-	// heartbeats. It is called from any goroutine and must return quickly. It may be nil.
+	// OnAppend, if not nil, is called with the round-trip time of each completed AppendEntries, except heartbeats. It
+	// must be safe for concurrent use and must not block.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
-	// OnConnError is called with the address and the cause when an inbound connection was closed because of
-	// a peer's fault. It must not block. By default nothing is called.
+	// OnConnError, if not nil, is called when an inbound connection is closed because of an error. It must not block.
 	OnConnError func(peer net.Addr, cause error)
 
-	// HeartbeatTimeout limits a heartbeat, dialling included. Default: [DefaultHeartbeatTimeout].
+	// HeartbeatTimeout bounds a heartbeat, including dialing. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
-	// VoteTimeout limits a vote, a pre-vote and a leadership transfer. Default:
-	// [DefaultVoteTimeout].
+	// VoteTimeout bounds vote, pre-vote and TimeoutNow requests. Default: [DefaultVoteTimeout].
 	VoteTimeout time.Duration
-	// AppendTimeout limits an AppendEntries other than a heartbeat. A second is added per MiB.
-	// Default: [DefaultAppendTimeout].
+	// AppendTimeout bounds a non-heartbeat AppendEntries, plus one second per MiB. Default: [DefaultAppendTimeout].
 	AppendTimeout time.Duration
-	// InstallProgressTimeout limits each chunk of a snapshot, for sender and receiver. Default:
-	// [DefaultInstallProgressTimeout].
+	// InstallProgressTimeout bounds sending or receiving one snapshot chunk. Default: [DefaultInstallProgressTimeout].
 	InstallProgressTimeout time.Duration
-	// InstallResponseTimeout limits the wait for the answer after the last chunk. A second is added
-	// per MiB. Default: [DefaultInstallAnswerTimeout].
+	// InstallResponseTimeout bounds the wait for a response after the last chunk, plus one second per MiB. Default:
+	// [DefaultInstallResponseTimeout].
 	InstallResponseTimeout time.Duration
-	// IdleTimeout is the time after which an inbound connection without a request is closed. An
-	// outbound connection is not reused after half of it. Default: [DefaultIdleTimeout].
+	// IdleTimeout is how long an inbound connection can be idle before it is closed. Outbound connections are reused
+	// for half as long. Default: [DefaultIdleTimeout].
 	IdleTimeout time.Duration
 }
 
-// complete returns c with its defaults set, or an error that names what is missing.
+// complete returns c with defaults applied, or an error if a required field is missing.
 func (c Config) complete() (Config, error) {
 	switch {
 	case c.LocalID == "" || len(c.LocalID) > maxNameBytes:

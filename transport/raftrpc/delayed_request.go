@@ -7,31 +7,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// delayedRequest is a request to an unresponsive peer: one that did not answer the last heartbeat. It
-// waits until the peer answers a heartbeat again or announces its start ([Transport.AnnounceStart]).
+// delayedRequest is a request to an unresponsive peer, meaning one whose last heartbeat failed. It waits until the peer
+// responds to a heartbeat or announces its start ([Transport.AnnounceStart]).
 //
-// raft v1.8.0 backs off after each failed request, for twice as long each time and up to ten seconds,
-// and nothing shortens that pause. A follower that comes back would get no entries for as long. So a
-// request to an unresponsive peer does not fail: the call blocks, and the request is sent when the
-// peer is back.
+// raft v1.8.0 backs off exponentially after failed requests, for up to ten seconds, and the backoff cannot be
+// interrupted. A recovered follower would receive no entries during that time. Instead of failing, the call therefore
+// blocks and sends the request when the peer recovers.
 //
-// raft never gets an answer that the peer did not give. It counts every answer as contact, and a
-// leader without a quorum would not step down.
+// The transport never fabricates a response, because raft counts every response as contact and a leader without a
+// quorum would not step down.
 //
-// The wait ends with the request's original error when raft no longer needs the request: when the
-// term is over or the peer was removed ([Config.Replicates]), and when the raft instance is retired. raft
-// tells only its own goroutines about the first two, so the transport has to ask.
+// The call returns the original error if the term ends, the peer is removed or the raft instance is retired. raft does
+// not notify the transport of the first two events, so the transport checks [Config.Replicates].
 //
-// A delayed request keeps no entries and no snapshot in memory or open. An AppendEntries is sent
-// without entries. Its answer says where the peer's log ends, and raft then reads from its log what
-// the peer lacks. An InstallSnapshot is not sent at all: raft starts again with its newest snapshot.
+// A delayed request retains no entries or snapshot. An AppendEntries is resent without entries, and raft uses the
+// response to determine which entries the peer needs. An InstallSnapshot fails instead, and raft retries with its
+// latest snapshot.
 //
-// While a peer answers heartbeats nothing is delayed. A request that fails then fails for another
-// reason, and raft's back-off is right for it. A leadership transfer to an unresponsive peer waits
-// for the delayed request, until raft gives up after an election timeout.
+// Requests are not delayed while the peer responds to heartbeats, because raft's backoff is appropriate for other
+// failures. A leadership transfer to an unresponsive peer waits for the delayed request until raft aborts it after an
+// election timeout.
 type delayedRequest struct {
 	peer  raft.ServerID
-	retry chan struct{} // receives when the request may be sent, or may no longer be needed
+	retry chan struct{} // signaled when the request can be resent or may be obsolete
 }
 
 // delayAppend is called with an AppendEntries that failed with err. If the peer is unresponsive it
@@ -50,12 +48,11 @@ func (it *instanceTransport) delayAppend(id raft.ServerID, target raft.ServerAdd
 	return err
 }
 
-// waitInsteadOfInstall returns false at once if the peer of an InstallSnapshot is responsive. Otherwise
-// it waits until the peer is back, or raft no longer needs the request, and returns true. The caller
-// then fails the install, and raft starts a new one.
+// waitInsteadOfInstall returns false immediately if the peer is responsive. Otherwise it waits until the peer recovers
+// or the request is obsolete, and returns true. The caller then fails the install, and raft starts a new one.
 //
-// Before the wait it closes the snapshot. raft may replace the snapshot during the wait, and an open
-// file would keep its disk space in use.
+// It closes the snapshot before waiting, because an open file would keep using disk space after raft replaces the
+// snapshot.
 func (it *instanceTransport) waitInsteadOfInstall(id raft.ServerID, target raft.ServerAddress, term uint64, snapshot io.Reader) bool {
 	d := it.t.delayIfUnresponsive(term, id, target)
 	if d == nil {
@@ -63,7 +60,7 @@ func (it *instanceTransport) waitInsteadOfInstall(id raft.ServerID, target raft.
 	}
 	defer it.t.removeDelayed(d)
 	if c, ok := snapshot.(io.Closer); ok {
-		_ = c.Close() // it was only read; raft closes it once more
+		_ = c.Close() // read-only; raft closes it again later
 	}
 	it.awaitRetry(d, target, term)
 	return true
@@ -79,8 +76,8 @@ func (it *instanceTransport) awaitRetry(d *delayedRequest, target raft.ServerAdd
 	}
 }
 
-// Recheck makes all delayed requests ask [Config.Replicates] again whether they are still needed. Call
-// it after each change of raft's state or configuration.
+// Recheck wakes all delayed requests so that they check [Config.Replicates] again. Call it after each change to raft's
+// state or configuration.
 func (t *Transport) Recheck() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,8 +86,8 @@ func (t *Transport) Recheck() {
 	}
 }
 
-// delayIfUnresponsive registers a delayed request. It returns nil if the peer answered the last
-// heartbeat, or if raft no longer needs the request.
+// delayIfUnresponsive registers a delayed request. It returns nil if the last heartbeat succeeded or the request is
+// obsolete.
 func (t *Transport) delayIfUnresponsive(term uint64, peer raft.ServerID, addr raft.ServerAddress) *delayedRequest {
 	d := &delayedRequest{peer: peer, retry: make(chan struct{}, 1)}
 	t.mu.Lock()
@@ -102,7 +99,7 @@ func (t *Transport) delayIfUnresponsive(term uint64, peer raft.ServerID, addr ra
 	if !unresponsive {
 		return nil
 	}
-	// Ask after d was added to the list: from then on Recheck signals every change to it.
+	// Check after registering d, so that no call to Recheck is missed.
 	if !t.cfg.Replicates(term, peer, addr) {
 		t.removeDelayed(d)
 		return nil
@@ -116,7 +113,7 @@ func (t *Transport) removeDelayed(d *delayedRequest) {
 	t.monitor.delayed = slices.DeleteFunc(t.monitor.delayed, func(v *delayedRequest) bool { return v == d })
 }
 
-// retryDelayed makes the delayed requests to a peer try again.
+// retryDelayed wakes the delayed requests for a peer.
 func (m *peerMonitor) retryDelayed(peer raft.ServerID) {
 	for _, d := range m.delayed {
 		if d.peer == peer {

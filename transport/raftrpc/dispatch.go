@@ -10,9 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// dispatch passes an inbound RPC to raft and returns raft's answer. It waits at most timeout for
-// raft to receive the RPC, because after that its sender has given up. Then it waits for the answer
-// for as long as raft needs.
+// dispatch passes an inbound RPC to raft and returns the response. It waits at most timeout for raft to receive the
+// RPC, because the sender gives up after that. It then waits for the response without a timeout.
 func (it *instanceTransport) dispatch(rpc raft.RPC, timeout time.Duration) (any, error) {
 	timer := lazyTimer{timeout: timeout}
 	defer timer.stop()
@@ -23,8 +22,8 @@ func (it *instanceTransport) dispatch(rpc raft.RPC, timeout time.Duration) (any,
 	return it.callRaft(rpc, &timer)
 }
 
-// lazyTimer is a timeout whose timer is created only when it is needed. Usually raft is idle and
-// receives an RPC at once.
+// lazyTimer creates its timer on first use. raft is usually idle and receives an RPC immediately, so the timer is
+// rarely needed.
 type lazyTimer struct {
 	timeout time.Duration
 	timer   *time.Timer
@@ -43,7 +42,7 @@ func (t *lazyTimer) stop() {
 	}
 }
 
-// takeTurn waits until raft handles no other RPC.
+// takeTurn waits until raft is not handling another RPC.
 func (it *instanceTransport) takeTurn(timer *lazyTimer) error {
 	select {
 	case it.turn <- struct{}{}:
@@ -62,9 +61,9 @@ func (it *instanceTransport) takeTurn(timer *lazyTimer) error {
 
 func (it *instanceTransport) endTurn() { <-it.turn }
 
-// callRaft passes an RPC to raft and waits for the answer. The caller must have called takeTurn.
+// callRaft passes an RPC to raft and waits for the response. The caller must have called takeTurn.
 func (it *instanceTransport) callRaft(rpc raft.RPC, timer *lazyTimer) (any, error) {
-	respCh := make(chan raft.RPCResponse, 1) // buffered: raft must never wait for this package
+	respCh := make(chan raft.RPCResponse, 1) // buffered so that raft never blocks
 	rpc.RespChan = respCh
 	if err := it.ctx.Err(); err != nil { // checked first, or select could choose the consumer of a retired instance
 		return nil, it.closeCause(err)
@@ -97,16 +96,14 @@ func (it *instanceTransport) sendToRaft(rpc raft.RPC, timer *lazyTimer) error {
 	}
 }
 
-// HandleLocally passes a request to this server's own raft as if a peer had sent it. It returns nil if
-// raft answered with success. It waits up to a minute for raft to receive the request, and then
-// until raft has answered. The request is copied. Its header must be that of the leader that could
-// have sent it.
+// HandleLocally passes a copy of req to the local raft instance as if the leader had sent it, and returns nil on
+// success. It waits up to a minute for raft to receive the request, and then waits for the response. The request's
+// header must identify the leader.
 //
-// A follower uses it for a commit index that it learned in another way, for example with the answer to
-// a forwarded request. The request is then an AppendEntries without entries whose previous index and
-// term are those of the committed entry. A commit index beyond what the request checks or appends
-// is rejected with [ErrUnverifiedCommit]. Other errors are [ErrNoRaft], [ErrBusy], [ErrRejected]
-// (for an old term, or if this server's log is not that long) and raft's own.
+// A follower uses it to apply a commit index learned out of band, for example from the response to a forwarded request.
+// In that case req has no entries, and its previous index and term identify the committed entry. A commit index beyond
+// the entries that req verifies is rejected with [ErrUnverifiedCommit]. Other errors are [ErrNoRaft], [ErrBusy],
+// [ErrRejected] (for a stale term or a short log) and errors from raft.
 func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
 	if req.LeaderCommitIndex > matchIndex(req) {
 		return fmt.Errorf("raftrpc: local append (commit index %d, verified index %d): %w; use the committed entry's index and term as PrevLogEntry and PrevLogTerm",
@@ -130,11 +127,10 @@ func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// StartElection makes this server's own raft start an election at once, as if its leader had
-// transferred the leadership to it. The other servers then vote although they may know a leader.
-// condition is called when raft has handled all other RPCs, which may have been a vote for another
-// server. If it returns false, nothing is done. Errors are [ErrNoRaft], [ErrBusy] after
-// [Config.VoteTimeout], and raft's own.
+// StartElection makes the local raft instance campaign immediately, as in a leadership transfer, so other servers vote
+// even if they have a leader. condition is called after raft has handled all pending RPCs, which may include a vote for
+// another server; if it returns false, no election starts. StartElection returns [ErrNoRaft], [ErrBusy] after
+// [Config.VoteTimeout], or an error from raft.
 func (t *Transport) StartElection(condition func() bool) error {
 	it := t.current.Load()
 	if it == nil {
@@ -155,7 +151,7 @@ func (t *Transport) StartElection(condition func() bool) error {
 	return nil
 }
 
-// header returns the header for requests and answers that this package creates itself.
+// header returns the header for requests and responses that this package creates itself.
 func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.cfg.LocalID), Addr: []byte(t.cfg.LocalAddr)}
 }

@@ -8,9 +8,8 @@ import (
 	"io"
 )
 
-// A frame is a header and a payload; doc.go has the table. The checksum covers both. A follower
-// stores what it receives under a checksum of its own. So a bit that flips on the way, and that
-// TCP's 16-bit checksum misses, would otherwise look valid for ever.
+// A frame consists of a header and a payload; see doc.go for the layout. The checksum covers both. Without it, a
+// follower would store corruption that TCP's 16-bit checksum misses under a new, valid checksum.
 const (
 	frameVersion = 1
 	headerBytes  = 16
@@ -27,13 +26,13 @@ const (
 	kindTimeoutNow kind = 5
 	kindChunk      kind = 6
 
-	// responseBit is added to the kind of a request in its answer.
+	// responseBit is set in the kind of a response.
 	responseBit kind = 0x80
-	// kindError is the answer to a request that ended with an error.
+	// kindError is the response to a request that failed.
 	kindError = responseBit
 )
 
-// maxPayload returns the largest payload of a kind, and false if the kind is unknown.
+// maxPayload returns the maximum payload size for k, and false if k is unknown.
 func (k kind) maxPayload() (int, bool) {
 	switch k {
 	case kindAppend:
@@ -53,8 +52,8 @@ func (k kind) maxPayload() (int, bool) {
 // header is a decoded frame header.
 type header struct {
 	kind    kind
-	request uint32 // number of the request; the same in its answer
-	length  int    // of the payload; at most the kind's limit
+	request uint32 // request number, echoed in the response
+	length  int    // payload length, at most the kind's limit
 	sum     uint32 // CRC-32C of the header's first 12 bytes and the payload
 }
 
@@ -108,9 +107,8 @@ func checkSum(b *[headerBytes]byte, h header, payload []byte) error {
 	return nil
 }
 
-// readPayload reads n bytes into a new buffer. It allocates at most twice as much as it has
-// received, or firstReadBytes. Before each allocation it calls reserve with the number of
-// additional bytes.
+// readPayload reads n bytes into a new buffer. The buffer never exceeds firstReadBytes or twice the bytes received,
+// whichever is larger. Before each allocation it calls reserve with the number of additional bytes.
 func readPayload(r io.Reader, n int, reserve func(int) error) ([]byte, error) {
 	var buf []byte
 	for len(buf) < n {
@@ -128,7 +126,7 @@ func readPayload(r io.Reader, n int, reserve func(int) error) ([]byte, error) {
 	return buf, nil
 }
 
-// unexpected returns io.ErrUnexpectedEOF in place of io.EOF, and other errors as they are.
+// unexpected converts io.EOF to io.ErrUnexpectedEOF and returns other errors unchanged.
 func unexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

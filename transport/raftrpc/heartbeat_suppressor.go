@@ -8,48 +8,43 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// heartbeatSuppressor decides which heartbeats need not be sent.
+// heartbeatSuppressor decides which heartbeats can be skipped.
 //
-// raft sends each follower two streams of AppendEntries that keep it from starting an election:
-// heartbeats, and replication requests. While nothing is written the latter are empty and nearly as
-// frequent. A follower that has just answered one of them needs no heartbeat as well. Such a
-// heartbeat is not sent, and raft gets a successful answer for it at once. On an idle cluster this
-// saves almost half of all requests.
+// raft sends each follower two streams of AppendEntries that reset its election timer: heartbeats and replication
+// requests. On an idle cluster, replication requests are empty and almost as frequent as heartbeats. If a follower has
+// just acknowledged one, the heartbeat is skipped and reported to raft as successful. This saves almost half of all
+// requests on an idle cluster.
 //
-// The cost: raft believes that it heard from the follower now, while it did so up to
-// [Config.HeartbeatTimeout]/suppressDivisor earlier. A leader without a quorum steps down later by
-// that much, and a follower may be without any contact for longer by that much. Raft's election
-// timeout is several times as long. No read relies on a suppressed heartbeat: see
-// [Transport.ForceHeartbeats].
+// As a result, raft's last contact time can be too recent by up to [Config.HeartbeatTimeout]/suppressDivisor. A leader
+// without a quorum steps down that much later, and a follower can go that much longer without contact. The election
+// timeout is several times longer. Reads never rely on a suppressed heartbeat; see [Transport.ForceHeartbeats].
 //
-// Some heartbeats are sent nevertheless, to keep their connection open. On a new connection nobody
-// would notice that the peer has restarted and lost the requests sent to it (see [peerMonitor]).
+// Some heartbeats are still sent to keep their connection open. A new connection would not reveal that the peer has
+// restarted and lost earlier requests (see [peerMonitor]).
 type heartbeatSuppressor struct {
-	forcedAfter atomic.Uint64 // set by ForceHeartbeats: requests up to this number suppress nothing
+	forcedAfter atomic.Uint64 // set by ForceHeartbeats; requests up to this number do not suppress heartbeats
 
 	mu       sync.Mutex
 	contacts map[raft.ServerID]lastContact
 }
 
-// lastContact describes the newest replication request and the newest heartbeat that a peer answered
-// with success.
+// lastContact describes the latest replication request and heartbeat that a peer acknowledged.
 type lastContact struct {
-	term, number  uint64    // of the replication request
+	term, number  uint64    // the replication request's term and number
 	appendBegin   time.Time // when that request began
 	heartbeatTime time.Time // when the heartbeat began
 }
 
-// suppressDivisor sets for how long an answered replication request replaces heartbeats:
-// Config.HeartbeatTimeout divided by it. In the daemon that is 1 s / 10 = 100 ms. raft's own heartbeat
-// timeout there is 500 ms, and raft sends a heartbeat every 50 to 100 ms. So an answered request
-// replaces the heartbeats of one interval at its longest.
+// suppressDivisor divides Config.HeartbeatTimeout to give the period for which an acknowledged replication request
+// suppresses heartbeats. In the daemon this is 1 s / 10 = 100 ms. raft's heartbeat timeout is 500 ms and it sends a
+// heartbeat every 50 to 100 ms, so the period equals the longest heartbeat interval.
 const suppressDivisor = 10
 
-// keepOpenDivisor sets how often a heartbeat is sent only to keep its connection open: after
-// Config.IdleTimeout divided by it. After half of IdleTimeout the connection would not be reused.
+// keepOpenDivisor divides Config.IdleTimeout to give the interval at which a heartbeat is sent to keep its connection
+// open. A connection is not reused after half of IdleTimeout.
 const keepOpenDivisor = 4
 
-// recordSuccess notes that a peer answered with success a request that began at the given time.
+// recordSuccess records that a peer acknowledged a request that started at begin.
 func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, term, number uint64, begin time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,15 +64,15 @@ func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, te
 	s.contacts[id] = last
 }
 
-// forget notes that a request to a peer failed.
+// forget clears a peer's last contact after a failed request.
 func (s *heartbeatSuppressor) forget(id raft.ServerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.contacts, id)
 }
 
-// redundant reports whether a heartbeat to a peer may be left out: the peer accepted this server as
-// the leader of term recently, in a request numbered above the last ForceHeartbeats.
+// redundant reports whether a heartbeat can be skipped because the peer recently acknowledged this server as the leader
+// of term, in a request numbered above the last ForceHeartbeats.
 func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.Time, cfg *Config) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,9 +81,8 @@ func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.
 		now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor && now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
 }
 
-// ForceHeartbeats makes the transport send raft's next heartbeat to each peer that has not yet answered
-// a request with a number above n. Call it when you need confirmations of leadership (see
-// [Transport.OnConfirmed]), before you make raft send heartbeats. n is at most
+// ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To
+// confirm leadership (see [Transport.OnConfirmed]), call it before triggering heartbeats. n must not exceed
 // [Transport.LastRequestNumber].
 func (s *heartbeatSuppressor) ForceHeartbeats(n uint64) {
 	for {

@@ -11,8 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// install sends a snapshot on a connection of its own and closes that. The transport never repeats
-// it, so the peer sees each install once.
+// install sends a snapshot over a dedicated connection. It never retries, so the peer sees each install at most once.
 func (it *instanceTransport) install(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if it.waitInsteadOfInstall(id, target, args.Term, data) {
 		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, ErrUnresponsive)
@@ -76,8 +75,8 @@ func (t *Transport) sendInstallFrame(rc *rpcConn, b []byte) error {
 	return err
 }
 
-// sendBody sends exactly size bytes of data in chunks. If data is shorter or longer, it does not
-// send the last chunk, so that the receiver notices.
+// sendBody sends exactly size bytes of data in chunks. If data is shorter or longer, it withholds the last chunk so
+// that the receiver detects the error.
 func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 	buf := make([]byte, 0, headerBytes+min(size, chunkBytes))
 	for sent := int64(0); sent < size; {
@@ -114,7 +113,7 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	}
 	t.counters.received(ClassInstall, f.bytes())
 	if err := t.cfg.Admit(rc.conn, ClassInstall, req.RPCHeader); err != nil {
-		return t.reject(rc, f, err) // without reading the body
+		return t.reject(rc, f, err) // the body is left unread
 	}
 	body := &bodyReader{t: t, rc: rc, request: f.request, left: req.Size}
 	var resp any
@@ -129,13 +128,13 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	}
 	for _, refused := range []error{ErrWrongServer, ErrNoRaft, ErrBusy, ErrClosed} {
 		if errors.Is(err, refused) {
-			// Either nobody needs the body, or raft is still reading it and must be stopped.
-			// Closing the connection does both, so do not wait for the rest of the body first.
+			// Either the body is not needed, or raft is still reading it and must be interrupted. Closing the
+			// connection handles both cases, so do not drain the body.
 			return errors.Join(err, t.respondError(rc, f, err))
 		}
 	}
-	// The sender reads the answer only after it has sent the whole body. Normally raft has read all
-	// of that.
+	// Drain the body, because the sender reads the response only after sending all of it. Normally raft has already
+	// consumed it.
 	if _, discardErr := io.Copy(io.Discard, body); discardErr != nil {
 		t.countReadError(discardErr)
 		return discardErr
@@ -146,20 +145,18 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	return errCloseConn
 }
 
-// Installing reports whether raft takes over a leader's snapshot.
+// Installing reports whether raft is installing a snapshot from the leader.
 func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
 
-// receiveInstall passes an InstallSnapshot to raft unless this server has applied everything in the
-// snapshot. raft v1.8.0 installs every snapshot that it gets, older ones too. That would set the
-// state machine back. Because our log store is a raft.MonotonicLogStore, raft would also delete
-// entries that this server has acknowledged.
+// receiveInstall passes an InstallSnapshot to raft unless the snapshot has already been applied. raft v1.8.0 installs
+// even stale snapshots, which would roll back the state machine. Because the log store is a raft.MonotonicLogStore,
+// raft would also delete acknowledged entries.
 //
-// So a snapshot is installed only if its last index is above the state machine's own applied index.
-// It must not be installed when the two are equal: after an install, a follower may have
-// acknowledged entries that it has not applied yet, and the same install again would delete them.
+// The snapshot's last index must be strictly greater than the state machine's applied index. After an install, a
+// follower may have acknowledged entries that it has not applied yet, and repeating the install would delete them.
 //
-// The applied index is read while raft handles no other RPC. A leader sends its requests in order,
-// so whatever it sends after an install finds that install applied.
+// The applied index is read while raft is handling no other RPC. A leader sends its requests in order, so any later
+// request finds the install applied.
 func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
 	timer := lazyTimer{timeout: timeout}
 	defer timer.stop()
@@ -172,20 +169,19 @@ func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, bo
 		defer it.t.installing.Add(-1)
 		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
 	}
-	it.endTurn() // reading the body may take long, and the applied index never goes back
+	it.endTurn() // reading the body can be slow, and the applied index never decreases
 	return it.respondToStale(req, body, timeout)
 }
 
-// respondToStale answers the install of an old snapshot. It asks raft with an AppendEntries without
-// entries, of the same term and leader. An answer of success without asking raft could confirm a
-// leader whose term is over.
+// respondToStale responds to the install of a stale snapshot. It probes raft with an empty AppendEntries from the same
+// term and leader, because reporting success unconditionally could confirm a deposed leader.
 func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return nil, err
 	}
-	// The probe checks no entry, so it must have no previous index and no commit index. With a
-	// commit index raft would commit its whole log: clampCommit is not applied here.
+	// The probe verifies no entry, so its previous index and commit index must be zero. clampCommit is not applied
+	// here, so a commit index would make raft commit its entire log.
 	probe := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
 	resp, err := it.dispatch(raft.RPC{Command: probe}, timeout)
 	if err != nil {
@@ -198,20 +194,19 @@ func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, bo
 	return &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success}, nil
 }
 
-// bodyReader reads the snapshot that follows an install request in chunks. It returns io.EOF only
-// after the declared size, and another error if the body ends earlier, so that half a snapshot is
-// never taken for a whole one.
+// bodyReader reads the snapshot chunks that follow an install request. It returns io.EOF only after the declared size,
+// so that a truncated snapshot is never mistaken for a complete one.
 type bodyReader struct {
 	t       *Transport
 	rc      *rpcConn
 	request uint32
-	left    int64  // bytes in chunks that were not read yet
+	left    int64  // bytes not yet received
 	chunk   []byte // unread part of the current chunk
 	buf     []byte
 	err     error
 }
 
-// Read reads from the current chunk. If that is empty it waits for the next one.
+// Read reads from the current chunk, waiting for the next chunk if necessary.
 func (r *bodyReader) Read(p []byte) (int, error) {
 	for len(r.chunk) == 0 {
 		if r.err != nil {
@@ -229,8 +224,8 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// nextChunk reads one chunk within InstallProgressTimeout. All chunks but the last must have the
-// full size, so a sender that sends very slowly runs into the timeout.
+// nextChunk reads one chunk within InstallProgressTimeout. All chunks but the last must be full size, so a very slow
+// sender times out.
 func (r *bodyReader) nextChunk() error {
 	if err := r.rc.conn.SetReadDeadline(time.Now().Add(r.t.cfg.InstallProgressTimeout)); err != nil {
 		return err

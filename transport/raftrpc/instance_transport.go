@@ -20,19 +20,18 @@ var (
 // instanceTransport is the raft.Transport of one raft instance.
 type instanceTransport struct {
 	t      *Transport
-	ctx    context.Context // ends when the instance is retired or the Transport is closed
+	ctx    context.Context // canceled when the instance is retired or the Transport is closed
 	cancel context.CancelFunc
 
 	mu       sync.Mutex
-	inflight []*rpcConn // requests that wait for their answer; closed when the instance is retired
+	inflight []*rpcConn // requests awaiting a response; closed when the instance is retired
 
-	// consumer is unbuffered. So an RPC is either still in this package, which can answer it with
-	// an error, or has been received by raft, which will answer it.
+	// consumer is unbuffered, so an RPC is always owned either by this package, which can fail it, or by raft, which
+	// will respond to it.
 	consumer chan raft.RPC
-	// turn is a semaphore of size one: an RPC holds it from before raft receives it until raft has
-	// answered it. raft's main loop handles one RPC at a time anyway. With the semaphore the log
-	// cannot change between receiveInstall's check of the applied index and raft's handling of the
-	// install.
+	// turn is a semaphore that an RPC holds from before raft receives it until raft responds. raft's main loop handles
+	// one RPC at a time anyway. The semaphore keeps the log from changing between receiveInstall's check of the applied
+	// index and the install.
 	turn chan struct{}
 }
 
@@ -42,7 +41,7 @@ func newInstanceTransport(t *Transport) *instanceTransport {
 	return it
 }
 
-// retire ends all requests of the instance, and makes its later calls fail.
+// retire aborts the instance's in-flight requests and causes later calls to fail.
 func (it *instanceTransport) retire() {
 	it.cancel()
 	it.mu.Lock()
@@ -62,8 +61,8 @@ func (it *instanceTransport) addInflight(rc *rpcConn) {
 	}
 }
 
-// removeInflight removes the connection of an ended request, and reports whether the instance is still
-// in use. If not, the connection was closed.
+// removeInflight unregisters the connection of a finished request and reports whether the instance is still active. If
+// not, the connection has been closed.
 func (it *instanceTransport) removeInflight(rc *rpcConn) (active bool) {
 	it.mu.Lock()
 	defer it.mu.Unlock()
@@ -85,8 +84,8 @@ func (it *instanceTransport) LocalAddr() raft.ServerAddress { return it.t.cfg.Lo
 // (hashicorp/raft#695).
 func (it *instanceTransport) SetHeartbeatHandler(handler func(raft.RPC)) {}
 
-// AppendEntriesPipeline is not supported. Several inflight requests gain little on a LAN, and with
-// a stalled disk a pipelined follower can get stuck (hashicorp/raft#612).
+// AppendEntriesPipeline is not supported. Pipelining gains little on a LAN, and a pipelined follower with a stalled
+// disk can get stuck (hashicorp/raft#612).
 func (it *instanceTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -97,12 +96,12 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// AppendEntries sends args. It may shorten args.Entries to what fits into one request. That is safe
-// with raft v1.8.0: it builds new args for each call, uses args.Entries afterwards to see what the
-// follower has, and sends the rest next.
+// AppendEntries sends args, truncating args.Entries to fit in one request if necessary. This is safe with raft v1.8.0,
+// which builds new args for each call, reads args.Entries afterward to update the follower's progress, and then sends
+// the rest.
 //
-// A redundant heartbeat is not sent (see [heartbeatSuppressor]). Any other request to an
-// unresponsive peer is delayed (see [delayedRequest]).
+// Redundant heartbeats are skipped (see [heartbeatSuppressor]). Other requests to an unresponsive peer are delayed (see
+// [delayedRequest]).
 func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
 		if it.ctx.Err() == nil && it.t.heartbeatSuppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
@@ -124,17 +123,17 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 	return err
 }
 
-// ChangingAddress reports appends to the previous address of a peer as failed until done is called. Call it around a
-// configuration change that gives the peer a new address. raft v1.8.0 reads its record of the peer without a lock after a
-// successful append, which would race with that change. It retries a failed append. Calls must not overlap.
+// ChangingAddress reports appends to a peer's previous address as failed until done is called. Use it around a
+// configuration change that updates the address. After a successful append, raft v1.8.0 reads its peer record without a
+// lock, which would race with the change; failed appends are retried. Calls must not overlap.
 func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
 	t.moving.Store(&peer)
 	return func() { t.moving.Store(nil) }
 }
 
-// checkTerm stops the requests of a deposed leader. raft v1.8.0 does not wait for its replication to end. So that may
-// read entries, a snapshot or a commit index of the next leader, and send them with the old term. raft takes the new term
-// before it changes any of these, so a request that passes has nothing of them.
+// checkTerm blocks requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit, so
+// they could send the next leader's entries, snapshot or commit index under the old term. raft updates its term before
+// changing any of these, so a request that passes this check is safe.
 func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 	if it.t.cfg.CurrentTerm() > term {
 		return fmt.Errorf("raftrpc: request to %s: term %d has ended: %w", id, term, raft.ErrNotLeader)
@@ -145,7 +144,7 @@ func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 // append sends args once.
 func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	t, began := it.t, time.Now()
-	number := t.lastNumber.Add(1) // before anything is written: linearizable reads rely on it
+	number := t.lastNumber.Add(1) // assigned before sending, as linearizable reads require
 	req := outboundRequest{class: class, kind: kindAppend, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
 	if class == ClassAppend {
 		req.timeout = t.cfg.AppendTimeout
@@ -186,7 +185,7 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 	return nil
 }
 
-// RequestVote asks a peer for its vote.
+// RequestVote implements raft.Transport.
 func (it *instanceTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 		return err
@@ -199,9 +198,9 @@ func (it *instanceTransport) RequestVote(id raft.ServerID, target raft.ServerAdd
 	return err
 }
 
-// RequestPreVote asks a peer whether it would grant its vote.
+// RequestPreVote implements raft.WithPreVote.
 func (it *instanceTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if args.Term > 0 { // not an announced start (see AnnounceStart)
+	if args.Term > 0 { // term 0 is a start announcement (see AnnounceStart)
 		if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 			return err
 		}
@@ -214,7 +213,7 @@ func (it *instanceTransport) RequestPreVote(id raft.ServerID, target raft.Server
 	return err
 }
 
-// TimeoutNow tells the target to start an election at once, for a leadership transfer.
+// TimeoutNow makes the target start an election immediately, as part of a leadership transfer.
 func (it *instanceTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	_, err := it.call(outboundRequest{
 		class: ClassVote, kind: kindTimeoutNow, target: id, addr: target, timeout: it.t.cfg.VoteTimeout,
@@ -242,8 +241,8 @@ func (it *instanceTransport) DecodePeer(b []byte) raft.ServerAddress {
 	return HostPort(raft.ServerAddress(b))
 }
 
-// Qualify appends a server's ID to its address. raft takes two servers with one address for the same server, which is
-// wrong when an address is reused.
+// Qualify appends a server's ID to its address. Otherwise raft would treat two servers that reuse an address as the
+// same server.
 func Qualify(addr raft.ServerAddress, id raft.ServerID) raft.ServerAddress {
 	return addr + "/" + raft.ServerAddress(id)
 }

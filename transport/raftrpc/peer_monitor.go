@@ -8,36 +8,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peerMonitor knows which peers answer heartbeats, and which AppendEntries requests are inflight.
+// peerMonitor tracks which peers respond to heartbeats and which AppendEntries requests are in flight.
 //
-// It shortens the wait for a peer that lost its power and came back. Such a peer knows nothing of its
-// old connections. A sender that only waits for an answer on one of them never finds that out, and
-// would wait for the whole timeout without sending the peer any entries. Heartbeats notice the
-// peer's return sooner: the monitor then closes the connections of the old requests, and raft sends
-// new ones.
+// It speeds up recovery after a peer loses power. The restarted peer has no record of its old connections, so a sender
+// awaiting a response on one would block for the full timeout without sending entries. Heartbeats detect the peer's
+// return sooner. The monitor then closes the stale connections, and raft retries.
 //
-// The same holds for a connection that is being opened for an AppendEntries or an InstallSnapshot. If the
-// peer was not there at first, TCP sends its first segment again only after one second, then two, then four.
+// Pending dials for AppendEntries and InstallSnapshot are canceled too, because TCP retransmits a SYN only after one
+// second, then two, then four.
 //
-// An inflight InstallSnapshot is closed early only when its peer announces its start (see
-// [Transport.AnnounceStart]). A peer that restores a large snapshot may not answer for a long time.
+// An in-flight InstallSnapshot is aborted only when its peer announces its start (see [Transport.AnnounceStart]),
+// because a peer can be unresponsive while it restores a large snapshot.
 //
 // All fields are guarded by the transport's mu.
 type peerMonitor struct {
-	appends []*rpcConn // of inflight AppendEntries requests, heartbeats excluded
+	appends []*rpcConn // in-flight AppendEntries requests, excluding heartbeats
 	dials   []*dial
 	peers   map[raft.ServerID]peerStatus
 	delayed []*delayedRequest
 }
 
-// dial is a connection to a peer that is being opened for an AppendEntries or an InstallSnapshot.
+// dial is a pending connection attempt for an AppendEntries or InstallSnapshot.
 type dial struct {
 	peer   raft.ServerID
 	began  time.Time
 	cancel context.CancelFunc
 }
 
-// onDial is called before a connection is opened. The caller calls done afterwards.
+// onDial registers a pending dial. The caller must call done when the dial completes.
 func (t *Transport) onDial(d *dial) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,7 +47,7 @@ func (t *Transport) onDial(d *dial) (done func()) {
 	}
 }
 
-// cancelDials cancels the dials to a peer that began before a time.
+// cancelDials cancels the dials to peer that started before the given time.
 func (m *peerMonitor) cancelDials(peer raft.ServerID, before time.Time) (cancelled bool) {
 	for _, d := range m.dials {
 		if d.peer == peer && d.began.Before(before) {
@@ -60,12 +58,11 @@ func (m *peerMonitor) cancelDials(peer raft.ServerID, before time.Time) (cancell
 	return cancelled
 }
 
-// peerStatus describes a peer that does not answer heartbeats, or did not until recently.
+// peerStatus describes a peer that is, or recently was, unresponsive.
 type peerStatus struct {
-	unresponsiveSince time.Time // when the last heartbeat failed; zero if the last one was answered
-	// aborted says that an AppendEntries to the peer was cancelled early, and that the peer has
-	// answered no AppendEntries since (heartbeats do not count). The next one gets its whole timeout:
-	// on a slow but working network requests must not be cancelled early again and again.
+	unresponsiveSince time.Time // when the last heartbeat failed; zero if it succeeded
+	// aborted is set if an AppendEntries was canceled early and no non-heartbeat AppendEntries has succeeded since. The
+	// next request then gets its full timeout, so that requests on a slow network are not canceled repeatedly.
 	aborted bool
 }
 
@@ -80,8 +77,7 @@ func (t *Transport) onRequest(rc *rpcConn, now time.Time) {
 	t.monitor.appends = append(t.monitor.appends, rc)
 }
 
-// onRequestDone is called when the request on a connection has ended, with its error. It reports
-// whether the connection can be used again.
+// onRequestDone is called with the result of a request. It reports whether the connection can be reused.
 func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusable bool) {
 	switch rc.class {
 	case ClassAppend:
@@ -93,7 +89,7 @@ func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusab
 		}
 		i := slices.Index(t.monitor.appends, rc)
 		if i < 0 {
-			return false // onPeerResponse closed it, perhaps after its answer
+			return false // onPeerResponse closed the connection, possibly after the response
 		}
 		t.monitor.appends = slices.Delete(t.monitor.appends, i, i+1)
 	case ClassHeartbeat:
@@ -102,7 +98,7 @@ func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusab
 	return true
 }
 
-// onHeartbeatDone is called when a heartbeat to a peer has ended, with its error.
+// onHeartbeatDone records the result of a heartbeat.
 func (t *Transport) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
 	if err == nil {
 		t.onPeerResponse(peer)
@@ -115,9 +111,9 @@ func (t *Transport) onHeartbeatDone(peer raft.ServerID, now time.Time, err error
 	t.setPeerStatus(peer, p)
 }
 
-// onPeerResponse is called when a peer has answered a heartbeat or announced its start. If the peer was
-// unresponsive until now, requests from before that time are closed. raft sends them again, which
-// does no harm if the peer was merely slow.
+// onPeerResponse is called when a peer responds to a heartbeat or announces its start. If the peer was unresponsive,
+// requests sent before the last failed heartbeat are aborted. raft resends them, which is harmless if the peer was only
+// slow.
 func (t *Transport) onPeerResponse(peer raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,8 +138,8 @@ func (t *Transport) onPeerResponse(peer raft.ServerID) {
 	t.setPeerStatus(peer, p)
 }
 
-// setPeerStatus stores the status of a peer, and nothing for a peer without problems. At
-// maxTrackedPeers it first forgets all peers, because some may have been removed from the cluster.
+// setPeerStatus stores a peer's status, or deletes it if the peer is healthy. At maxTrackedPeers it first clears the
+// table, because some peers may have left the cluster.
 func (t *Transport) setPeerStatus(peer raft.ServerID, p peerStatus) {
 	if t.monitor.peers == nil || len(t.monitor.peers) >= maxTrackedPeers {
 		t.monitor.peers = map[raft.ServerID]peerStatus{}

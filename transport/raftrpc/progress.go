@@ -7,18 +7,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Progress is what a leader knows about a follower from its answers.
+// Progress is the leader's view of a follower's replication progress.
 type Progress struct {
-	Term uint64 // in which the follower last accepted this server as the leader
-	// Addr is where it did so. A process at another address has a progress of its own.
+	Term uint64 // the last term in which the follower accepted this server as leader
+	// Addr is the follower's address. Progress is reset when the address changes.
 	Addr raft.ServerAddress
 	// Match is the last log index that the follower has acknowledged in that term.
 	Match uint64
-	// Responded is when the last request began that the follower has accepted. It is zero if a request
-	// has failed since.
+	// Responded is the start time of the last request that the follower accepted. It is zero if a request has failed
+	// since.
 	Responded time.Time
-	// Heard is the same, whether or not a request has failed since. CaughtUp is when the last request began
-	// with which the follower has everything that was committed then.
+	// Heard is like Responded, but is not cleared by failures. CaughtUp is the start time of the last request that
+	// brought the follower up to the commit index.
 	Heard, CaughtUp time.Time
 }
 
@@ -33,13 +33,13 @@ func (p *progressTable) Progress(id raft.ServerID) Progress {
 	return Progress{}
 }
 
-// progressTable holds the data of Progress.
+// progressTable tracks the Progress of each follower.
 type progressTable struct {
 	mu    sync.Mutex
 	peers map[raft.ServerID]*Progress
 }
 
-// record notes that a peer at addr has accepted r, which was sent at the given time.
+// record records that the peer at addr accepted r, which was sent at the given time.
 func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raft.AppendEntriesRequest, began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,7 +47,7 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 	switch {
 	case last == nil:
 		if len(p.peers) >= MaxProgress || p.peers == nil {
-			p.peers = map[raft.ServerID]*Progress{} // some may have been removed from the cluster
+			p.peers = map[raft.ServerID]*Progress{} // reset, because some peers may have left the cluster
 		}
 		last = &Progress{Term: r.Term, Addr: addr}
 		p.peers[id] = last
@@ -68,7 +68,7 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 	}
 }
 
-// fail notes that a request to a peer failed.
+// fail records that a request to a peer failed.
 func (p *progressTable) fail(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

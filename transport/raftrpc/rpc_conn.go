@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rpcConn is a connection between two servers with a buffered reader. One goroutine at a time uses it.
-// Any goroutine may close it.
+// rpcConn is a buffered connection between two servers. It is not safe for concurrent use, but any goroutine can close
+// it.
 type rpcConn struct {
 	conn net.Conn
 	br   *bufio.Reader
@@ -31,7 +31,7 @@ type rpcConn struct {
 
 func newRPCConn(c net.Conn) *rpcConn { return &rpcConn{conn: c, br: bufio.NewReader(c)} }
 
-// frame is one frame with a correct checksum.
+// frame is a frame whose checksum has been verified.
 type frame struct {
 	header
 	payload []byte
@@ -40,8 +40,8 @@ type frame struct {
 // bytes returns the frame's size on the wire.
 func (f frame) bytes() int { return headerBytes + len(f.payload) }
 
-// readHeader reads and checks a header. If the connection ends before the first byte, it returns
-// the reader's own error.
+// readHeader reads and validates a header. If the read fails before the first byte, it returns the reader's error
+// unwrapped.
 func (rc *rpcConn) readHeader(raw *[headerBytes]byte) (header, error) {
 	if n, err := io.ReadFull(rc.br, raw[:]); err != nil {
 		if n > 0 {
@@ -52,7 +52,7 @@ func (rc *rpcConn) readHeader(raw *[headerBytes]byte) (header, error) {
 	return parseHeader(raw)
 }
 
-// readRest reads the payload that h announces, and checks it. raw is the undecoded header.
+// readRest reads the payload described by h and verifies the checksum. raw is the encoded header.
 func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) error) (frame, error) {
 	payload, err := readPayload(rc.br, h.length, reserve)
 	if err != nil {
@@ -61,8 +61,8 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	return frame{h, payload}, checkSum(raw, h, payload)
 }
 
-// readPreambleResponse reads the answer to the last request, which was of kind k, and returns its payload.
-// The caller sets the deadline. After any error but ErrRemote the connection must be closed.
+// readResponse reads the response to the last request, which was of kind k, and returns its payload. The caller sets
+// the deadline. After any error but ErrRemote the connection must be closed.
 func (rc *rpcConn) readResponse(k kind) ([]byte, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
@@ -72,7 +72,7 @@ func (rc *rpcConn) readResponse(k kind) ([]byte, error) {
 	if h.request != rc.lastRequest || h.kind != k|responseBit && h.kind != kindError {
 		return nil, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}
-	// Answers are small, so no memory needs to be reserved.
+	// Responses are small, so no memory needs to be reserved.
 	f, err := rc.readRest(&raw, h, func(int) error { return nil })
 	if err != nil {
 		return nil, fmt.Errorf("read response: %w", err)

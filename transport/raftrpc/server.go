@@ -41,8 +41,7 @@ func (t *Transport) acceptLoop() {
 	}
 }
 
-// serve answers the requests of a connection one by one. It reads the next request after it has
-// answered the last.
+// serve handles the requests on a connection sequentially.
 func (t *Transport) serve(c net.Conn) {
 	defer t.wg.Done()
 	defer t.closeConn(c, true)
@@ -62,12 +61,11 @@ func (t *Transport) serve(c net.Conn) {
 	}
 }
 
-// errCloseConn closes a connection after its last answer. It wraps io.EOF, because this is no fault
-// of the peer.
+// errCloseConn closes a connection after its last response. It wraps io.EOF so that it is not reported as a peer error.
 var errCloseConn = fmt.Errorf("the connection will be closed after this response: %w", io.EOF)
 
-// serveRequest reads, handles and answers one request. After an error the connection is closed. The
-// error io.EOF means that the connection ended properly.
+// serveRequest reads one request, handles it and responds. After an error the connection is closed. io.EOF indicates a
+// clean close.
 func (t *Transport) serveRequest(rc *rpcConn) error {
 	reserved := 0 // bytes reserved for this request's payload
 	defer func() { t.inboundBytes.Add(-int64(reserved)) }()
@@ -108,7 +106,8 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		return t.respondError(rc, f, ErrNoRaft)
 	}
 	if r, ok := rpc.command.(*raft.RequestVoteRequest); ok {
-		// raft stores a vote by address, and would grant it again to another server that has taken the address.
+		// raft records votes by address, and would otherwise grant the same vote to another server that reuses the
+		// address.
 		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
 	}
 	if r, ok := rpc.command.(*raft.AppendEntriesRequest); ok {
@@ -123,9 +122,8 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 	return t.respond(rc, f, resp, err)
 }
 
-// readRequest reads one frame. The header may take IdleTimeout, the rest a time that depends on its
-// length. The error is io.EOF if the connection ends between two frames, whichever side closed it:
-// the peer will dial again.
+// readRequest reads one frame. The header must arrive within IdleTimeout; the payload's deadline depends on its length.
+// It returns io.EOF if either side closes the connection between frames, in which case the peer will redial.
 func (t *Transport) readRequest(rc *rpcConn, reserve func(int) error) (frame, error) {
 	if err := rc.conn.SetReadDeadline(time.Now().Add(t.cfg.IdleTimeout)); err != nil {
 		return frame{}, err
@@ -141,7 +139,7 @@ func (t *Transport) readRequest(rc *rpcConn, reserve func(int) error) (frame, er
 	if err != nil {
 		return frame{}, err
 	}
-	if rc.br.Buffered() < int(h.length) { // no time limit for what has been received already
+	if rc.br.Buffered() < int(h.length) { // no deadline is needed if the payload is already buffered
 		limit := t.cfg.AppendTimeout + time.Duration(h.length)*time.Second/bytesPerSecond
 		if err := rc.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
 			return frame{}, err
@@ -207,25 +205,23 @@ func wrapDecode(what string, err error) error {
 	return nil
 }
 
-// matchIndex returns the index up to which a follower's log matches the leader's after it has
-// accepted r: that of the last entry in r, or the previous index if there are no entries.
+// matchIndex returns the index up to which a follower's log matches the leader's after accepting r. This is the index
+// of r's last entry, or the previous index if r has no entries.
 func matchIndex(r *raft.AppendEntriesRequest) uint64 {
 	return r.PrevLogEntry + uint64(len(r.Entries))
 }
 
-// clampCommit lowers the commit index to what r verifies, as the Raft paper demands:
-// min(leaderCommit, index of last new entry). raft v1.8.0 uses the end of its log instead. It would
-// also commit entries behind those of r, which may be left from another leader. The commit index is
-// raised further by later requests, which reach those entries.
+// clampCommit limits the commit index to the entries that r verifies, as the Raft paper requires: min(leaderCommit,
+// index of last new entry). raft v1.8.0 uses the end of its log instead, and could commit later entries left by another
+// leader. Subsequent requests advance the commit index further.
 func clampCommit(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, matchIndex(r))
 }
 
-// skipSnapshotted removes from r the entries that this server's newest snapshot contains, so that r
-// begins where the snapshot ends. These entries are committed, so the leader has the same ones
-// (Leader Completeness). raft v1.8.0 looks for the previous entry only in its log, and rejects r if
-// the log no longer has it. The leader then tries earlier and earlier entries, and finally sends
-// its own snapshot. If that is older than this server's, all of it begins again, and never ends.
+// skipSnapshotted trims the entries covered by this server's latest snapshot from r. These entries are committed, so
+// they match the leader's (Leader Completeness). raft v1.8.0 looks for the previous entry only in its log, and rejects
+// r if that entry was compacted. The leader would then back up and eventually send its own snapshot, and the cycle
+// would repeat forever if that snapshot is older than this server's.
 func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, term uint64)) {
 	if r.PrevLogEntry == 0 && len(r.Entries) == 0 {
 		return // a heartbeat has no position in the log
@@ -237,7 +233,7 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, t
 	rest := r.Entries
 	for len(rest) > 0 && rest[0].Index <= index {
 		if rest[0].Index == index && rest[0].Term != term {
-			return // no leader can have sent that: leave it for raft to reject
+			return // no valid leader sends this; let raft reject it
 		}
 		rest = rest[1:]
 	}
@@ -247,8 +243,8 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, t
 	r.Entries, r.PrevLogEntry, r.PrevLogTerm = rest, index, term
 }
 
-// reject answers a request that was not admitted with the cause, and closes the connection. The
-// peer may be admitted on a new one.
+// reject responds with cause to a request that was not admitted, and closes the connection. The peer may be admitted on
+// a new connection.
 func (t *Transport) reject(rc *rpcConn, f frame, cause error) error {
 	t.counters.add(&t.counters.RejectedNotAdmitted)
 	if err := t.respondError(rc, f, cause); err != nil {
@@ -262,7 +258,7 @@ func (t *Transport) wrongServer(to envelope) error {
 	return fmt.Errorf("%w: target ID is %s, local ID is %s", ErrWrongServer, to.target, t.cfg.LocalID)
 }
 
-// respond sends raft's answer, or its error.
+// respond sends raft's response or error.
 func (t *Transport) respond(rc *rpcConn, f frame, resp any, err error) error {
 	if err != nil {
 		return t.respondError(rc, f, err)

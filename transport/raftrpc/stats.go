@@ -38,8 +38,7 @@ func (c Class) String() string {
 	return "unknown class"
 }
 
-// Traffic counts the requests of one class and their bytes. Frame headers and the bodies of
-// snapshots are included, answers are not.
+// Traffic counts the requests and bytes of one class. It includes frame headers and snapshot bodies, but not responses.
 type Traffic struct {
 	SentRequests     uint64
 	SentBytes        uint64
@@ -47,32 +46,32 @@ type Traffic struct {
 	ReceivedBytes    uint64
 }
 
-// Rate is a rate as in etcd's statistics: over the last 200 requests, and zero if the last one is
-// more than a second old.
+// Rate is measured over the last 200 requests, as in etcd's statistics. It is zero if the last request is more than a
+// second old.
 type Rate struct {
 	RequestsPerSecond float64
 	BytesPerSecond    float64
 }
 
-// Stats contains counters since the start of the transport, and current values.
+// Stats holds the transport's cumulative counters and current gauges.
 type Stats struct {
-	Traffic     [classes]Traffic // by Class
-	SendAppend  Rate             // of ClassAppend
-	RecvAppend  Rate             // of ClassAppend
-	Connections int              // inbound ones that are open now, at most ConnectionsLimit
+	Traffic     [classes]Traffic // indexed by Class
+	SendAppend  Rate             // outbound ClassAppend requests
+	RecvAppend  Rate             // inbound ClassAppend requests
+	Connections int              // open inbound connections, at most ConnectionsLimit
 	// InboundBytes is the current size of all request payloads in memory.
 	InboundBytes uint64
-	// ConnectionsLimit and InboundBytesLimit are the limits of the two.
+	// ConnectionsLimit and InboundBytesLimit are the limits on Connections and InboundBytes.
 	ConnectionsLimit, InboundBytesLimit uint64
 	Faults
 }
 
 // Faults counts rejected connections and requests.
 type Faults struct {
-	ClosedBadFrame      uint64 // connections closed: invalid frame, or beyond a limit
-	ClosedTruncated     uint64 // connections closed: they ended within a frame
-	ClosedTimeout       uint64 // connections closed: no request within IdleTimeout, or a frame took too long
-	ClosedTooMany       uint64 // connections closed at once: too many, or the transport is closed
+	ClosedBadFrame      uint64 // connections closed because of an invalid or oversized frame
+	ClosedTruncated     uint64 // connections closed in the middle of a frame
+	ClosedTimeout       uint64 // connections closed after an idle or read timeout
+	ClosedTooMany       uint64 // connections rejected at the connection limit or during shutdown
 	RejectedWrongServer uint64 // requests for another server
 	RejectedNotAdmitted uint64 // requests that Config.Admit rejected
 	StaleInstalls       uint64 // installs of snapshots that were applied already
@@ -89,7 +88,7 @@ func (t *Transport) Stats() Stats {
 	return s
 }
 
-// counters holds the counters of Stats.
+// counters holds the counters reported by Stats.
 type counters struct {
 	mu sync.Mutex
 	Faults
@@ -148,11 +147,11 @@ func (c *counters) read(now time.Time) Stats {
 	}
 }
 
-// rateWindow remembers the last 200 requests, as many as etcd does.
+// rateWindow is a ring buffer of the last 200 requests, as in etcd.
 type rateWindow struct {
 	at    [200]time.Time
 	size  [200]int
-	next  int // index of the next one
+	next  int // index of the next slot to write
 	count int
 	bytes int
 }
@@ -188,29 +187,27 @@ func (w *rateWindow) rate(now time.Time) Rate {
 	return Rate{RequestsPerSecond: float64(w.count) / span, BytesPerSecond: float64(w.bytes) / span}
 }
 
-// PeerStats describes the requests of ClassAppend to one follower.
+// PeerStats describes the ClassAppend requests sent to one follower.
 type PeerStats struct {
 	ID      raft.ServerID
-	Success uint64 // answered, with any result
-	Fail    uint64 // not answered, or answered with an error
+	Success uint64 // requests that received a response from raft
+	Fail    uint64 // requests that failed or received an error
 	Latency Latency
 }
 
-// Latency describes the round-trip times of answered requests in seconds. All fields are zero
-// before the first.
+// Latency describes round-trip times in seconds. All fields are zero until the first response.
 type Latency struct {
 	Current           float64
 	Average           float64
 	Minimum           float64
 	Maximum           float64
-	StandardDeviation float64 // of all requests, not of a sample
+	StandardDeviation float64 // population standard deviation
 }
 
-// PeerStats returns an entry for each server to which this one has sent an AppendEntries since the
-// start of the transport, sorted by ID.
+// PeerStats returns statistics for each server that this transport has sent an AppendEntries to, sorted by ID.
 func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 
-// peerTable holds the data of PeerStats, sorted by ID.
+// peerTable holds the PeerStats of each follower, sorted by ID.
 type peerTable struct {
 	mu    sync.Mutex
 	peers []peerState
@@ -218,7 +215,7 @@ type peerTable struct {
 
 type peerState struct {
 	PeerStats
-	squares float64 // sum of squared distances from the average (Welford)
+	squares float64 // sum of squared deviations from the mean (Welford's algorithm)
 }
 
 func (p *peerTable) record(id raft.ServerID, took time.Duration, ok bool) {

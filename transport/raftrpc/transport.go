@@ -10,15 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport sends and receives raft's RPCs for one server. It is used by several raft instances,
-// one after the other: [Transport.Raft] returns a new raft.Transport for each. Its methods may be
-// called from any goroutine.
+// Transport sends and receives raft RPCs for one server. It can serve successive raft instances; [Transport.Raft]
+// returns a new raft.Transport for each. It is safe for concurrent use.
 type Transport struct {
 	heartbeatSuppressor
 	progressTable
 
 	cfg    Config
-	ctx    context.Context // ends when the transport is closed
+	ctx    context.Context // canceled when the transport is closed
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // the accept loop, the inbound connections, and the goroutines started by run
 
@@ -29,20 +28,19 @@ type Transport struct {
 
 	counters     counters
 	peerStats    peerTable
-	inboundBytes atomic.Int64                // request payloads in memory, of all inbound connections
-	installing   atomic.Int32                // snapshots that raft takes over
+	inboundBytes atomic.Int64                // total size of inbound request payloads in memory
+	installing   atomic.Int32                // number of snapshots being installed
 	moving       atomic.Pointer[raft.Server] // see ChangingAddress
 
 	mu      sync.Mutex
 	closed  bool
 	conns   []net.Conn // all connections, in both directions; a slice, so that Close closes them in a fixed order
 	inbound int        // number of inbound connections
-	idle    []*rpcConn // outbound connections without a request, oldest first
+	idle    []*rpcConn // idle outbound connections, oldest first
 	monitor peerMonitor
 }
 
-// New starts a transport. Until the first call of [Transport.Raft] it answers inbound RPCs with an
-// error.
+// New starts a transport. Inbound RPCs fail until [Transport.Raft] is first called.
 func New(cfg Config) (*Transport, error) {
 	cfg, err := cfg.complete()
 	if err != nil {
@@ -55,22 +53,20 @@ func New(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// Raft returns the transport for a new raft instance. Pass it to raft.NewRaft once. From then on
-// this instance gets the inbound RPCs, and the previous one is retired: its calls fail with
-// [ErrNoRaft], its Consumer channel gets nothing more, and RPCs that wait for it are answered with
-// an error.
+// Raft returns the transport for a new raft instance. Pass it to raft.NewRaft once. The new instance receives all
+// further inbound RPCs, and the previous instance is retired: its calls fail with [ErrNoRaft], its Consumer channel
+// receives nothing more, and its pending RPCs fail.
 //
-// The returned value implements raft.WithPreVote. It does not implement raft.WithClose: a raft
-// instance that shuts down would then close what the next instance needs.
+// The returned value implements raft.WithPreVote. It does not implement raft.WithClose, so that shutting down one
+// instance does not close the transport for the next.
 func (t *Transport) Raft() raft.Transport {
 	it := newInstanceTransport(t)
 	t.attach(it)
 	return it
 }
 
-// Retire detaches the current raft instance without a new one. Its inbound and outbound RPCs end at
-// once with an error. Call it before you shut down a raft instance, which would otherwise wait for
-// its last RPCs to time out.
+// Retire detaches the current raft instance and immediately fails its inbound and outbound RPCs. Call it before
+// shutting down the instance, which would otherwise wait for those RPCs to time out.
 func (t *Transport) Retire() { t.attach(nil) }
 
 func (t *Transport) attach(it *instanceTransport) {
@@ -81,19 +77,17 @@ func (t *Transport) attach(it *instanceTransport) {
 	}
 }
 
-// LastRequestNumber returns the number of the latest AppendEntries, 0 if there was none. Each
-// AppendEntries gets the next number, over all peers and raft instances of this transport, before
-// any byte of it is written.
+// LastRequestNumber returns the number of the latest AppendEntries, or 0 if there was none. Numbers increase across all
+// peers and raft instances, and are assigned before a request is written.
 //
-// So when a read begins after n = LastRequestNumber(), every confirmation numbered above n (see
-// [Transport.OnConfirmed]) belongs to a request that was sent after the read began.
+// If a read starts by calling n = LastRequestNumber(), every confirmation numbered above n (see
+// [Transport.OnConfirmed]) belongs to a request that was sent after the read started.
 func (t *Transport) LastRequestNumber() uint64 { return t.lastNumber.Load() }
 
-// OnConfirmed sets the function that is called for each AppendEntries, heartbeats included, that a
-// peer answered with success and without a higher term. It means that the peer accepted this server
-// as the leader of term at some time after the request got its number. The function is called on
-// the goroutine in which raft waits, before raft gets the answer, and must return at once. A later
-// call replaces the function; nil removes it.
+// OnConfirmed sets a callback for each successful AppendEntries response, including heartbeats, that does not carry a
+// higher term. It proves that the peer accepted this server as the leader of term after the request was numbered. The
+// callback runs on raft's calling goroutine before raft sees the response, and must not block. A later call replaces
+// it; nil removes it.
 func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64)) {
 	if f == nil {
 		t.onConfirmed.Store(nil)
@@ -102,8 +96,8 @@ func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64))
 	t.onConfirmed.Store(&f)
 }
 
-// Close closes the listener and all connections. All RPCs fail. It returns when all of the
-// transport's goroutines have ended. It does not shut down raft.
+// Close closes the listener and all connections, failing all RPCs, and waits for the transport's goroutines to exit. It
+// does not shut down raft.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	if t.closed {
