@@ -1,16 +1,15 @@
-// Package archive reads and writes backup files of the store, which it calls
-// archives. "holdfast snapshot save" writes one, and GET /v1/snapshot returns one.
+// Package archive reads and writes archives, which are backup files of the entire store. "holdfast snapshot save" and
+// GET /v1/snapshot produce archives.
 //
-// The format is that of Consul's snapshots, a gzip'd tar of three files:
+// An archive uses Consul's snapshot format, a gzipped tar of three files:
 //
-//	meta.json   what the archive contains, see [Meta]
-//	state.bin   the state, as package kernel encodes its snapshots
+//	meta.json   a description of the archive, see [Meta]
+//	state.bin   the state, in the snapshot encoding of package kernel
 //	SHA256SUMS  the checksums of both, in the format of sha256sum(1)
 //
-// [Write] writes a consistent state while the member continues to apply entries.
-// [Read] and [Verify] refuse archives that are damaged, truncated or in another form
-// than this package writes. All three need little memory, whatever the size of the store, and
-// whatever an archive claims about its size.
+// [Write] writes a consistent state while the member continues to apply entries. [Read] and [Verify] reject archives
+// that are corrupt, truncated or in a different format. All three use little memory, regardless of the size of the
+// store or the sizes declared in the archive.
 //
 // docs/formats.md describes the format.
 package archive

@@ -10,32 +10,32 @@ import (
 	"holdfast/kernel"
 )
 
-// The files of an archive, in their order.
+// The files in an archive, in order.
 const (
 	metaFile  = "meta.json"
 	stateFile = "state.bin"
 	sumsFile  = "SHA256SUMS"
 )
 
-// Limits of what is read into memory.
+// Limits on the data that is read into memory.
 const (
-	// MaxMetaBytes is the largest meta.json.
+	// MaxMetaBytes is the maximum size of meta.json.
 	MaxMetaBytes = 64 << 10
-	// MaxSumsBytes is the largest SHA256SUMS.
+	// MaxSumsBytes is the maximum size of SHA256SUMS.
 	MaxSumsBytes = 4 << 10
-	// maxPaddingBytes is the size of which tar(1) makes every archive a multiple.
+	// maxPaddingBytes is the record size to which tar(1) pads an archive.
 	maxPaddingBytes = 10 << 10
 )
 
 // version is the format version that this build writes.
 const version = 1
 
-// ErrDamaged says that the input is not an archive, or not an intact one.
+// ErrDamaged indicates that the input is corrupt or is not an archive.
 var ErrDamaged = errors.New("invalid or corrupt snapshot archive")
 
-// Meta describes an archive. Its first five fields have the names and meanings of Consul's.
+// Meta describes an archive. Its first five fields match Consul's snapshot metadata.
 type Meta struct {
-	// ID is "TERM-INDEX-MILLISECONDS", with the time since 1970.
+	// ID is "TERM-INDEX-MILLISECONDS", where the last part is a Unix timestamp.
 	ID string
 	// Size is the size of state.bin in bytes.
 	Size int64
@@ -46,18 +46,16 @@ type Meta struct {
 	Version int
 	// StoreIndex is the X-Etcd-Index of the state.
 	StoreIndex kernel.StoreIndex
-	// ClusterID is the id of the cluster in hexadecimal.
+	// ClusterID is the cluster ID in hexadecimal.
 	ClusterID string
-	// Time is when the state was copied, in UTC, by the clock of the member that wrote the
-	// archive.
+	// Time is when the state was copied, in UTC, according to the member that wrote the archive.
 	Time time.Time `json:"Taken"`
 	// Committed is the last log index that was known to be committed, if the state includes later
 	// entries: see replica.Backup. Otherwise it is 0.
 	Committed kernel.LogIndex `json:",omitempty"`
 }
 
-// NewMeta returns the description of a state that was copied at the given time. Write sets
-// Size.
+// NewMeta returns the metadata for a state that was copied at the given time. Write sets Size.
 func NewMeta(state *kernel.Snapshot, term, clusterID uint64, at time.Time) Meta {
 	m := Meta{
 		Index: state.AppliedIndex(), Term: term, Version: version, StoreIndex: state.Index(),

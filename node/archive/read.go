@@ -14,12 +14,11 @@ import (
 	"holdfast/kernel"
 )
 
-// Read reads an archive and calls restore with its description and its state. restore must read
-// the state to its end. It may use the result only when Read has returned nil, because the
-// checksums follow the state.
+// Read reads an archive and calls restore with its metadata and state. restore must read the state to EOF. Its result
+// is valid only if Read returns nil, because the checksums follow the state.
 //
-// The errors are those of r and restore, wrapped, kernel.ErrNewerVersion for the format of a
-// newer build, and ErrDamaged for anything else that is not exactly one intact archive.
+// Errors from r and restore are wrapped. Read returns kernel.ErrNewerVersion for a newer format, and ErrDamaged for any
+// other input that is not exactly one intact archive.
 func Read(r io.Reader, restore func(meta Meta, state io.Reader) error) (Meta, error) {
 	in := &source{r: r}
 	meta, err := read(in, restore)
@@ -32,8 +31,8 @@ func Read(r io.Reader, restore func(meta Meta, state io.Reader) error) (Meta, er
 	return Meta{}, fmt.Errorf("read archive: %w", err)
 }
 
-// Verify reads and checks an archive and returns what its state contains. It does not check
-// whether each node has its directory; only a restore finds that. Its errors are those of Read.
+// Verify checks an archive and returns a summary of its state. Unlike a restore, it does not check that each node's
+// parent directory exists. It returns the same errors as Read.
 func Verify(r io.Reader) (Meta, *kernel.SnapshotInfo, error) {
 	var info *kernel.SnapshotInfo
 	meta, err := Read(r, func(meta Meta, state io.Reader) (err error) {
@@ -52,8 +51,7 @@ func Verify(r io.Reader) (Meta, *kernel.SnapshotInfo, error) {
 	return meta, info, nil
 }
 
-// source remembers the error of its reader. So Read can tell a failing disk or connection from
-// a damaged archive.
+// source records its reader's error, so that Read can distinguish an I/O failure from a corrupt archive.
 type source struct {
 	r   io.Reader
 	err error
@@ -107,8 +105,7 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	return meta, nil
 }
 
-// damaged returns an error for a part of the archive that Write cannot have written. cause may
-// be nil.
+// damaged returns an error that wraps ErrDamaged for the named part of the archive. cause may be nil.
 func damaged(what string, cause error) error {
 	switch {
 	case cause == nil:
@@ -121,7 +118,7 @@ func damaged(what string, cause error) error {
 
 var errMore = errors.New("unexpected trailing data")
 
-// atEnd returns an error unless r is at its end.
+// atEnd returns an error unless r is at EOF.
 func atEnd(r io.Reader) error {
 	n, err := io.ReadFull(r, make([]byte, 1))
 	switch {
@@ -133,7 +130,7 @@ func atEnd(r io.Reader) error {
 	return err
 }
 
-// atPaddedEnd is atEnd for the end of a tar, which tar(1) fills up with zeros.
+// atPaddedEnd is like atEnd, but allows the zero padding that tar(1) appends.
 func atPaddedEnd(r io.Reader) error {
 	padding, err := io.ReadAll(io.LimitReader(r, maxPaddingBytes))
 	switch {
@@ -145,7 +142,7 @@ func atPaddedEnd(r io.Reader) error {
 	return atEnd(r)
 }
 
-// nextFile advances to the next file, which must have this name.
+// nextFile advances to the next file, which must have the given name.
 func nextFile(t *tar.Reader, name string) (size int64, err error) {
 	h, err := t.Next()
 	if err != nil {
@@ -182,7 +179,7 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 		return sum, fmt.Errorf("%s: %w: found %d bytes, but %s lists %d", stateFile, ErrDamaged, size, metaFile, meta.Size)
 	}
 	h := sha256.New()
-	// A read error here, below the checks of the state itself, is damage of the archive.
+	// A read error at this layer means that the archive itself is corrupt.
 	in := &source{r: io.TeeReader(t, h)}
 	switch err := restore(meta, in); {
 	case in.err != nil:

@@ -15,24 +15,22 @@ import (
 	"holdfast/kernel"
 )
 
-// ErrStopped says that the caller stopped the writing.
+// ErrStopped is returned by Write when its stop channel is closed.
 var ErrStopped = errors.New("operation canceled")
 
 const (
 	// bufferBytes is the size of the write buffer.
 	bufferBytes = 64 << 10
-	// maxRatio limits the compressed size divided by the plain size. Above it the state is not
-	// compressed. Compressing would use the member's CPU, and would take longer than writing the
-	// saved bytes to a disk or network of 100 MB/s.
+	// maxRatio is the maximum ratio of compressed to uncompressed size at which compression is used. Above it,
+	// compressing would use the member's CPU and take longer than writing the saved bytes at 100 MB/s.
 	maxRatio = 0.5
 )
 
-// Write writes an archive of a state to w. The header of a tar file contains its size. So Write
-// walks the state twice: first to compute the size and to see how well samples compress, then
-// to write.
+// Write writes an archive of state to w. Because a tar header contains the file size, Write walks the state twice:
+// first to compute the size and sample its compressibility, then to write it.
 //
-// The errors are those of w, wrapped, and ErrStopped if stop was closed before the end. Read
-// refuses an archive that is incomplete because of such an error.
+// Errors from w are wrapped. Write returns ErrStopped if stop is closed before it finishes. Read rejects the incomplete
+// archive that an error leaves behind.
 func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{}) error {
 	if stopped(stop) {
 		return fmt.Errorf("write archive: %w", ErrStopped)
