@@ -13,34 +13,33 @@ import (
 )
 
 const (
-	// maxAttempts is how many attempts at one backup may be broken off in a location, before the next one is
-	// refused.
+	// maxAttempts is the number of interrupted attempts after which a backup ID is rejected at a location.
 	maxAttempts = 9
 )
 
-// attempt is the first file that a backup writes, and the last one that it removes. So the files of a member
-// that was killed are known.
+// attempt is a marker file that a backup writes first and removes last. It identifies the files left by a member that
+// was killed.
 //
-// Nobody can know whether another member is dead or slow. So a backup is repeated under the next free number,
-// which is a part of its files' names. Attempts share only the manifest, and only one of them can create it.
-// From then on the others cannot be completed, and what they have written is removed.
+// A dead member cannot be distinguished from a slow one, so each retry uses the next free attempt number in its file
+// names. Attempts share only the manifest, which exactly one of them can create. The other attempts then cannot
+// complete, and their files are removed.
 type attempt struct {
 	BackupID string `json:"backup_id"`
-	// Writer is random, and in all files of the attempt: files of other backups can have the same names.
+	// Writer is a random ID stored in every file of the attempt, because file names can collide between backups.
 	Writer string `json:"writer"`
-	// Member is that of Create.
+	// Member is the member argument passed to Create.
 	Member  string    `json:"member"`
 	Started time.Time `json:"started"`
 
-	number int // from 1 on
+	number int // starts at 1
 }
 
 func attemptName(id string, number int) string {
 	return url.PathEscape(id) + "-attempt-" + strconv.Itoa(number) + ".json"
 }
 
-// part returns what stands for the id in the names of the attempt's files. No id has a comma there. Without it, the
-// metadata of a table could have the name of a manifest.
+// part returns the backup ID as it appears in the attempt's file names. An escaped ID never contains a comma. The comma
+// suffix also keeps a table's metadata file from being named like a manifest.
 func (a *attempt) part() string {
 	id := url.PathEscape(a.BackupID)
 	if a.number == 1 && !strings.HasSuffix("-"+id+metadataSuffix, manifestSuffix) {
@@ -65,8 +64,8 @@ func readAttempt(ctx context.Context, s Storage, id string, number int) (*attemp
 	return a, nil
 }
 
-// begin writes the first file of the backup. An earlier process of this member is dead. So what it has written is
-// removed before this backup needs the space.
+// begin writes the attempt file. Earlier attempts by this member are no longer running, so their files are removed
+// first to free disk space.
 func (w *creation) begin() error {
 	for w.number = 1; w.number <= maxAttempts; w.number++ {
 		old, err := readAttempt(w.ctx, w, w.BackupID, w.number)
@@ -87,10 +86,10 @@ func (w *creation) begin() error {
 		w.BackupID, maxAttempts, w.location)
 }
 
-// discard removes what an attempt has written that can no longer be completed, except its first file: a service
-// may still complete the last request of a dead member.
+// discard removes the files of an attempt that can no longer complete. It keeps the attempt file, because the storage
+// service may still complete a dead member's last request.
 func (a *attempt) discard(ctx context.Context, s Storage) error {
-	// Only a directory has this file.
+	// Only directory storage creates this file.
 	if err := s.Remove(ctx, temporaryName(a.Writer)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -113,7 +112,7 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 	return nil
 }
 
-// tidy removes all attempts at a backup that is complete, and their files, except those of its writer.
+// tidy removes all attempt files of a completed backup, and the data files of every attempt except writer's.
 func tidy(ctx context.Context, s Storage, id, writer string) error {
 	for number := 1; number <= maxAttempts; number++ {
 		a, err := readAttempt(ctx, s, id, number)

@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-// ErrBusy says that this member is making another backup.
+// ErrBusy is returned when another backup is running on this member.
 var ErrBusy = errors.New("another backup is in progress on this member")
 
 // The states of a backup and of its tables.
@@ -20,46 +20,45 @@ const (
 	Failed    = "failed"
 )
 
-// Backups makes the backups of one member, one at a time. Its methods may be called from any goroutine.
+// Backups creates backups on one member, one at a time. It is safe for concurrent use.
 type Backups struct {
-	// Locations opens the places for backups.
+	// Locations opens backup storage.
 	Locations Locations
-	// Version is that of the program, for the manifests.
+	// Version is the program version recorded in manifests.
 	Version string
 	// Logf logs messages for the operator.
 	Logf func(format string, args ...any)
 
 	mu       sync.Mutex
 	progress Progress
-	before   Progress // of the previous backup
+	before   Progress // the previous backup's progress
 }
 
-// Progress describes the backup that a member is making, or its last one.
+// Progress describes a member's current or most recent backup.
 type Progress struct {
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
-	// Status is Running until the backup has one of the other states. It is empty if there was no backup
-	// since the start of the member.
+	// Status is Running, Completed, Partial or Failed. It is empty if no backup has run since the member started.
 	Status     string     `json:"status"`
 	Error      string     `json:"error,omitempty"`
 	Started    time.Time  `json:"started"`
 	Ended      *time.Time `json:"ended,omitempty"`
 	TablesDone int        `json:"tables_done"`
 	Tables     int        `json:"tables"`
-	// Keys and Nodes count what is written. NodesTotal is the number of nodes in the store.
+	// Keys and Nodes count the items written so far. NodesTotal is the number of nodes in the store.
 	Keys       uint64 `json:"keys_done"`
 	Nodes      uint64 `json:"nodes_done"`
 	NodesTotal uint64 `json:"nodes"`
 }
 
-// Progress returns what the member is doing, or has done last.
+// Progress returns the progress of the current or most recent backup.
 func (b *Backups) Progress() Progress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.progress
 }
 
-// begin takes the place of the only backup.
+// begin marks a backup as running. It returns ErrBusy if one is already running.
 func (b *Backups) begin(r Request) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +76,7 @@ func (b *Backups) update(change func(p *Progress)) {
 	change(&b.progress)
 }
 
-// end notes the result. After a refusal the last backup is still the one before.
+// end records the result. If the request was rejected, it restores the previous backup's progress.
 func (b *Backups) end(status string, err error) {
 	now := time.Now().UTC()
 	b.mu.Lock()
@@ -93,5 +92,5 @@ func (b *Backups) end(status string, err error) {
 	}
 }
 
-// View returns the state to back up: one that includes all writes that were acknowledged before the call.
+// View returns the state to back up, which must include all writes acknowledged before the call.
 type View func(context.Context) (*kernel.View, error)

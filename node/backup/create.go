@@ -15,42 +15,42 @@ import (
 	"holdfast/kernel"
 )
 
-// cleanupTimeout limits the removal of files after a backup. A service that stalls may cost half a minute.
+// cleanupTimeout bounds the removal of files after a backup. A stalled storage request can take 30 seconds.
 const cleanupTimeout = 2 * time.Minute
 
-// Request names a backup.
+// Request specifies a backup.
 type Request struct {
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
-	// Tables are the tables to save, all if it is empty.
+	// Tables lists the tables to back up. If it is empty, all tables are included.
 	Tables []string `json:"table_names"`
 }
 
-// Result says what became of a backup.
+// Result is the outcome of a backup.
 type Result struct {
 	BackupID string `json:"backup_id"`
-	// Index is the store index of the moment that was saved.
+	// Index is the store index at which the backup was taken.
 	Index  kernel.StoreIndex `json:"index"`
 	Tables []TableResult     `json:"tables"`
 	// Status is Completed, or Partial if one of the named tables does not exist.
 	Status string `json:"status"`
-	// Warnings state what the backup omits.
+	// Warnings describe the data that the backup omits.
 	Warnings []string `json:"warnings"`
 }
 
-// omitted is the warning of every backup and restore of tables.
+// omitted is the warning included in every table backup and restore.
 const omitted = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is enabled; "holdfast snapshot save" includes them`
 
-// TableResult says what became of a table.
+// TableResult is the outcome for one table.
 type TableResult struct {
 	Name   string `json:"name"`
 	Status string `json:"status"`
 	Error  string `json:"error,omitempty"`
 }
 
-// Create makes a backup. If it returns an error, there is no backup, and the files that were written are
-// removed, or named in the error. Errors are of type *Refusal if the request is at fault, ErrBusy, and
-// those of the view and the storage. member identifies this member among those of all clusters, if it is not empty.
+// Create creates a backup. On error no backup exists, and any files written are either removed or listed in the error.
+// It returns a *Refusal for an invalid request, ErrBusy, or an error from the view or the storage. member, if not
+// empty, must identify this member uniquely across clusters.
 func (b *Backups) Create(ctx context.Context, member string, r Request, view View) (*Result, error) {
 	if err := checkID(r.BackupID); err != nil {
 		return nil, err
@@ -132,12 +132,11 @@ type creation struct {
 	shards   *shardWriter
 	manifest Manifest
 	created  []string
-	unsure   string // the file that could not be created, and may exist nevertheless
+	unsure   string // a file whose creation failed but that may exist anyway
 	logf     func(format string, args ...any)
 }
 
-// write writes all files. It first looks for files with their names, so that it begins nothing that
-// would fail because of them.
+// write writes all files of the backup. It first checks for name collisions in order to fail early.
 func (w *creation) write(tables []table, done func()) error {
 	if err := w.checkNew(); err != nil {
 		return err
@@ -173,8 +172,8 @@ func (w *creation) write(tables []table, done func()) error {
 	return nil
 }
 
-// complete creates the manifest. After a failure of the storage it looks whether there is one: a complete backup must
-// not lose its files.
+// complete creates the manifest. After a storage error it checks whether the manifest exists anyway, because the files
+// of a complete backup must not be removed.
 func (w *creation) complete() error {
 	name := manifestName(w.BackupID)
 	failed := w.json(name, &w.manifest)
@@ -195,8 +194,8 @@ func (w *creation) complete() error {
 	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
 }
 
-// checkNew refuses a backup that exists. The member that completed it may have been killed before it had removed
-// other attempts.
+// checkNew returns an error if the backup exists. It also removes leftover attempts, in case the member that completed
+// the backup was killed first.
 func (w *creation) checkNew() error {
 	name := manifestName(w.BackupID)
 	m, err := readManifest(w.ctx, w, name)
@@ -216,7 +215,7 @@ func (w *creation) checkNew() error {
 	return w.taken(name)
 }
 
-// tidy removes other attempts at the backup, which writer has completed.
+// tidy removes leftover attempts after writer has completed the backup.
 func (w *creation) tidy(writer string) {
 	ctx, cancel := w.cleanup()
 	defer cancel()
@@ -225,7 +224,7 @@ func (w *creation) tidy(writer string) {
 	}
 }
 
-// cleanup returns a context that does not end when the client leaves.
+// cleanup returns a context that is not canceled when the client disconnects.
 func (w *creation) cleanup() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(w.ctx), cleanupTimeout)
 }
@@ -236,7 +235,7 @@ func (w *creation) taken(name string) error {
 	}
 }
 
-// create creates a file, and notes that it did.
+// create creates a file and records it for undo.
 func (w *creation) create(name string, write func(io.Writer) error) error {
 	err := w.Create(w.ctx, name, write)
 	switch {
@@ -250,7 +249,7 @@ func (w *creation) create(name string, write func(io.Writer) error) error {
 	return nil
 }
 
-// json creates a small file.
+// json creates a file that contains v encoded as JSON.
 func (w *creation) json(name string, v any) error {
 	content, err := json.Marshal(v)
 	if err != nil {
@@ -300,8 +299,8 @@ func pathOf(n *kernel.Node) []byte {
 	return []byte(n.Path)
 }
 
-// undo removes what was written. It returns err, with the files that could not be removed. Then the first file
-// stays, so that the next attempt knows of them.
+// undo removes the files written so far and returns err, annotated with any that could not be removed. In that case it
+// keeps the attempt file, so that the next attempt can find them.
 func (w *creation) undo(err error) error {
 	ctx, cancel := w.cleanup()
 	defer cancel()

@@ -13,20 +13,21 @@ import (
 	"syscall"
 )
 
-// directory is a Storage on this machine. Its paths are relative to a root, and no link leads out of it.
+// directory is a Storage on the local file system. Paths are relative to a root that symlinks cannot escape.
 type directory struct {
 	root   *os.Root
 	path   string
 	writer string
 }
 
-// openDirectory opens a directory that is one of allowed, or below one. With a writer it is made if there is none.
+// openDirectory opens a directory at or under one of the allowed paths. If writer is set, a missing directory is
+// created.
 func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	name = filepath.Clean(name)
 	if len(allowed) == 0 {
 		return nil, reject("location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s", name, name)
 	}
-	var unknown error // where a directory leads to
+	var unknown error // errors from resolving symlinks
 	for _, dir := range allowed {
 		relative, ok, err := within(dir, name)
 		if !ok {
@@ -67,8 +68,8 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		name, strings.Join(allowed, ", "))
 }
 
-// OpenDirectory opens an existing directory, given by its absolute path. A caller that creates files identifies itself with
-// a writer that no running process shares. A file that an earlier process of this writer left incomplete is removed.
+// OpenDirectory opens an existing directory by its absolute path. To create files, the caller must pass a writer ID
+// that no other running process uses. Any incomplete file left by an earlier process with that ID is removed.
 func OpenDirectory(name, writer string) (Storage, error) {
 	root, err := os.OpenRoot(name)
 	if err != nil {
@@ -89,15 +90,14 @@ func plain(err error) error {
 	return err
 }
 
-// nameIsWrong reports whether an error of os.Root means that a directory has a name that cannot be right. Else its
-// disk fails, or this member may not use it, and another member or a later request may succeed.
+// isInvalidPath reports whether an os.Root error means that the path itself is invalid. After other errors, such as I/O
+// or permission errors, a retry or another member may succeed.
 func isInvalidPath(err error) bool {
 	var errno syscall.Errno
 	return !errors.As(err, &errno) || errno == syscall.ENOENT || errno == syscall.ENOTDIR || errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
 }
 
-// within returns the path of name relative to dir. It also finds a directory by the name that its links
-// lead to.
+// within returns the path of name relative to dir. It also tries dir with its symlinks resolved.
 func within(dir, name string) (relative string, ok bool, err error) {
 	if r, err := filepath.Rel(dir, name); err == nil && filepath.IsLocal(r) {
 		return r, true, nil
@@ -113,10 +113,10 @@ func within(dir, name string) (relative string, ok bool, err error) {
 	return r, err == nil && filepath.IsLocal(r), nil
 }
 
-// temporaryName returns the name of the file that a writer has not completed.
+// temporaryName returns the name of a writer's temporary file.
 func temporaryName(writer string) string { return ".holdfast-" + writer + ".tmp" }
 
-// Create implements Storage. The file has another name until it is complete.
+// Create implements Storage. The file has a temporary name until it is complete.
 func (d *directory) Create(ctx context.Context, name string, write func(io.Writer) error) (err error) {
 	temporary := path.Join(d.path, temporaryName(d.writer))
 	f, err := d.root.OpenFile(temporary, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -138,7 +138,7 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 	return nil
 }
 
-// publish gives a file its name. Other than a rename, a link replaces no file.
+// publish gives a temporary file its final name. It uses a hard link, which unlike a rename never replaces a file.
 func (d *directory) publish(temporary, name string) error {
 	err := d.root.Link(temporary, name)
 	switch {
@@ -150,7 +150,7 @@ func (d *directory) publish(temporary, name string) error {
 	return d.rename(temporary, name)
 }
 
-// rename is for file systems without links. It first takes the new name with an empty file.
+// rename is the fallback for file systems without hard links. It first reserves the name with an empty file.
 func (d *directory) rename(temporary, name string) error {
 	f, err := d.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -165,11 +165,10 @@ func (d *directory) rename(temporary, name string) error {
 	return nil
 }
 
-// sync makes the names in the directory durable.
+// sync flushes the directory's entries to disk.
 func (d *directory) sync() error { return d.syncNames(d.path) }
 
-// syncAbove makes the directory itself durable, and those above it. This process, or one that died soon after,
-// may have made them.
+// syncAbove syncs all ancestors of the directory, which this process or a crashed one may have just created.
 func (d *directory) syncAbove() error {
 	for name := d.path; name != "."; {
 		name = path.Dir(name)
@@ -236,7 +235,7 @@ func (d *directory) Find(ctx context.Context, suffix string, recursive bool) (fo
 // Close closes the root.
 func (d *directory) Close() error { return d.root.Close() }
 
-// contextWriter fails once its context has ended.
+// contextWriter is a writer that fails once its context is done.
 type contextWriter struct {
 	ctx context.Context
 	w   io.Writer

@@ -18,31 +18,31 @@ import (
 const (
 	// listReaders is how many manifests List reads concurrently. Each costs a round trip to a bucket.
 	listReaders = 32
-	// maxListBytes limits the table names in a listing, each counted with tableOverhead.
+	// maxListBytes limits the total size of the table names in a listing, plus tableOverhead per table.
 	maxListBytes  = 64 << 20
 	tableOverhead = 16
 )
 
 // Listing is the result of List.
 type Listing struct {
-	// Backups are ordered by time, the newest last.
+	// Backups is sorted by time, oldest first.
 	Backups []Listed `json:"backups"`
 	// Warnings name the manifests and directories that were skipped, and why.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Listed is a backup that List has found.
+// Listed describes a backup found by List.
 type Listed struct {
 	BackupID  string    `json:"backup_id"`
 	Timestamp time.Time `json:"timestamp"`
 	Tables    []string  `json:"tables"`
-	// Location is where the backup itself is, as a restore needs it.
+	// Location is the location to specify when restoring this backup.
 	Location      string `json:"location"`
 	AntflyVersion string `json:"antfly_version"`
 }
 
-// List returns all backups at a location and below it. It skips, with a warning, what is damaged or not readable by this
-// member. Any other failure is an error, and so is a listing that is too large: it is never truncated.
+// List recursively lists the backups at a location. It skips corrupt or unreadable entries with a warning. Any other
+// failure is an error. An oversized listing also results in an error rather than being truncated.
 func (b *Backups) List(ctx context.Context, location string) (_ *Listing, err error) {
 	s, err := b.Locations.open(ctx, location, "")
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 const (
 	// version is the format version that this build writes.
 	version = 2
-	// antflyVersion is the version of Antfly whose files these are like.
+	// antflyVersion is the Antfly version whose file layout this package follows.
 	antflyVersion = "v1.0.0"
-	// MaxIDBytes is the longest backup_id, percent-encoded.
+	// MaxIDBytes is the maximum length of a percent-encoded backup_id.
 	MaxIDBytes = 200
-	// MaxManifestBytes is the largest manifest that is read.
+	// MaxManifestBytes is the maximum size of a manifest that can be read.
 	MaxManifestBytes = 64 << 20
-	// maxFileNameBytes is the longest name of a file that all common file systems accept.
+	// maxFileNameBytes is the maximum file name length on all common file systems.
 	maxFileNameBytes = 255
 
 	manifestSuffix = "-cluster-metadata.json"
@@ -37,13 +37,13 @@ const (
 type Manifest struct {
 	BackupID  string    `json:"backup_id"`
 	Timestamp time.Time `json:"timestamp"`
-	// AntflyVersion is always the same. HoldfastVersion is the build that wrote the backup.
+	// AntflyVersion is constant. HoldfastVersion is the version that wrote the backup.
 	AntflyVersion   string `json:"antfly_version"`
 	HoldfastVersion string `json:"holdfast_version"`
-	// Format is the version of the format.
+	// Format is the backup format version.
 	Format int `json:"format"`
-	// Index is the store index of the backup. ClusterTime is its cluster time: what is left of a time to
-	// live is the deadline of the node minus this.
+	// Index and ClusterTime are the store index and cluster time of the backup. A node's remaining TTL is its deadline
+	// minus ClusterTime.
 	Index       kernel.StoreIndex `json:"index"`
 	ClusterTime kernel.Time       `json:"cluster_time"`
 	// Lineage identifies the cluster in hexadecimal.
@@ -55,7 +55,7 @@ type Manifest struct {
 	SHA256 string `json:"sha256"`
 }
 
-// sum returns the checksum of the manifest: that of its JSON with an empty SHA256.
+// sum returns the SHA-256 of the manifest's JSON encoding, with the SHA256 field empty.
 func (m Manifest) sum() (string, error) {
 	m.SHA256 = ""
 	content, err := json.Marshal(&m)
@@ -66,8 +66,8 @@ func (m Manifest) sum() (string, error) {
 // Table is a table in a manifest.
 type Table struct {
 	Name string `json:"name"`
-	// Directory is the name of the table's directory, or empty for _root. JSON strings cannot have all
-	// names.
+	// Directory is the table's directory name, or empty for _root. It is a byte slice because it need not be valid
+	// UTF-8.
 	Directory []byte `json:"directory,omitempty"`
 	// BackupLocation is where the table's metadata was written. It is for information only.
 	BackupLocation string  `json:"backup_location"`
@@ -76,17 +76,17 @@ type Table struct {
 	Shards         []Shard `json:"shards"`
 }
 
-// Shard is a file with a range of a table's nodes.
+// Shard describes a file that contains a range of a table's nodes.
 type Shard struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
-	// Keys counts the nodes with a value, Nodes also the directories.
+	// Keys counts the nodes that have a value. Nodes also counts directories.
 	Keys   uint64 `json:"keys"`
 	Nodes  uint64 `json:"nodes"`
 	SHA256 string `json:"sha256"`
 }
 
-// TableMetadata describes a table as Antfly does. No restore needs it.
+// TableMetadata describes a table in Antfly's format. Restores do not use it.
 type TableMetadata struct {
 	Name        string         `json:"name"`
 	Description string         `json:"description"`
@@ -95,8 +95,8 @@ type TableMetadata struct {
 	Writer      string         `json:"writer"` // see attempt
 }
 
-// ShardRange is the range of a shard: its first path, and the first one of the next shard. The last shard
-// ends with an empty path.
+// ShardRange holds the first path of a shard and the first path of the next shard. For the last shard, the second path
+// is empty.
 type ShardRange struct {
 	File      string    `json:"file"`
 	ByteRange [2][]byte `json:"byte_range"`
@@ -105,9 +105,8 @@ type ShardRange struct {
 // manifestName returns the name of the manifest of a backup.
 func manifestName(id string) string { return url.PathEscape(id) + manifestSuffix }
 
-// tableFile returns the name of a table's file. part stands for the backup's id: see attempt. A name that
-// would be too long contains a comma and a hash of the table's name instead. The manifest has the names of all shards, so
-// nobody has to know that.
+// tableFile returns the name of a table's file. part is the result of attempt.part. If the name would be too long, the
+// table name is replaced with a comma and its hash. Readers are unaffected, because the manifest lists all shard names.
 func tableFile(prefix, table, part, suffix string) string {
 	name := prefix + url.PathEscape(table) + "-" + part + suffix
 	if len(name) <= maxFileNameBytes {
@@ -123,7 +122,7 @@ func shardName(number int, table, part string) string {
 	return tableFile("shard-"+strconv.Itoa(number)+"-", table, part, shardSuffix)
 }
 
-// checkID refuses an id that makes no file name.
+// checkID returns an error if id cannot be used in a file name.
 func checkID(id string) error {
 	if id == "" || len(url.PathEscape(id)) > MaxIDBytes {
 		return reject("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID", id, MaxIDBytes)
@@ -131,10 +130,10 @@ func checkID(id string) error {
 	return nil
 }
 
-// errDamaged says that a file is not what Create wrote.
+// errDamaged indicates a corrupt or invalid backup file.
 var errDamaged = errors.New("corrupt or invalid backup file")
 
-// readSmall reads a file that is no shard.
+// readSmall reads a manifest, metadata or attempt file into memory.
 func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
 	f, err := s.Open(ctx, name)
 	if err != nil {
@@ -150,7 +149,7 @@ func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
 	return content, nil
 }
 
-// readManifest reads and checks the manifest with a name.
+// readManifest reads and validates the named manifest.
 func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err error) {
 	content, err := readSmall(ctx, s, name)
 	if err != nil {
@@ -174,7 +173,7 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	return m, nil
 }
 
-// exists reports whether there is a file.
+// exists reports whether the named file exists.
 func exists(ctx context.Context, s Storage, name string) (bool, error) {
 	f, err := s.Open(ctx, name)
 	switch {

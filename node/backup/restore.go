@@ -13,37 +13,37 @@ import (
 	"holdfast/kernel"
 )
 
-// What a restore does with a table that exists.
+// Restore modes, which determine how existing tables are handled.
 const (
 	FailIfExists = "fail_if_exists"
 	SkipIfExists = "skip_if_exists"
 	Overwrite    = "overwrite"
 )
 
-// RestoreRequest names a backup to restore.
+// RestoreRequest specifies a backup to restore.
 type RestoreRequest struct {
 	Request
-	// Mode is FailIfExists if it is empty.
+	// Mode defaults to FailIfExists.
 	Mode string `json:"restore_mode"`
 }
 
-// RestoreResult says which tables are being restored.
+// RestoreResult lists the tables that are being restored.
 type RestoreResult struct {
 	JobID string `json:"job_id"`
-	// Revision is less than that of each later restore: see RestoreProgress.
+	// Revision is lower than the revision of any later restore. See RestoreProgress.
 	Revision uint64        `json:"revision"`
 	Tables   []TableResult `json:"tables"`
 	Status   string        `json:"status"`
-	// Warnings state what the restore omits.
+	// Warnings describe the data that the restore omits.
 	Warnings []string `json:"warnings"`
 }
 
 // triggered is the status of a restore that has begun.
 const triggered = "triggered"
 
-// Start checks a backup to its end, and then makes it this member's job to restore its tables: see CarryOn.
-// If Start returns an error, nothing is changed, unless it says that the outcome is unknown. Errors are of type
-// *Refusal if the request or the backup is at fault, ErrRestoring, and those of the store and the storage.
+// Start verifies an entire backup and then assigns the restore job to this member; see Resume. On error nothing is
+// changed, unless the error reports an unknown outcome. It returns a *Refusal for an invalid request or backup,
+// ErrRestoring, or an error from the store or the storage.
 func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Store) (*RestoreResult, error) {
 	switch request.Mode {
 	case "":
@@ -76,7 +76,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 	case errors.As(err, &rejection) && rejection.Code == kernel.CodeRestoreRunning:
 		return nil, ErrRestoring
 	case rejection != nil && rejection.Code == kernel.CodeRestoreEnded:
-		// The step had been made, but this was unknown, so it was repeated. The job has gone on meanwhile.
+		// The step was retried after an unknown outcome, but had been applied, and the job has since advanced.
 		return result, nil
 	case errors.Is(err, kernel.ErrLimit) || rejection != nil:
 		return nil, reject("cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
@@ -87,24 +87,26 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 }
 
 const (
-	// minStepBytes is the space that a job's text reserves for each later step. It holds any step without its error message.
+	// minStepBytes is the space reserved in a job's text for each remaining step. It fits any step without an error
+	// message.
 	minStepBytes = 56
-	// maxStepBytes limits a step with an error message.
+	// maxStepBytes is the maximum size of a step with an error message.
 	maxStepBytes = 64 << 10
 )
 
 // recorder records the steps of a job so that its text never runs out of space.
 type recorder struct {
 	kernel.RestoreJob
-	free int // bytes that the text may still grow
+	free int // bytes remaining in the job's text
 }
 
 func newRecorder(job kernel.RestoreJob) *recorder {
 	return &recorder{job, kernel.MaxRestoreJobBytes - len(job.Text)}
 }
 
-// record proposes the next step of the job on behalf of this member. At most later steps follow it. The first step fails with
-// kernel.ErrLimit unless they all fit. An error message is shortened to the step's share of the free space.
+// record proposes the job's next step on behalf of this member. later is the maximum number of steps that follow. The
+// first step fails with kernel.ErrLimit unless all steps fit. An error message is truncated to the step's share of the
+// free space.
 func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreStep, s step, later int) error {
 	for message := s.Error; s != (step{}); {
 		text, err := json.Marshal(s)
@@ -129,7 +131,7 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 	return nil
 }
 
-// check checks everything that can keep a restore from being completed. It prepares the first step of the job.
+// check verifies that a restore can complete, and prepares the first step of the job.
 func (r *Restores) check(ctx context.Context, request RestoreRequest, store Store, job *recorder) (_ *RestoreProgress, err error) {
 	s, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
@@ -162,15 +164,14 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	return p, r.checkFiles(ctx, view, s, tables, p)
 }
 
-// A restore whose tables are all in place ends within endTime, unless the member that carries it out is away.
+// Once all tables are in place, a restore finishes within endTimeout unless its member is down.
 const (
 	endTimeout = 5 * time.Second
 	endPoll    = 5 * time.Millisecond
 )
 
-// waitForEnd returns a state with all acknowledged writes, in which no restore is under way. For clients that read
-// the last table of a restore, the restore has ended. So its end is waited for. While tables are missing, the error is
-// ErrRestoring.
+// waitForEnd returns a linearizable view in which no restore is in progress. If all tables are in place, clients
+// consider the restore finished, so it waits for the final step. If tables are still missing, it returns ErrRestoring.
 func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
 	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
 		view, err := store.View(ctx)
@@ -186,7 +187,7 @@ func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
 	}
 }
 
-// inPlace reports whether all tables of the restore that is under way are done.
+// inPlace reports whether all tables of the current restore are done.
 func inPlace(v *kernel.View) bool {
 	p, err := progressOf(v)
 	if err != nil || p == nil || v.Restoring.ID != "" {
@@ -196,7 +197,7 @@ func inPlace(v *kernel.View) bool {
 	return p.next() == len(p.Tables)
 }
 
-// checkTargets finds the tables that exist, and skips or refuses them.
+// checkTargets skips or rejects existing tables, depending on the restore mode.
 func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
 		exists := t.part().exists(v)
@@ -215,8 +216,8 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	return nil
 }
 
-// checkFiles reads all files of the tables. It also finds keys where the store has a directory, and the
-// reverse.
+// checkFiles verifies all files of the tables. It also detects paths that are a key in the backup but a directory in
+// the store, or vice versa.
 func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
 	size, usage := uint64(0), v.Usage
 	for i, t := range tables {
@@ -241,7 +242,7 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 		}
 		var rejection *Refusal
 		if errors.As(err, &rejection) {
-			return rejection // without the name of the file
+			return rejection // unwrapped, to omit the file name
 		}
 		if err != nil {
 			return err

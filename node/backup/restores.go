@@ -13,28 +13,28 @@ import (
 	"holdfast/kernel"
 )
 
-// ErrRestoring says that a restore is under way, here or at another member.
+// ErrRestoring is returned when a restore is already in progress on any member.
 var ErrRestoring = errors.New("another restore is in progress")
 
-// ErrNoResult means that Cancel ended the restore, but could not read its result.
+// ErrNoResult means that Cancel canceled the restore but could not read its result.
 var ErrNoResult = errors.New("the restore was canceled, but its result could not be read")
 
-// canceled is the error of the tables that a canceled restore did not reach.
+// canceled is the error message for tables that a canceled restore did not reach.
 const canceled = "the restore was cancelled"
 
-// The states of a table that is restored, besides Completed and Failed.
+// Table states during a restore, in addition to Completed and Failed.
 const (
 	Waiting = "waiting"
 	Copying = "copying"
 	Skipped = "skipped"
 )
 
-// Restores restores the backups of a cluster, one at a time. What is done and what remains is in the
-// replicated state: see [kernel.RestoreJob]. Its methods may be called from any goroutine.
+// Restores restores backups, one at a time per cluster. Progress is kept in the replicated state; see
+// [kernel.RestoreJob]. It is safe for concurrent use.
 type Restores struct {
-	// Locations opens the places of backups.
+	// Locations opens backup storage.
 	Locations Locations
-	// MaxBytes is how much may be restored at once, before compression. 0 stands for no limit.
+	// MaxBytes is the maximum uncompressed size of one restore. Zero means no limit.
 	MaxBytes uint64
 	// Logf logs messages for the operator.
 	Logf func(format string, args ...any)
@@ -42,38 +42,38 @@ type Restores struct {
 	checking sync.Mutex // held while a backup is checked
 }
 
-// Store is the store that is restored.
+// Store is the target of a restore.
 type Store interface {
-	// ID returns the id of this member.
+	// ID returns this member's ID.
 	ID() uint64
-	// View returns a state with all acknowledged writes.
+	// View returns a state that includes all acknowledged writes.
 	View(context.Context) (*kernel.View, error)
 	// Restore replaces a table on all members: see replica.Restore.
 	Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error
-	// RestoreStep makes a step of a job. The error is a [kernel.Error] if the state machine refuses it.
+	// RestoreStep proposes a step of a restore job. It returns a [kernel.Error] if the state machine rejects the step.
 	RestoreStep(context.Context, kernel.Command) error
 }
 
 // RestoreProgress describes a restore.
 type RestoreProgress struct {
-	JobID string `json:"job_id"` // differs from that of each earlier restore
-	// Revision counts the steps of all restores. It tells a later restore from an earlier one.
+	JobID string `json:"job_id"` // unique to each restore
+	// Revision increases with every step of every restore, so it can be used to order restores.
 	Revision uint64 `json:"revision,omitempty"`
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
 	Mode     string `json:"restore_mode"`
-	// Member is the id of the member that carries the restore out, in hexadecimal.
+	// Member is the hexadecimal ID of the member that runs the restore.
 	Member string `json:"member"`
 	// Status is Running until the restore is Completed, Partial or Failed.
 	Status  string          `json:"status"`
 	Started time.Time       `json:"started"`
 	Ended   *time.Time      `json:"ended,omitempty"`
 	Tables  []TableProgress `json:"tables"`
-	// Warnings state what the restore omits.
+	// Warnings describe the data that the restore omits.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// TableProgress describes a table of a restore.
+// TableProgress describes the progress of restoring one table.
 type TableProgress struct {
 	Name     string `json:"name"`
 	State    string `json:"state"`
@@ -82,17 +82,17 @@ type TableProgress struct {
 	Keys     uint64 `json:"keys"`
 }
 
-// step is the JSON of a step's text. The first step of a job has Begun, the last one Ended.
+// step is the JSON encoding of one step in a job's text. The first step sets Begun, and the last sets Ended.
 type step struct {
 	Begun *RestoreProgress `json:"begun,omitempty"`
-	// Table is the number of a table that is done, State and Error are its result.
+	// Table is the index of a finished table. State and Error are its result.
 	Table int        `json:"table,omitempty"`
 	State string     `json:"state,omitempty"`
 	Error string     `json:"error,omitempty"`
 	Ended *time.Time `json:"ended,omitempty"`
 }
 
-// LastRestore returns the last restore of a cluster, which may be under way, or nil.
+// LastRestore returns the cluster's current or most recent restore, or nil if there is none.
 func LastRestore(v *kernel.View) *RestoreProgress {
 	if v == nil {
 		return nil
@@ -108,7 +108,7 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	return p
 }
 
-// progressOf reads the text of the job in v.
+// progressOf decodes the progress of the restore job in v.
 func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 	job := v.Job
 	if job == nil {
@@ -138,14 +138,15 @@ func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 		if end.Ended == nil { // the text had no space for the last step
 			end = step{Ended: &p.Started, Error: canceled}
 		}
-		p.noteSwap(v) // a cancellation can come between a swap and its step
+		p.noteSwap(v) // the job may have been canceled before a swap was recorded
 		p.end(*end.Ended, end.Error)
 	}
 	p.JobID, p.Revision, p.Member = job.ID, job.Revision, strconv.FormatUint(job.Member, 16)
 	return p, nil
 }
 
-// noteSwap marks the next table as completed if v shows its swap, whose step is still missing. It reports whether it did.
+// noteSwap marks the next table as completed if v shows that it was swapped but the step was not recorded. It reports
+// whether the table was marked.
 func (p *RestoreProgress) noteSwap(v *kernel.View) bool {
 	i := p.next()
 	swapped := i < len(p.Tables) && v.Job.IsTable(v.Restored, i)
@@ -155,7 +156,7 @@ func (p *RestoreProgress) noteSwap(v *kernel.View) bool {
 	return swapped
 }
 
-// next returns the number of the first table that is not done, or that of all tables.
+// next returns the index of the first waiting table, or len(p.Tables) if there is none.
 func (p *RestoreProgress) next() int {
 	for i := range p.Tables {
 		if p.Tables[i].State == Waiting {
@@ -171,7 +172,7 @@ func (t *TableProgress) end(state, failure string) {
 	}
 }
 
-// end notes the end of the restore. Tables that still wait have failed for the given reason.
+// end records the end of the restore. Tables that are still waiting fail with the given reason.
 func (p *RestoreProgress) end(at time.Time, why string) {
 	failed := 0
 	for i := range p.Tables {

@@ -21,38 +21,38 @@ import (
 )
 
 const (
-	// shardBytes is the size at which a table's next shard begins, before compression.
+	// shardBytes is the uncompressed size at which a new shard is started.
 	shardBytes = 64 << 20
-	// chunkBytes is the size of the files in a shard. A node that is longer has its own.
+	// chunkBytes is the target size of the files in a shard. A larger node gets its own file.
 	chunkBytes = 1 << 20
-	// maxChunkBytes is the longest of those files.
+	// maxChunkBytes is the maximum size of a file in a shard.
 	maxChunkBytes = chunkBytes + kernel.MaxPathBytes + kernel.MaxValueBytes + 64
-	// maxAboutBytes is the longest first file.
+	// maxAboutBytes is the maximum size of shard.json.
 	maxAboutBytes = 64 << 10
-	// windowBytes is how far back the compression looks. Reading a shard takes this much memory.
+	// windowBytes is the compression window size, which determines the memory needed to read a shard.
 	windowBytes = 1 << 20
 
 	aboutFile = "shard.json"
 )
 
-// about is the first file in a shard. It has what a restore needs from the manifest, so that a shard of
-// another backup, or in the place of another, is recognized.
+// about is the first file in a shard. It repeats fields from the manifest, so that a restore can detect a misplaced
+// shard or a shard from another backup.
 type about struct {
 	BackupID    string            `json:"backup_id"`
 	Table       string            `json:"table"`
-	Directory   []byte            `json:"directory"` // of the table; none for _root
+	Directory   []byte            `json:"directory"` // the table's directory; empty for _root
 	Number      int               `json:"number"`
 	Index       kernel.StoreIndex `json:"index"`
 	ClusterTime kernel.Time       `json:"cluster_time"`
-	Writer      string            `json:"writer"` // see attempt; a restore does not need it
+	Writer      string            `json:"writer"` // see attempt; not used by restores
 }
 
-// shardWriter writes shards, one after another.
+// shardWriter writes shards sequentially.
 type shardWriter struct {
 	zstd    *zstd.Encoder
 	chunk   []byte
 	modTime time.Time
-	counted func(keys, nodes uint64) // called after each chunk with what it contains
+	counted func(keys, nodes uint64) // called with each chunk's counts
 }
 
 func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shardWriter, error) {
@@ -112,7 +112,7 @@ type countedHash struct {
 	r    io.Reader
 	hash hash.Hash
 	n    int64
-	err  error // of r, other than its end
+	err  error // last error from r other than io.EOF
 }
 
 // Write implements io.Writer.
@@ -134,8 +134,8 @@ func (c *countedHash) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// openShard calls read with a shard, and with the file that it is in. If the storage fails, it returns that error:
-// others follow from it.
+// openShard calls read with a shard's reader and its underlying file. A storage error takes precedence over any errors
+// that it causes.
 func openShard(ctx context.Context, st Storage, name string, read func(*shardReader, *countedHash) error) (err error) {
 	f, err := st.Open(ctx, name)
 	if err != nil {
@@ -155,8 +155,8 @@ func openShard(ctx context.Context, st Storage, name string, read func(*shardRea
 	return err
 }
 
-// readShard reads a shard to its end and checks everything that the manifest says of it. It calls visit
-// for each node before the whole shard is checked.
+// readShard reads an entire shard and verifies it against the manifest. It calls visit for each node before
+// verification is complete.
 func readShard(ctx context.Context, st Storage, s Shard, of table, want about, visit func(*kernel.Node) error) error {
 	return openShard(ctx, st, s.File, func(r *shardReader, in *countedHash) error {
 		r.of, r.want, r.keys, r.nodes = of, want, s.Keys, s.Nodes
@@ -178,12 +178,12 @@ type shardReader struct {
 	tar         *tar.Reader
 	of          table
 	want        about
-	keys, nodes uint64 // that must still come
-	path        string // of the last node
+	keys, nodes uint64 // remaining counts
+	path        string // path of the previous node
 	chunk       []byte
 }
 
-// about reads the first file.
+// about reads and decodes shard.json.
 func (r *shardReader) about() (a about, err error) {
 	content, err := r.file(aboutFile, maxAboutBytes)
 	if err != nil {
@@ -236,7 +236,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 	return nil
 }
 
-// check checks a node before it is used.
+// check validates a node's order, index and table, and updates the remaining counts.
 func (r *shardReader) check(n *kernel.Node) error {
 	if r.nodes == 0 || !n.Dir && r.keys == 0 || n.Path <= r.path || n.Modified > r.want.Index {
 		return errors.New("unexpected or out-of-order node")
@@ -249,7 +249,7 @@ func (r *shardReader) check(n *kernel.Node) error {
 	return r.of.check(n)
 }
 
-// file reads the next file, which must have this name.
+// file reads the next file, which must have the given name.
 func (r *shardReader) file(name string, limit int64) ([]byte, error) {
 	h, err := r.tar.Next()
 	if err != nil {

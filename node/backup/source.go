@@ -10,7 +10,7 @@ import (
 	"holdfast/kernel"
 )
 
-// source is a backup that is read.
+// source is a backup that is open for reading.
 type source struct {
 	Storage
 	manifest *Manifest
@@ -40,7 +40,7 @@ func (l *Locations) openSource(ctx context.Context, location, id string) (*sourc
 	return nil, errors.Join(err, s.Close())
 }
 
-// tables returns the tables with these names, or all if there are no names.
+// tables returns the named tables, or all tables if names is empty.
 func (s *source) tables(names []string) (tables []Table, err error) {
 	if len(names) == 0 {
 		return s.manifest.Tables, nil
@@ -63,8 +63,8 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	return tables, nil
 }
 
-// read reads a table to its end and checks it. It calls visit for each node, in the order of the paths.
-// Errors wrap errDamaged if the files are not those that were written.
+// read reads and verifies an entire table, calling visit for each node in path order. The error wraps errDamaged if the
+// files are corrupt.
 func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) error) error {
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)

@@ -10,21 +10,20 @@ import (
 	"time"
 )
 
-// Storage is a place for backups, such as a directory. Names are relative to it. Files below it have
-// names with slashes. Open may be called concurrently; otherwise one goroutine uses it at a time.
+// Storage stores backup files, for example in a directory. Names are relative, slash-separated paths. Only Open is safe
+// for concurrent use.
 type Storage interface {
-	// Create makes a file of what write writes. It exists only when Create has returned nil, and is then
-	// complete and durable. The error wraps fs.ErrExist if there is a file of this name, which is left as
-	// it is.
+	// Create creates a file with the output of write. The file exists only if Create returns nil, and is then complete
+	// and durable. If the name is taken, the existing file is unchanged and the error wraps fs.ErrExist.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
-	// Open opens a file. The error wraps fs.ErrNotExist if there is none.
+	// Open opens a file. The error wraps fs.ErrNotExist if the file does not exist.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// Remove removes a file that Create made. If there is none, the error is nil or wraps fs.ErrNotExist.
+	// Remove removes a file. If the file does not exist, the error is nil or wraps fs.ErrNotExist.
 	Remove(ctx context.Context, name string) error
-	// Find returns the files whose names end with a suffix, with recursive also those in all directories below. It
+	// Find returns the files whose names end in suffix, including those in subdirectories if recursive is true. It
 	// returns ErrTooMany if there are more than MaxFound.
 	Find(ctx context.Context, suffix string, recursive bool) ([]File, error)
-	// Close ends the use of the storage.
+	// Close releases the storage's resources.
 	Close() error
 }
 
@@ -37,21 +36,21 @@ type File struct {
 	Err error
 }
 
-// MaxFound limits the result of Storage.Find.
+// MaxFound is the maximum number of files that Storage.Find returns.
 const MaxFound = 100_000
 
 // ErrTooMany is returned in place of a listing that is too large.
 var ErrTooMany = reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
 
-// Locations opens the storage of a location, which is a URL.
+// Locations opens the storage for a location URL.
 type Locations struct {
-	// Dirs are the directories in which backups may be, for file://.
+	// Dirs lists the directories allowed for file:// locations.
 	Dirs []string
-	// S3 opens a path of a bucket, for s3://. Without it there is no S3.
+	// S3 opens a bucket prefix for s3:// locations. If it is nil, S3 is not supported.
 	S3 func(ctx context.Context, bucket, prefix string) (Storage, error)
 }
 
-// open returns the storage of a location. Whoever creates files has a random writer: see attempt.
+// open returns the storage for a location. Callers that create files pass a random writer ID; see attempt.
 func (l *Locations) open(ctx context.Context, location, writer string) (Storage, error) {
 	u, err := parseLocation(location)
 	if err != nil {
@@ -70,7 +69,7 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	return nil, reject("location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path", location)
 }
 
-// parseLocation refuses what cannot be a location. It may have credentials, which the error does not show.
+// parseLocation parses and validates a location. Errors omit any credentials in the URL.
 func parseLocation(location string) (*url.URL, error) {
 	u, err := url.Parse(location)
 	switch {
@@ -83,7 +82,7 @@ func parseLocation(location string) (*url.URL, error) {
 	return u, nil
 }
 
-// shown returns a location as messages may show it.
+// redacted returns location in a form that is safe to log.
 func redacted(location string) string {
 	if _, err := parseLocation(location); err != nil {
 		return withoutUser(location)
@@ -91,8 +90,8 @@ func redacted(location string) string {
 	return location
 }
 
-// withoutUser removes all that can be confidential from what is not a valid location. A password can contain any
-// character.
+// withoutUser strips the user information and query from an invalid location. It allows for any character in a
+// password.
 func withoutUser(location string) string {
 	scheme := ""
 	if i := strings.Index(location, "://"); i >= 0 {
@@ -102,10 +101,10 @@ func withoutUser(location string) string {
 	return scheme + location
 }
 
-// isFile reports whether a location is a directory, which other members may not have.
+// isFile reports whether location is a local directory, which other members may be unable to access.
 func isFile(location string) bool { return strings.HasPrefix(strings.ToLower(location), "file:") }
 
-// below returns the location of a file or directory in another location.
+// below returns the URL of name relative to location.
 func below(location, name string) string {
 	u, err := url.Parse(location)
 	if err != nil {
@@ -117,7 +116,7 @@ func below(location, name string) string {
 	return u.String()
 }
 
-// parent returns the location of the directory that contains a file in another location.
+// parent returns the URL of the directory that contains name, relative to location.
 func parent(location, name string) string {
 	if dir := path.Dir(name); dir != "." {
 		return below(location, dir)
@@ -125,13 +124,13 @@ func parent(location, name string) string {
 	return location
 }
 
-// Refusal is the error for a request that cannot be met as it is. Nothing was changed.
+// Refusal is the error for an invalid request. Nothing was changed.
 type Refusal struct {
 	Sentence string
-	cause    error // nil if there is no other error
+	cause    error // may be nil
 }
 
-// Error says what is wrong and what to do.
+// Error implements error.
 func (r *Refusal) Error() string { return r.Sentence }
 
 // Unwrap returns the cause.

@@ -10,17 +10,17 @@ import (
 	"holdfast/kernel"
 )
 
-// MaxTables is the highest number of tables in one backup.
+// MaxTables is the maximum number of tables in one backup.
 const MaxTables = 10_000
 
-// table is a part of the tree that is backed up and restored as one.
+// table is a subtree that is backed up and restored as a unit.
 type table struct {
 	name string
 	dir  string // its directory, "" for the keys directly below /
 }
 
-// tableOf returns the table of a top-level directory. JSON cannot have all names. Those that it cannot have are
-// percent-encoded, with a slash at the end, which no name of a directory has.
+// tableOf returns the table for a top-level directory. Names that JSON cannot represent are percent-encoded and given a
+// trailing slash, which cannot occur in a directory name.
 func tableOf(dir string) table {
 	name := dir[1:]
 	switch {
@@ -32,8 +32,8 @@ func tableOf(dir string) table {
 	return table{name, dir}
 }
 
-// listTables returns the named tables of a view, or all if names is empty. missing are those that do not
-// exist.
+// listTables returns the named tables in v, or all tables if names is empty. missing lists the names that were not
+// found.
 func listTables(v *kernel.View, names []string) (tables []table, missing []string, err error) {
 	wanted := make(map[string]bool, len(names))
 	for _, name := range names {
@@ -67,7 +67,7 @@ func (t *Table) part() table {
 	return tableOf("/" + string(t.Directory))
 }
 
-// swapName returns the name by which the state machine knows the table.
+// swapName returns the table's name in the state machine.
 func (t table) swapName() string {
 	if t.dir == "" || t.name == kernel.RootDirTable {
 		return t.name
@@ -96,7 +96,7 @@ func (t table) nodes(v *kernel.View) iter.Seq[*kernel.Node] {
 	}
 }
 
-// check returns an error for a node that is not of this table.
+// check returns an error if n does not belong to the table.
 func (t table) check(n *kernel.Node) error {
 	top, below := n.Path, false
 	for i := 1; i < len(n.Path); i++ {

@@ -9,9 +9,9 @@ import (
 	"holdfast/kernel"
 )
 
-// CarryOn restores the remaining tables of the cluster's job, if that is the job of this member. Each table
-// changes at one moment. It returns nil when there is nothing more to do here. After an error the job may
-// still be that of this member, and CarryOn is to be called again.
+// Resume restores the remaining tables of the cluster's restore job, if the job is assigned to this member. Each table
+// is replaced atomically. Resume returns nil when this member has no work left. After an error the job may still be
+// assigned to this member, so the caller should retry.
 func (r *Restores) Resume(ctx context.Context, store Store) error {
 	view, err := store.View(ctx)
 	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
@@ -23,8 +23,8 @@ func (r *Restores) Resume(ctx context.Context, store Store) error {
 		r.Logf("restore: aborted: %v", err)
 		return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{}, 0)
 	}
-	// This step ends what an earlier process has begun, here or at another member. If the swap of a table was
-	// its last act, the table is done.
+	// This step aborts any work begun by an earlier process on any member. If that process stopped right after swapping
+	// a table, the table is complete.
 	var first step
 	if i := p.next(); p.noteSwap(view) {
 		first = step{Table: i, State: Completed}
@@ -35,7 +35,7 @@ func (r *Restores) Resume(ctx context.Context, store Store) error {
 	return r.restoreTables(ctx, store, job, p)
 }
 
-// restoreTables restores the tables that wait.
+// restoreTables restores the pending tables.
 func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder, p *RestoreProgress) error {
 	s, tables, failure := r.reopen(ctx, p)
 	if failure != nil && ctx.Err() != nil {
@@ -70,7 +70,7 @@ func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder
 	return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: why}, 0)
 }
 
-// reopen opens the backup of a restore that has begun.
+// reopen opens the backup for a restore that is in progress.
 func (r *Restores) reopen(ctx context.Context, p *RestoreProgress) (*source, []Table, error) {
 	s, err := r.Locations.openSource(ctx, p.Location, p.BackupID)
 	if err != nil {
@@ -87,8 +87,8 @@ func (r *Restores) reopen(ctx context.Context, p *RestoreProgress) (*source, []T
 	return s, tables, nil
 }
 
-// restore replaces one table, and returns its new state. It returns an error if the store did not take the
-// table, and did not refuse it either.
+// restore replaces one table and returns its new state. It returns an error if the store neither accepted nor rejected
+// the table.
 func (s *source) restore(ctx context.Context, store Store, id string, t Table, mode string) (state, why string, err error) {
 	var unread error
 	err = store.Restore(ctx, id, func(to *kernel.Stager) (kernel.Swap, error) {
@@ -98,7 +98,7 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 			unread = nil
 			return kernel.Swap{}, refused
 		}
-		origin, _ := kernel.ParseLineage(s.manifest.Lineage) // without one, the backup counts as another cluster's
+		origin, _ := kernel.ParseLineage(s.manifest.Lineage) // without a lineage, the backup is treated as another cluster's
 		return kernel.Swap{
 			Table: t.part().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime,
 			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
@@ -115,13 +115,13 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded || rejection.Code == kernel.CodeRestoreRunning:
 		return "", "", err
 	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.part().swapName():
-		return Skipped, "", nil // it was made since the restore began
+		return Skipped, "", nil // the table was created after the restore began
 	}
 	return Failed, err.Error(), nil
 }
 
-// Cancel ends the job of the cluster. Tables that are not restored yet stay as they are. It returns the
-// restore that has ended, or nil if none was under way.
+// Cancel cancels the cluster's restore job, leaving the remaining tables unchanged. It returns the canceled restore, or
+// nil if none was in progress.
 func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 	var rejected error
 	for tried := uint64(0); ; {
@@ -129,7 +129,7 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 		if err != nil || !view.Job.Running() {
 			return nil, err
 		}
-		if view.Job.Revision == tried { // no other step came between, so a retry would fail too
+		if view.Job.Revision == tried { // the revision is unchanged, so a retry would also fail
 			return nil, rejected
 		}
 		tried = view.Job.Revision
@@ -143,7 +143,7 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 			return nil, rejected
 		}
 		if view, err = store.View(ctx); err != nil {
-			// Not wrapped: the store's errors mean that nothing was done.
+			// Do not wrap err, because a store error would imply that nothing was changed.
 			return nil, fmt.Errorf("%w: %v", ErrNoResult, err)
 		}
 		return LastRestore(view), nil
