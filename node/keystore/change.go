@@ -10,10 +10,9 @@ import (
 	"holdfast/node/replica"
 )
 
-// Set stores a secret or replaces it. The cluster must have one voter, and this member must be it: the other
-// members would not have the key.
+// Set creates or replaces a secret. This member must be the cluster's only voter, because the key is not replicated.
 //
-// After a replica.ErrUnknown the secret may be stored or not. Set can be repeated.
+// After replica.ErrUnknown, the secret may or may not have been stored. It is safe to retry.
 func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	variable := EnvironmentName(name)
 	switch {
@@ -33,7 +32,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
 		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
 	}
-	// A new key would hide that the old one is missing.
+	// Generating a new key would mask the loss of the old one.
 	if err := k.readable(c); err != nil {
 		return Entry{}, err
 	}
@@ -55,7 +54,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	return k.describe(sealed, c.keys, nil), nil
 }
 
-// Delete removes a stored secret. It needs a cluster with one voter, but not the key.
+// Delete removes a stored secret. It requires a single-voter cluster, but not the key.
 func (k *Keystore) Delete(ctx context.Context, name string) error {
 	if !kernel.ValidSecretName(name) {
 		return reject(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
@@ -71,8 +70,8 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 	return c.propose(ctx, name, &kernel.DeleteSecret{Name: name})
 }
 
-// Rotate makes a new key and encrypts all secrets again. It returns their number. The old key stays in the key file
-// until no secret needs it. If Rotate is interrupted at any moment, all secrets stay readable, and it can be repeated.
+// Rotate generates a new key, re-encrypts all secrets, and returns their number. The old key stays in the key file
+// until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
 func (k *Keystore) Rotate(ctx context.Context) (int, error) {
 	c, err := k.begin(ctx, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
@@ -82,7 +81,7 @@ func (k *Keystore) Rotate(ctx context.Context) (int, error) {
 	if err := k.readable(c); err != nil {
 		return 0, err
 	}
-	// The first round completes an earlier Rotate, and drops all keys but one.
+	// First complete any interrupted rotation, which leaves a single key.
 	if len(c.keys) > 1 {
 		if err := k.encryptAll(ctx, c); err != nil {
 			return 0, err
@@ -105,7 +104,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 		if err != nil {
 			return reject(Unavailable, "secret %s: %v", s.Name, err)
 		}
-		h, _ := headerOf(s) // decrypt has read it
+		h, _ := headerOf(s) // decrypt has validated the header
 		if h.key == c.keys[0].id {
 			continue
 		}
@@ -114,7 +113,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 			return fmt.Errorf("secret %s: %w", s.Name, err)
 		}
 	}
-	// What is in the log decides which keys are still needed.
+	// Use a linearizable read to confirm that the old keys are no longer needed.
 	v, err := c.replica.Linearizable(ctx)
 	if err != nil {
 		return err
@@ -128,15 +127,15 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 	return k.write(c.keys)
 }
 
-// change is what a change of the secrets begins with.
+// change holds the state and keys on which a change to the secrets is based.
 type change struct {
 	replica *replica.Replica
 	view    replica.View
 	keys    keys
 }
 
-// begin checks that this member may change secrets, and locks k.changes unless it returns an error. instead says what to
-// do if there are several voters.
+// begin checks that this member can change secrets and, on success, locks k.changes. instead is the advice to include
+// in the error if there are several voters.
 func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err error) {
 	r := k.replica.Load()
 	if r == nil {

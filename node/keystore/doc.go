@@ -1,9 +1,8 @@
-// Package keystore stores secrets: values that are encrypted before they enter the log. The key is in a
-// file of this member, and never in the replicated state. So snapshots, and the disks of members without the
-// key, contain ciphertext only.
+// Package keystore stores secrets, which are values that are encrypted before they enter the log. The key is kept in a
+// local file and is never replicated, so snapshots and other members' disks contain only ciphertext.
 //
-// The configuration of the agent refers to a secret by ${secret:name}. Expand replaces such a reference when
-// the value is used. A secret that is not stored can come from the environment of the process.
+// The agent's configuration refers to a secret as ${secret:name}. Expand replaces the reference when the value is used.
+// A secret that is not stored can be supplied in an environment variable.
 //
-// No error of this package contains the value of a secret or a key.
+// Errors from this package never contain a secret's value or a key.
 package keystore

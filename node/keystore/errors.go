@@ -2,20 +2,20 @@ package keystore
 
 import "fmt"
 
-// Cause is the kind of a Refusal.
+// Cause classifies a Refusal.
 type Cause uint8
 
-// The kinds of refusals.
+// Possible causes.
 const (
-	// Invalid: a name or value that no secret can have.
+	// Invalid means that the secret's name or value is invalid.
 	Invalid Cause = iota
-	// NotFound: there is no such secret.
+	// NotFound means that the secret does not exist.
 	NotFound
-	// Unavailable: the keystore cannot do this now, or not on this member.
+	// Unavailable means that the operation is not possible now or on this member.
 	Unavailable
 )
 
-// Refusal is an error after which nothing has changed. Its text says what to do.
+// Refusal is the error for a rejected operation. Nothing was changed. The message suggests a fix.
 type Refusal struct {
 	Cause Cause
 	text  string

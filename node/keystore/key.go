@@ -15,28 +15,28 @@ import (
 // KeyBytes is the length of a key.
 const KeyBytes = 32
 
-// MaxValueBytes is the length of the longest secret.
+// MaxValueBytes is the maximum length of a secret's value.
 const MaxValueBytes = 64 << 10
 
-// keyID identifies a key. It is part of each encrypted value, so that a wrong key is noticed at once. It is
-// computed from the key, which is random, and tells nothing about it.
+// keyID is a truncated hash of a key that reveals nothing about it. It is stored in each encrypted value to detect use
+// of the wrong key.
 type keyID [8]byte
 
-// key encrypts and decrypts.
+// key is an AES-256-GCM encryption key.
 type key struct {
 	id   keyID
 	raw  []byte
-	aead cipher.AEAD // with a random nonce before the ciphertext
+	aead cipher.AEAD // prepends a random nonce to the ciphertext
 }
 
 func newKey() key {
 	raw := make([]byte, KeyBytes)
 	_, _ = rand.Read(raw) // never fails
-	k, _ := keyOf(raw)    // the length is right
+	k, _ := keyOf(raw)    // cannot fail because the length is valid
 	return k
 }
 
-// keyOf returns the key with these KeyBytes bytes.
+// keyOf returns the key for raw, which must be KeyBytes long.
 func keyOf(raw []byte) (key, error) {
 	if len(raw) != KeyBytes {
 		return key{}, errors.New("invalid key length")
@@ -52,8 +52,8 @@ func keyOf(raw []byte) (key, error) {
 	return k, err
 }
 
-// An encrypted value has a header, a nonce and the ciphertext. The header has the version of this form, the id
-// of the key, and two times. Header and name are authenticated, so no part can be exchanged.
+// An encrypted value consists of a header, a nonce and the ciphertext. The header holds the format version, the key ID
+// and two timestamps. The header and the secret's name are authenticated to prevent substitution.
 const (
 	sealedVersion = 1
 	headerBytes   = 1 + len(keyID{}) + 2*8
@@ -62,7 +62,7 @@ const (
 // header is the part of an encrypted value that can be read without the key.
 type header struct {
 	key              keyID
-	created, updated time.Time // in seconds
+	created, updated time.Time // with one-second precision
 }
 
 func (h header) append(b []byte) []byte {
@@ -71,7 +71,7 @@ func (h header) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(h.updated.Unix()))
 }
 
-// errForm says that an encrypted value does not have the form of this version.
+// errFormat indicates that an encrypted value is corrupt or uses an unsupported format.
 var errFormat = errors.New("the data is corrupt or was written by a different version of holdfast")
 
 func headerOf(s kernel.Secret) (h header, err error) {

@@ -14,19 +14,19 @@ import (
 	"holdfast/wal/durable"
 )
 
-// A key file is text: a key in base64 on each line. The first one encrypts, and the others only decrypt. There is
-// more than one while the keys are changed, and if the operator adds old ones.
+// A key file contains one base64-encoded key per line. The first key encrypts; the others only decrypt. It holds
+// several keys during a rotation, or if the operator adds old keys.
 const (
-	// maxKeys is the highest number of keys in a file.
+	// maxKeys is the maximum number of keys in a file.
 	maxKeys = 8
-	// maxKeyFileBytes is enough for that many lines.
+	// maxKeyFileBytes is large enough for maxKeys lines.
 	maxKeyFileBytes = 1 << 10
 )
 
-// KeyFile returns the usual key file of a member, by its data directory.
+// KeyFile returns the default key file path for a data directory.
 func KeyFile(dataDir string) string { return filepath.Join(dataDir, "keystore", "key") }
 
-// keys are those of a key file, in its order. Without a file there are none.
+// keys holds the contents of a key file, in order. It is empty if the file does not exist.
 type keys []key
 
 // readKeys reads a key file. A missing file is not an error.
@@ -68,7 +68,7 @@ func CheckKeyFile(path string) error {
 	return err
 }
 
-// write replaces a key file, or what it is a link to. After a crash the file is either the old or the new one.
+// write atomically replaces a key file, following symlinks.
 func (list keys) write(path string) error {
 	target, err := durable.ResolveLinks(path)
 	if err == nil {
@@ -94,7 +94,7 @@ func (list keys) replace(path string) error {
 	return durable.ReplaceFile(path, text)
 }
 
-// find returns the key with this id.
+// find returns the key with the given ID.
 func (list keys) find(id keyID) (*key, bool) {
 	i := slices.IndexFunc(list, func(k key) bool { return k.id == id })
 	if i < 0 {

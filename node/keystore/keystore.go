@@ -13,25 +13,25 @@ import (
 	"holdfast/node/replica"
 )
 
-// Keystore has the secrets of one member. Its methods may be called from any goroutine.
+// Keystore provides access to secrets on one member. It is safe for concurrent use.
 type Keystore struct {
 	file    string
 	listed  []string // names that List looks up in the environment
 	replica atomic.Pointer[replica.Replica]
 
 	changes sync.Mutex // held while secrets or keys are changed
-	// keyFile is held to write the key file, and to read it together with the state. At any moment the file
-	// has every key that this member needs for the state.
+	// keyFile is held to write the key file, and to read it consistently with the state. The file always contains every
+	// key needed for the current state.
 	keyFile sync.RWMutex
 }
 
-// awsNames are secrets that the access to S3 uses.
+// awsNames lists the secrets used to access S3.
 var awsNames = []string{"aws.access_key_id", "aws.secret_access_key", "aws.session_token"}
 
-// New returns a keystore with the keys in keyFile. The first Set creates the file. configured are strings of
-// the configuration: List shows the secrets that they refer to, if they come from the environment.
+// New returns a keystore that uses the keys in keyFile, which the first Set creates. configured holds configuration
+// strings; List includes the environment secrets that they refer to.
 //
-// Before SetReplica there is only the environment.
+// Until SetReplica is called, secrets come only from the environment.
 func New(keyFile string, configured ...string) *Keystore {
 	k := &Keystore{file: keyFile, listed: slices.Clone(awsNames)}
 	for _, text := range configured {
@@ -42,24 +42,24 @@ func New(keyFile string, configured ...string) *Keystore {
 	return k
 }
 
-// SetReplica sets the replica whose state has the secrets.
+// SetReplica sets the replica that stores the secrets.
 func (k *Keystore) SetReplica(r *replica.Replica) { k.replica.Store(r) }
 
 // Entry describes a secret, without its value.
 type Entry struct {
 	Name string
-	// Stored reports whether the cluster has the secret, and InEnvironment whether the environment of this
-	// process has it in the variable Variable.
+	// Stored reports whether the secret is stored in the cluster. InEnvironment reports whether the environment
+	// variable named by Variable is set.
 	Stored, InEnvironment bool
 	Variable              string
 	// Created and Updated are zero if the secret is not stored.
 	Created, Updated time.Time
-	// Problem says why this member cannot decrypt the stored secret, and what to do. It is nil if it can.
+	// Problem is non-nil if this member cannot decrypt the stored secret.
 	Problem error
 }
 
-// List returns all stored secrets, and those in the environment that the configuration refers to, by name. It
-// needs neither a leader nor the key.
+// List returns all stored secrets and the environment secrets that the configuration refers to, sorted by name. It
+// requires neither a leader nor the key.
 func (k *Keystore) List() []Entry {
 	var stored []kernel.Secret
 	var list keys
@@ -98,7 +98,7 @@ func (k *Keystore) describe(s kernel.Secret, list keys, keyErr error) Entry {
 	return e
 }
 
-// decrypt returns the value of a secret. list is what the key file has.
+// decrypt decrypts a secret with the matching key in list.
 func (k *Keystore) decrypt(s kernel.Secret, list keys) (string, error) {
 	h, err := headerOf(s)
 	if err != nil {
@@ -114,8 +114,7 @@ func (k *Keystore) decrypt(s kernel.Secret, list keys) (string, error) {
 	return "", fmt.Errorf("the secret was encrypted with a key that is not in %s; add that key to the file on a separate line", k.file)
 }
 
-// Check returns an error if there are stored secrets that this member can neither decrypt nor take from the
-// environment.
+// Check returns an error if a stored secret cannot be decrypted and is not set in the environment.
 func (k *Keystore) Check() error {
 	var unreadable []string
 	var cause error
@@ -130,7 +129,7 @@ func (k *Keystore) Check() error {
 	return fmt.Errorf("this member cannot decrypt %d of the stored secrets (%s): %w", len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
 }
 
-// CheckAtStart waits until this member has caught up with its cluster, and logs the error of Check.
+// CheckAtStart waits until this member has caught up and then logs any error from Check.
 func (k *Keystore) CheckAtStart(logf func(format string, args ...any)) {
 	r := k.replica.Load()
 	for !r.WaitReady(time.Minute) {
@@ -145,7 +144,7 @@ func (k *Keystore) CheckAtStart(logf func(format string, args ...any)) {
 	}
 }
 
-// state returns the keys and the state that they belong to.
+// state returns the keys and a view that is consistent with them.
 func (k *Keystore) state(view func() (replica.View, error)) (keys, replica.View, error) {
 	k.keyFile.RLock()
 	defer k.keyFile.RUnlock()

@@ -9,14 +9,14 @@ import (
 	"holdfast/node/replica"
 )
 
-// irregular are the variables that are not called like their secrets.
+// irregular lists the environment variables that do not follow the naming convention.
 var irregular = map[string]string{
 	"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS",
 	"google.project":     "GOOGLE_CLOUD_PROJECT",
 	"google.location":    "GOOGLE_CLOUD_LOCATION",
 }
 
-// EnvironmentName returns the variable that can contain a secret: OPENAI_API_KEY for openai.api_key.
+// EnvironmentName returns the environment variable for a secret, such as OPENAI_API_KEY for openai.api_key.
 func EnvironmentName(name string) string {
 	if variable, ok := irregular[name]; ok {
 		return variable
@@ -24,8 +24,8 @@ func EnvironmentName(name string) string {
 	return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(name))
 }
 
-// Resolve returns the value of a secret: the stored one, or else that in the environment. Call it each time when the
-// value is used, because it can change.
+// Resolve returns a secret's stored value, falling back to the environment. The value can change, so callers should not
+// cache it.
 func (k *Keystore) Resolve(name string) (string, error) {
 	if !kernel.ValidSecretName(name) {
 		return "", reject(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
@@ -50,8 +50,8 @@ func (k *Keystore) Resolve(name string) (string, error) {
 
 var (
 	errNotStored = errors.New("not stored")
-	// errNoState says that this keystore has no replica. That of the flags never has one, also when a member reads
-	// them again.
+	// errNoState indicates that the keystore has no replica. The keystore that expands flags never has one, even during
+	// a reload.
 	errNoState = errors.New("the replicated state is not available")
 )
 
@@ -71,11 +71,11 @@ func (k *Keystore) stored(name string) (string, error) {
 	return k.decrypt(s, list)
 }
 
-// ReferenceStart begins a reference to a secret.
+// ReferenceStart is the prefix of a secret reference.
 const ReferenceStart, referenceEnd = "${secret:", "}"
 
-// Expand replaces each ${secret:name} in a text by the value of the secret. It does not look for references in the
-// values. An error names the secret, and not the text around it.
+// Expand replaces each ${secret:name} in text with the secret's value. Values are not expanded recursively. Errors
+// include the secret's name but not the surrounding text.
 func (k *Keystore) Expand(text string) (string, error) {
 	var out strings.Builder
 	for {
