@@ -21,10 +21,10 @@ import (
 	"holdfast/transport/fair"
 )
 
-// State is the state of the bootstrap of a node.
+// State is a node's bootstrap state.
 type State string
 
-// The states.
+// Bootstrap states.
 const (
 	Idle       State = "idle"
 	Initiated  State = "initiated"
@@ -35,14 +35,14 @@ const (
 	Completed  State = "completed"
 )
 
-// The actions.
+// Bootstrap actions.
 const (
 	CreateCluster  = "create_cluster"
 	JoinCluster    = "join_cluster"
 	RecoverCluster = "recover_cluster"
 )
 
-// action is what a node can be told to do. check finds what is wrong, and changes nothing.
+// action implements a bootstrap action. check validates a request without side effects.
 type action struct {
 	run, check func(*Bootstrap, context.Context, *Request) error
 }
@@ -75,17 +75,17 @@ type Status struct {
 	Warnings  []Warning      `json:"warnings,omitempty"`
 }
 
-// Config has what only the program knows.
+// Config configures a Bootstrap.
 type Config struct {
-	// Host describes the machine. Without it little is known.
+	// Host describes the machine. If it is nil, only the CPU count is reported.
 	Host Host
-	// MaxClockOffset is how much the clock of a node that joins may differ from that of the cluster. Default: 10 s.
+	// MaxClockOffset is the maximum clock offset between a joining node and the cluster. Default: 10s.
 	MaxClockOffset time.Duration
-	// Settings must be equal on all nodes. The keys are flags.
+	// Settings holds the flag values that must be equal on all nodes, keyed by flag name.
 	Settings map[string]string
-	// SocketDir is compared with that of the cluster, if both are set.
+	// SocketDir must match the cluster's socket directory if both are set.
 	SocketDir string
-	// LicenseKey verifies licences. Without it none is looked at.
+	// LicenseKey verifies licenses. If it is nil, licenses are ignored.
 	LicenseKey ed25519.PublicKey
 	// Now is the wall clock. Default: time.Now.
 	Now func() time.Time
@@ -104,7 +104,7 @@ type Node interface {
 	Health() health.Report
 	// CheckReady returns nil if the node is a voter that serves requests.
 	CheckReady() error
-	// RestoreFile replaces the contents of the store with those of an archive.
+	// RestoreFile replaces the contents of the store with the archive at path.
 	RestoreFile(path string) error
 }
 
@@ -122,14 +122,14 @@ type Bootstrap struct {
 	validating sync.Mutex
 }
 
-// New returns the state machine of a server, and makes the agent accept servers that join with credentials.
+// New returns a server's bootstrap state machine and configures the agent to accept joins with credentials.
 func New(cfg Config, agent *cluster.Agent, passwords *auth.Checker, node Node, log *logs.Logger) *Bootstrap {
 	b := &Bootstrap{Config: cfg, agent: agent, passwords: passwords, node: node, log: log}
 	agent.HandleJoins(cluster.JoinHandler{Authorize: b.authorizeJoin, Describe: b.describeCluster})
 	return b
 }
 
-// authorizeJoin verifies the credentials of a joining server, under the same limits as those of clients.
+// authorizeJoin verifies a joining server's credentials, subject to the same limits as client credentials.
 func (b *Bootstrap) authorizeJoin(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error) {
 	who, err := b.passwords.Identify(a, authorization, fair.ClientAt(from))
 	isRoot := func(a *kernel.Access) bool { return slices.Contains(who.Roles(a), kernel.RootName) }
@@ -153,7 +153,7 @@ func (b *Bootstrap) InProgress() bool {
 	return b.last.State == Creating || b.last.State == Recovering
 }
 
-// status returns the state of this node. b.mu is held.
+// status returns the state of this node. The caller must hold b.mu.
 func (b *Bootstrap) status() Status {
 	s, m := b.last, b.agent.Member()
 	if s.State == "" {
@@ -165,9 +165,9 @@ func (b *Bootstrap) status() Status {
 	lacking, _ := b.unfinished(m.Replica())
 	switch {
 	case lacking == "" && s.State == Failed && b.node.CheckReady() != nil:
-		return s // it is a member that has not caught up
+		return s // the node is a member but has not caught up
 	case lacking == "":
-		return Status{State: Completed} // it joined in another way, or before its last start
+		return Status{State: Completed} // the node joined by another method or before a restart
 	case s.State == Idle:
 		p := NewProblem(InternalError, nil, "this node stopped before it finished setting up the new cluster; retry the %s request", lacking)
 		s.State, s.Code, s.Details = Failed, p.Code, p.Details
@@ -175,20 +175,20 @@ func (b *Bootstrap) status() Status {
 	return s
 }
 
-// unfinished returns the action that has made the cluster of this node and not completed it, or "", and the path from which it
-// recovers. Only that one may go on, and only while everybody may manage the cluster anyway.
+// unfinished returns the action that created this node's cluster but did not complete, if any, and its recovery path.
+// Only that action can be resumed, and only while authentication is disabled.
 func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
 	action, from, _ = strings.Cut(b.agent.DataDir().Unfinished(), " ")
 	switch {
 	case action == "" || !r.Access().Enabled:
 		return action, from
-	case r.Applied().Access.Enabled: // and not only in an entry that may be lost
-		_ = b.agent.DataDir().SetUnfinished("") // else the next call tries again
+	case r.Applied().Access.Enabled: // the change is committed, so it cannot be lost
+		_ = b.agent.DataDir().SetUnfinished("") // on failure, the next call retries
 	}
 	return "", ""
 }
 
-// actionTimeout limits how long an action waits for a cluster that does not answer.
+// actionTimeout limits how long an action waits for an unresponsive cluster.
 const actionTimeout = 2 * time.Minute
 
 // IsAction reports whether name is CreateCluster, JoinCluster or RecoverCluster.
@@ -224,7 +224,7 @@ func (b *Bootstrap) checkJoinList(action string) error {
 	return nil
 }
 
-// Parser returns a request that has passed [Request.Check], or its problem, and in either case the warnings about it.
+// Parser returns either a request that has passed [Request.Check] or its problem, along with any warnings.
 type Parser func() (*Request, []Warning, *Problem)
 
 // Start starts an action in the background. The error is a ConflictError, or the *Problem of an invalid request, which
@@ -287,14 +287,14 @@ func (b *Bootstrap) run(ctx context.Context, action string, r *Request) {
 	b.end(problemOf(err))
 }
 
-// proceed sets the state when all checks are done, and the work begins.
+// proceed sets the state after all checks have passed.
 func (b *Bootstrap) proceed(s State) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last.State = s
 }
 
-// end sets the last state. b.mu is held.
+// end records the final state. The caller must hold b.mu.
 func (b *Bootstrap) end(p *Problem) {
 	b.last.State, b.last.EndTime = Completed, timestamp()
 	if p == nil {
@@ -307,7 +307,7 @@ func (b *Bootstrap) end(p *Problem) {
 
 func timestamp() string { return time.Now().UTC().Format(time.RFC3339) }
 
-// create makes a new cluster of this node, with an administrator. An earlier attempt may have made the cluster.
+// create creates a single-node cluster and its administrator. The cluster may already exist from an earlier attempt.
 func (b *Bootstrap) create(ctx context.Context, r *Request) error {
 	license, err := b.checkLicense(r)
 	if err != nil {
@@ -335,14 +335,14 @@ func (b *Bootstrap) create(ctx context.Context, r *Request) error {
 	return b.complete(ctx)
 }
 
-// enter makes this node a member.
+// enter creates, joins or recovers a cluster as described by e.
 func (b *Bootstrap) enter(ctx context.Context, r *Request, e cluster.Entry) error {
 	e.Timeout, e.Persistent, e.Ephemeral, e.Replaces = actionTimeout, r.Node.Paths.Persistent, r.Node.Paths.Ephemeral, r.Node.Identity.UID
 	_, err := b.agent.Enter(ctx, e)
 	return err
 }
 
-// complete waits until this node serves, and notes that its cluster lacks nothing any more.
+// complete waits until this node is ready and then clears the unfinished marker.
 func (b *Bootstrap) complete(ctx context.Context) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
@@ -350,7 +350,7 @@ func (b *Bootstrap) complete(ctx context.Context) error {
 	return b.agent.DataDir().SetUnfinished("")
 }
 
-// labels are those of this node. Their member only has to differ from 0.
+// labels returns this node's labels. Their Member field is a nonzero placeholder.
 func (r *Request) labels() (list []kernel.Label) {
 	id := &r.Node.Identity
 	external := slices.DeleteFunc(slices.Clone(id.ExternalAddr), func(addr string) bool { return addr == "" })
@@ -362,8 +362,8 @@ func (r *Request) labels() (list []kernel.Label) {
 	return list
 }
 
-// setAdministrator gives a new cluster its first user, and switches authentication on. The store needs a user root for
-// that. If it is not the administrator, nobody knows its password, until the administrator sets one.
+// setAdministrator creates a new cluster's first user and enables authentication, which requires a root user. If the
+// administrator has a different name, root is created with a random password.
 func (b *Bootstrap) setAdministrator(ctx context.Context, r *Request) error {
 	nowhere := fair.Client{}
 	hash, err := b.passwords.Hash(r.Credentials.Password, nowhere)
@@ -386,7 +386,7 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, unkno
 		return err
 	}
 	if view.Access.Enabled {
-		return nil // an attempt whose outcome was unknown has succeeded
+		return nil // an earlier attempt with an unknown outcome succeeded
 	}
 	roles := []string{kernel.RootName}
 	next := view.Access.WithUser(kernel.User{Name: name, Password: hash, Roles: roles})
@@ -401,7 +401,7 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, unkno
 	return err
 }
 
-// join makes this node a member of the cluster that the request names.
+// join adds this node to the cluster specified in the request.
 func (b *Bootstrap) join(ctx context.Context, r *Request) error {
 	through, err := b.checkJoin(ctx, r)
 	if err != nil {
@@ -414,7 +414,7 @@ func (b *Bootstrap) join(ctx context.Context, r *Request) error {
 	return b.waitReady(ctx)
 }
 
-// waitReady waits until this node serves reads and writes. It may have to copy a large state.
+// waitReady waits until this node serves reads and writes, which may require copying a large state.
 func (b *Bootstrap) waitReady(ctx context.Context) error {
 	for b.node.CheckReady() != nil {
 		if !wait(ctx, time.Second/10) {
@@ -424,7 +424,7 @@ func (b *Bootstrap) waitReady(ctx context.Context) error {
 	return nil
 }
 
-// retry repeats what can be repeated until it succeeds, for up to actionTimeout.
+// retry calls do until it succeeds or actionTimeout expires. do must be idempotent.
 func retry(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
@@ -435,7 +435,7 @@ func retry(ctx context.Context, do func(context.Context) error) error {
 	}
 }
 
-// wait returns false if ctx ends meanwhile.
+// wait sleeps for d. It returns false if ctx is done first.
 func wait(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

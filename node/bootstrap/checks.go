@@ -16,14 +16,15 @@ const DefaultMaxClockOffset = 10 * time.Second
 
 const (
 	peerPort = "2380"
-	// A node needs memory for twice the state and for itself, and room for three snapshots, the log and an archive.
+	// A node needs memory for twice the state plus overhead, and disk space for three snapshots, the log and an
+	// archive.
 	ownMemory       = 64 << 20
 	logBytes        = 150 << 20
 	diskFactor      = 4
-	validateTimeout = 9 * time.Second // for a validation
+	validateTimeout = 9 * time.Second // bounds one call to Validate
 )
 
-// checkLocal finds what is wrong on this node. Nothing changes.
+// checkLocal checks this node's address, paths, memory and disk space. It has no side effects.
 func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	if err := b.checkAddr(r.Node.Identity.Addr); err != nil {
 		return err
@@ -49,7 +50,7 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	return nil
 }
 
-// checkAddr compares the address in a request with that of the peer port, which a running node cannot change.
+// checkAddr checks that the requested address matches the peer address, which cannot change while the node is running.
 func (b *Bootstrap) checkAddr(addr string) error {
 	host, port, _ := net.SplitHostPort(b.agent.Self().PeerAddr)
 	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
@@ -59,7 +60,7 @@ func (b *Bootstrap) checkAddr(addr string) error {
 		addr, host, net.JoinHostPort(strings.Trim(addr, "[]"), port))
 }
 
-// checkJoin asks the cluster, and returns the address of the node that has answered.
+// checkJoin checks that this node can join the cluster, and returns the address of the member that responded.
 func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, err error) {
 	if _, err := b.checkLicense(r); err != nil {
 		return "", err
@@ -95,7 +96,7 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, 
 	return through, b.checkLocal(r, info.StateBytes)
 }
 
-// checkPlace compares the place that a node wants to take with those in the cluster.
+// checkPlace checks the requested UID and rack against the cluster's members.
 func (info *clusterInfo) checkPlace(r *Request) error {
 	id := &r.Node.Identity
 	if info.RackAware && id.RackID == "" {
@@ -117,12 +118,13 @@ func (info *clusterInfo) checkPlace(r *Request) error {
 	return nil
 }
 
-// find returns the place of a member in the list, or -1. After a recovery nodes send uids that nobody has.
+// find returns the index of the member with the given UID, or -1. After a recovery, nodes can send UIDs that are no
+// longer in use.
 func (info *clusterInfo) find(uid uint64) int {
 	return slices.IndexFunc(info.Members, func(m memberInfo) bool { return m.UID == uid })
 }
 
-// racks returns the racks in use, each once.
+// racks returns the distinct racks in use, sorted.
 func (info *clusterInfo) racks() []string {
 	racks := []string{}
 	for _, m := range info.Members {
@@ -134,7 +136,8 @@ func (info *clusterInfo) racks() []string {
 	return racks
 }
 
-// repair says that a lost node has to be replaced first. One in the rack of the new node comes first.
+// repair returns the error that requires replacing a failed node first. It suggests a node in the given rack if
+// possible.
 func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 	candidate := lost[0]
 	if i := slices.IndexFunc(lost, func(m memberInfo) bool { return rack != "" && strings.EqualFold(m.RackID, rack) }); i >= 0 {
@@ -153,7 +156,7 @@ func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node", strings.Join(names, ", "), candidate.UID)
 }
 
-// addresses returns the peer addresses of the nodes to ask.
+// addresses returns the peer addresses to query.
 func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, err error) {
 	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
 	if len(names) == 0 {

@@ -17,14 +17,14 @@ import (
 	"holdfast/node/replica"
 )
 
-// clusterInfo is what a node has to know for the checks before it joins.
+// clusterInfo describes a cluster for the checks that a node runs before joining.
 type clusterInfo struct {
 	UnixNano   int64             `json:"unix_nano"`
 	RackAware  bool              `json:"rack_aware"`
-	StateBytes uint64            `json:"state_bytes"` // of the last snapshot
-	Settings   map[string]string `json:"settings"`    // which must be equal on all nodes
+	StateBytes uint64            `json:"state_bytes"` // size of the latest snapshot
+	Settings   map[string]string `json:"settings"`    // must be equal on all nodes
 	SocketDir  string            `json:"socket_dir,omitempty"`
-	MaxNodes   int               `json:"max_nodes,omitempty"` // of the licence
+	MaxNodes   int               `json:"max_nodes,omitempty"` // the license's node limit
 	Members    []memberInfo      `json:"members"`
 }
 
@@ -45,7 +45,7 @@ const (
 	LabelExternal  = "external-addresses"
 )
 
-// describeCluster returns what a node checks before it joins the cluster of r. See [cluster.JoinHandler].
+// describeCluster returns the encoded clusterInfo for a joining node. See [cluster.JoinHandler].
 func (b *Bootstrap) describeCluster(r *replica.Replica) ([]byte, error) {
 	report := b.node.Health()
 	if !report.Serves() {
@@ -56,7 +56,7 @@ func (b *Bootstrap) describeCluster(r *replica.Replica) ([]byte, error) {
 
 func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clusterInfo {
 	state := r.Applied()
-	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a licence
+	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a license
 	info := &clusterInfo{
 		UnixNano: b.now().UnixNano(), RackAware: state.Label(0, LabelRackAware) != "", StateBytes: r.NewestSnapshotBytes(), Settings: b.Settings,
 		SocketDir: b.SocketDir, MaxNodes: maxNodes,
@@ -67,14 +67,14 @@ func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clus
 	return info
 }
 
-// attempt is an address that was asked in vain.
+// attempt records a failed query to one address.
 type attempt struct {
 	Address string `json:"address"`
 	Reason  string `json:"reason"`
 }
 
-// queryCluster asks the nodes that a request names until one answers, and returns its address. offset is how much the
-// clock of this node is ahead of that one's.
+// queryCluster tries the nodes in the request until one responds, and returns that node's address. offset is how far
+// the local clock is ahead of the remote clock.
 func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *clusterInfo, addr string, offset time.Duration, err error) {
 	times, pause := r.retries()
 	var tried []attempt
@@ -104,7 +104,8 @@ func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *cluster
 		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
 }
 
-// cause returns the innermost error, without what was done: the address stands beside it.
+// cause returns the innermost error's message. The operation and address are omitted because the caller adds the
+// address.
 func cause(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "no response"
@@ -119,7 +120,7 @@ func cause(err error) string {
 	return err.Error()
 }
 
-// queryTimeout limits how long a node is waited for.
+// queryTimeout bounds one query to a node.
 const queryTimeout = 3 * time.Second
 
 func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.Credential) (info *clusterInfo, offset time.Duration, err error) {
@@ -139,7 +140,7 @@ func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.C
 	if err := json.Unmarshal(description, info); err != nil {
 		return nil, 0, fmt.Errorf("unrecognized response: %w", err)
 	}
-	// The member read its clock between the two readings here, after it had checked the password.
+	// The member read its clock between the two local readings, after checking the password.
 	there, responded := time.Unix(0, info.UnixNano), b.now()
 	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
 }

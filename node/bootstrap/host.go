@@ -4,14 +4,14 @@ import "runtime"
 
 // Host describes the machine of this node.
 type Host interface {
-	// Describe returns what is known of the machine. The paths are those in which the node keeps its data.
+	// Describe returns information about the machine. The arguments are the node's data directories.
 	Describe(persistent, ephemeral string) HostInfo
 }
 
-// HostInfo is a part of the documented object of a node. Sizes are in bytes. Fields without a value are left out.
+// HostInfo holds the host fields of the Redis Enterprise node object. Sizes are in bytes. Unknown values are omitted.
 type HostInfo struct {
 	Cores              int     `json:"cores,omitempty"`
-	TotalMemory        uint64  `json:"total_memory,omitempty"` // or the limit of the control group
+	TotalMemory        uint64  `json:"total_memory,omitempty"` // or the cgroup memory limit
 	UptimeSeconds      uint64  `json:"uptime,omitempty"`
 	OSVersion          string  `json:"os_version,omitempty"`
 	OSName             string  `json:"os_name,omitempty"`

@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// license is what a licence allows. Only operators who set a key ask for one: see docs/redis-enterprise.md.
+// license holds the terms of a license. Licenses are checked only if the operator configures a key; see
+// docs/redis-enterprise.md.
 type license struct {
-	Cluster  string    `json:"cluster"` // "": any
+	Cluster  string    `json:"cluster"` // empty matches any cluster
 	MaxNodes int       `json:"max_nodes"`
 	Expires  time.Time `json:"expires"`
 }
 
-// Violations of a licence.
+// License violations.
 const (
 	badSignature = "signature"
 	expired      = "expired"
@@ -28,7 +29,8 @@ func violated(violation, format string, args ...any) error {
 	return NewProblem(InvalidLicense, map[string]any{"violation": violation}, "license: "+format, args...)
 }
 
-// readLicense reads a licence: a signature and what it signs, in base64, perhaps between lines that begin with "-".
+// readLicense verifies and decodes a license, which is a base64-encoded signature and payload. Lines that start with
+// "-" are ignored.
 func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	var encoded strings.Builder
 	for line := range strings.Lines(text) {
@@ -47,7 +49,7 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	return l, nil
 }
 
-// checkLicense checks the licence of a request. Without one, or without a key, all is allowed.
+// checkLicense checks the request's license. No restrictions apply if there is no license or no key.
 func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 	if r.License == "" || b.LicenseKey == nil {
 		return l, nil
@@ -64,7 +66,7 @@ func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 	return l, nil
 }
 
-// checkNodes compares the number of nodes with that of the licence with which the cluster was created.
+// checkNodes enforces the node limit of the license with which the cluster was created.
 func (info *clusterInfo) checkNodes(r *Request) error {
 	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
 		return violated(tooManyNodes, "node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license", len(info.Members), info.MaxNodes)

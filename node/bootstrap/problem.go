@@ -9,10 +9,10 @@ import (
 	"holdfast/node/cluster"
 )
 
-// Code is one of the documented error codes.
+// Code is a Redis Enterprise bootstrap error code.
 type Code string
 
-// The error codes. Those that name a resource or a setting have it in the details.
+// Error codes. If a code concerns a resource or setting, the problem's details identify it.
 const (
 	ConfigError    Code = "config_error"
 	ConnectError   Code = "connect_error"
@@ -29,10 +29,10 @@ const (
 	InternalError  Code = "internal_error"
 )
 
-// Problem is why a bootstrap failed.
+// Problem describes a bootstrap failure.
 type Problem struct {
 	Code Code
-	// Details has what belongs to the code, and always "message": what is wrong, and what to do.
+	// Details holds code-specific fields. It always includes "message", which describes the problem and how to fix it.
 	Details map[string]any
 }
 
@@ -46,12 +46,12 @@ func NewProblem(code Code, details map[string]any, format string, args ...any) *
 	return &Problem{code, all}
 }
 
-// FieldProblem returns the problem of a field of the request.
+// FieldProblem returns a ConfigError problem for a request field.
 func FieldProblem(field, format string, args ...any) *Problem {
 	return NewProblem(ConfigError, map[string]any{"field": field}, "%s: %s", field, fmt.Sprintf(format, args...))
 }
 
-// problemOf returns the problem that an error stands for.
+// problemOf converts err to a Problem. It returns nil if err is nil.
 func problemOf(err error) *Problem {
 	var known *Problem
 	var path *cluster.PathError

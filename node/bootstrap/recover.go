@@ -16,11 +16,11 @@ import (
 	"holdfast/transport/fair"
 )
 
-// saved is what a cluster is recovered from: an archive, or the data of a member.
+// saved is the source of a recovery: an archive or a member's data directory.
 type saved struct {
 	path   string
 	access *kernel.Access
-	labels []kernel.Label    // of the cluster; only of an archive
+	labels []kernel.Label    // cluster labels; set only for an archive
 	data   *cluster.Recovery // nil for an archive
 }
 
@@ -31,8 +31,9 @@ func (s *saved) close() error {
 	return s.data.Close()
 }
 
-// recoverCluster makes a new cluster of this node, with all that is saved. The other nodes of the old cluster join it with
-// their UIDs. An earlier attempt may have made the cluster; with the data of a member it has that, too.
+// recoverCluster creates a single-node cluster from saved data. The old cluster's other nodes then join with their
+// UIDs. An earlier attempt may have created the cluster already; when recovering from a data directory, that also
+// restored the data.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isData, err := b.savedPath(r)
 	if m := b.agent.Member(); m != nil {
@@ -69,13 +70,13 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	return b.endRecovery(ctx, r)
 }
 
-// restore returns when the store is that of an archive, or ctx ends.
+// restore restores the store from an archive. It returns early if ctx is done.
 func (b *Bootstrap) restore(ctx context.Context, path string) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
 	}
 	restored := make(chan error, 1)
-	go func() { restored <- b.node.RestoreFile(path) }() // which ends with the replica
+	go func() { restored <- b.node.RestoreFile(path) }() // returns when the replica stops, at the latest
 	select {
 	case err := <-restored:
 		return err
@@ -84,7 +85,7 @@ func (b *Bootstrap) restore(ctx context.Context, path string) error {
 	}
 }
 
-// endRecovery gives the cluster an administrator if it never had users, and the request has credentials.
+// endRecovery creates an administrator if authentication is disabled and the request includes credentials.
 func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
@@ -97,7 +98,7 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 	return b.complete(ctx)
 }
 
-// savedPath returns where a request finds what is saved, and whether that is a directory.
+// savedPath resolves the request's recovery path and reports whether it is a directory.
 func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
 	if path = r.RecoveryFilename; !filepath.IsAbs(path) {
 		persistent, _ := b.agent.DataDir().Paths()
@@ -113,7 +114,7 @@ func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) 
 	return path, info.IsDir(), nil
 }
 
-// openSaved checks this node, and what is to be recovered to its end.
+// openSaved checks this node, then opens and fully verifies the recovery source.
 func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
 	path, isData, err := b.savedPath(r)
 	if err != nil {
@@ -121,7 +122,7 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
 	}
 	s := &saved{path: path}
 	if isData {
-		r.Node.Paths.Persistent = "" // the data stays where it is
+		r.Node.Paths.Persistent = "" // the data is recovered in place
 		err = b.openData(ctx, s, r)
 	} else {
 		err = b.openArchive(s, r)
@@ -135,7 +136,7 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
 	return s, nil
 }
 
-// openData opens the data directory of a stopped member, or raft/ in it.
+// openData opens a stopped member's data directory, given its path or that of its raft/ subdirectory.
 func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
 	dir := s.path
 	if parent := filepath.Dir(dir); !cluster.HasMember(dir) && cluster.HasMember(parent) {
@@ -165,7 +166,7 @@ func (b *Bootstrap) openArchive(s *saved, r *Request) error {
 	if err != nil {
 		return wrongFile(s.path, err)
 	}
-	// A restore needs memory for both states, and as much again for what is not collected yet.
+	// A restore needs memory for both states, and as much again for uncollected garbage.
 	if err := b.checkLocal(r, 2*uint64(meta.Size)); err != nil {
 		return err
 	}

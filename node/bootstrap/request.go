@@ -12,7 +12,7 @@ import (
 	"holdfast/node/auth"
 )
 
-// Request holds the parameters of an action. The JSON names are those of Redis Enterprise.
+// Request holds the parameters of an action. The JSON field names match Redis Enterprise.
 type Request struct {
 	Action  string `json:"action"`
 	Cluster struct {
@@ -50,7 +50,7 @@ type Request struct {
 	OverTLS bool `json:"-"`
 }
 
-// texts is a list of strings. One alone may come without the list.
+// texts is a list of strings that also unmarshals from a single JSON string.
 type texts []string
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -69,7 +69,7 @@ func (t *texts) UnmarshalJSON(b []byte) error {
 // Drivers are the accepted values of bigstore_driver, which has no effect.
 var Drivers = []string{"", "rocksdb", "speedb"}
 
-// Warning says that something in a request has no effect.
+// Warning reports a part of a request that has no effect.
 type Warning struct {
 	Type    string         `json:"warning_type"`
 	Message string         `json:"message"`
@@ -135,7 +135,7 @@ func (r *Request) Check(action string) *Problem {
 
 func (r *Request) rackAware() bool { return r.Cluster.RackAware || r.Policy.RackAware }
 
-// retries returns how often a node that does not answer is asked again, and after which pause.
+// retries returns the number of retries for an unresponsive node and the delay between them.
 func (r *Request) retries() (int, time.Duration) {
 	times, pause := 3, 2*time.Second
 	if r.MaxRetries != nil {
