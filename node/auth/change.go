@@ -8,8 +8,8 @@ import (
 	"holdfast/kernel"
 )
 
-// Change computes new users, roles and tokens from the current ones, which it does not modify. It may be called several
-// times, if another change is committed first. The rules and the error messages are those of etcd's v2 auth API.
+// Change computes new users, roles and tokens without modifying the current ones. It is called again if another change
+// commits first. The rules and error messages match etcd's v2 auth API.
 type Change func(*kernel.Access) (*kernel.Access, error)
 
 // Reason classifies an [Error].
@@ -18,11 +18,11 @@ type Reason uint8
 const (
 	Invalid   Reason = iota // the change is incomplete, or changes nothing
 	NotFound                // a user, role or token does not exist
-	Conflict                // what the change adds exists already, or what it revokes was not granted
+	Conflict                // the item to add already exists, or the item to revoke was not granted
 	Protected               // the root user or role cannot be changed in this way
 )
 
-// Error is the error of a Change that does not fit the current users and roles.
+// Error is returned by a Change that is invalid for the current users and roles.
 type Error struct {
 	Reason  Reason
 	Message string
@@ -51,7 +51,7 @@ func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
 	return nil, errorf(NotFound, "Role %s does not exist.", name)
 }
 
-// FindUser returns a user. The error is an *Error.
+// FindUser returns the named user, or an *Error if it does not exist.
 func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
 	if u := a.User(name); u != nil {
 		return u, nil
@@ -59,7 +59,8 @@ func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
 	return nil, errorf(NotFound, "User %s does not exist.", name)
 }
 
-// SetEnabled enables or disables authentication. When it is first enabled, guests keep full access unless their role exists.
+// SetEnabled enables or disables authentication. When it is first enabled, a guest role with full access is created
+// unless one exists.
 func SetEnabled(enabled bool) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		next := *a
@@ -83,9 +84,9 @@ func SetEnabled(enabled bool) Change {
 // UserUpdate creates a user, or changes its password or roles.
 type UserUpdate struct {
 	Name string
-	// PasswordHash is a result of [Checker.Hash]. If it is empty, the password does not change.
+	// PasswordHash is a hash from [Checker.Hash]. If it is empty, the password is unchanged.
 	PasswordHash string
-	// Roles are those of a new user. Grant and Revoke change those of an existing one, and exclude Roles.
+	// Roles sets the roles of a new user. Grant and Revoke modify an existing user, and cannot be combined with Roles.
 	Roles, Grant, Revoke []string
 }
 
@@ -159,7 +160,7 @@ func DeleteUser(name string) Change {
 	}
 }
 
-// CreateRole creates a role.
+// CreateRole returns a Change that creates r. It fails if the role exists.
 func CreateRole(r kernel.Role) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		switch {
@@ -178,7 +179,7 @@ type Patterns struct {
 	Write []string `json:"write"`
 }
 
-// UpdateRole adds patterns to a role, and then removes others. Either may be nil.
+// UpdateRole adds the patterns in grant to a role and then removes those in revoke. Either may be nil.
 func UpdateRole(name string, grant, revoke *Patterns) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		if name == kernel.RootName {
@@ -238,7 +239,7 @@ func DeleteRole(name string) Change {
 	}
 }
 
-// RevokeToken revokes the token with an ID.
+// RevokeToken revokes the token with the given ID.
 func RevokeToken(id string) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		if a.Token(id) == nil {

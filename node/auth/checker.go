@@ -20,34 +20,33 @@ import (
 )
 
 var (
-	// ErrWrong says that a user does not exist, that the password is another one, or that the header cannot be
-	// read. It does not say which.
+	// ErrWrong indicates an unknown user, an incorrect password or a malformed header, without revealing which.
 	ErrWrong = errors.New("insufficient credentials")
-	// ErrBusy says that too many passwords wait to be checked.
+	// ErrBusy indicates that too many password checks are queued.
 	ErrBusy = errors.New("too many password checks in progress: the request was not processed; try again")
 )
 
 const (
-	// maxRunning is how many hashes are computed at the same time.
+	// maxRunning is the maximum number of hashes computed concurrently.
 	maxRunning = 2
-	// MaxWaiting limits the requests that wait until their password is checked.
+	// MaxWaiting is the maximum number of requests queued for a password check.
 	MaxWaiting = 1024
-	// MaxWaitingPerClient limits the waiting requests of one client.
+	// MaxWaitingPerClient is the maximum number of queued requests per client.
 	MaxWaitingPerClient = 64
 )
 
-// Checker checks credentials. Its methods may be called from any goroutine.
+// Checker verifies credentials. It is safe for concurrent use.
 type Checker struct {
-	key   [sha256.Size]byte // random; the memory of this process has no other hash of a password that is fast to guess
+	key   [sha256.Size]byte // random key for sum, so that no fast unkeyed password hash is kept in memory
 	turns fair.Queue
-	// checks are under way, each for all requests with the same header.
+	// checks deduplicates concurrent checks of the same header.
 	checks singleflight.Group
 
 	mu       sync.RWMutex
-	verified map[[sha256.Size]byte]Identity // what headers have proved; worth nothing once the user has another hash
+	verified map[[sha256.Size]byte]Identity // cache of verified headers; a password change invalidates the entry
 }
 
-// NewChecker returns a checker that remembers nothing.
+// NewChecker returns a Checker with an empty cache.
 func NewChecker() *Checker {
 	running := max(1, min(maxRunning, runtime.GOMAXPROCS(0)/2)) // leaves half of the CPUs to other requests
 	c := &Checker{
@@ -58,13 +57,13 @@ func NewChecker() *Checker {
 	return c
 }
 
-// Waiting returns the number of requests that wait until their password is checked.
+// Waiting returns the number of requests queued for a password check.
 func (c *Checker) Waiting() replica.Gauge {
 	waiting, rejected := c.turns.Load()
 	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Refused: rejected}
 }
 
-// Hash returns the hash under which a password is stored. client is the address that asks for it.
+// Hash returns the hash to store for password. client identifies the requester for fair queuing.
 func (c *Checker) Hash(password string, client fair.Client) (string, error) {
 	if !c.turns.Acquire(client) {
 		return "", ErrBusy
@@ -73,7 +72,7 @@ func (c *Checker) Hash(password string, client fair.Client) (string, error) {
 	return hashOf(password), nil
 }
 
-// Identify returns whose name and password, or whose token, an Authorization header has. Without one it is a guest.
+// Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
 func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.Client) (Identity, error) {
 	if len(authorization) == 0 {
 		return Identity{}, nil
@@ -81,7 +80,8 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 	if token, ok := tokenIn(authorization); ok {
 		return checkToken(a, token)
 	}
-	// If a cached password succeeded while all others fail immediately, a client could guess without paying for hashes.
+	// Reject before checking the cache. Otherwise a throttled client could test guesses against it without the cost of
+	// hashing.
 	if c.turns.Rejects(client) {
 		return Identity{}, ErrBusy
 	}
@@ -93,19 +93,19 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 	if !ok {
 		return Identity{}, ErrWrong
 	}
-	// Many spellings of a header have the same meaning. Only the usual one is cached, so a user has one entry.
+	// Equivalent headers can be encoded differently. Cache only the canonical form, so that each user has one entry.
 	sum = c.sum(base64.StdEncoding.AppendEncode([]byte("Basic "), []byte(name+":"+password)))
 	if user, ok := c.remembered(a, sum); ok {
 		return user, nil
 	}
-	// Clients that begin together with the same password wait for one check.
+	// Concurrent requests with the same credentials share one check.
 	check := strconv.FormatUint(a.Revision, 10) + " " + string(sum[:])
 	user, err, _ := c.checks.Do(check, func() (any, error) {
 		if !c.turns.Acquire(client) {
 			return Identity{}, ErrBusy
 		}
 		defer c.turns.Release()
-		if user, ok := c.remembered(a, sum); ok { // an earlier check has ended meanwhile
+		if user, ok := c.remembered(a, sum); ok { // another check completed while this one was queued
 			return user, nil
 		}
 		return c.verify(a, name, password, sum)
@@ -113,7 +113,7 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 	return user.(Identity), err
 }
 
-// verify compares a password with that of a user, and remembers the sum of the header if it is right.
+// verify checks a user's password and, if it is correct, caches the identity under sum.
 func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
 	u, hash := a.User(name), unknownUser
 	if u != nil {
@@ -146,14 +146,14 @@ func (i Identity) hasPassword(a *kernel.Access) bool {
 	return u != nil && u.Password == i.hash
 }
 
-// sum returns the keyed hash of a header. Nobody but this process sees it, so the key may simply come first.
+// sum returns the keyed hash of a header. The hash never leaves this process, so a key prefix is sufficient.
 func (c *Checker) sum(authorization []byte) [sha256.Size]byte {
 	var memory [256]byte
 	return sha256.Sum256(append(append(memory[:0], c.key[:]...), authorization...))
 }
 
-// NameIn returns the name in an Authorization header without verifying it. It returns "" if a has no user or token with
-// this name, which could be a mistyped password. a is nil if another node has accepted the credentials.
+// NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because
+// the name could be a mistyped password. a is nil if another node has accepted the credentials.
 func NameIn(a *kernel.Access, authorization []byte) string {
 	if text, ok := tokenIn(authorization); ok {
 		id, _, _ := parseToken(text)
@@ -168,7 +168,7 @@ func NameIn(a *kernel.Access, authorization []byte) string {
 	return ""
 }
 
-// parseBasic returns the name and the password of a header for Basic authentication.
+// parseBasic returns the name and password in a Basic authentication header.
 func parseBasic(authorization []byte) (name, password string, ok bool) {
 	scheme, encoded, _ := bytes.Cut(authorization, []byte(" "))
 	if !strings.EqualFold(string(scheme), "Basic") {

@@ -2,8 +2,8 @@ package auth
 
 import "holdfast/kernel"
 
-// GuestAccess summarizes which keys need no credentials. Each field is "all", "some" or "none". It lists no paths, so
-// anyone may see it.
+// GuestAccess summarizes which keys are accessible without credentials. Each field is "all", "some" or "none". It
+// contains no paths, so it is safe to disclose.
 type GuestAccess struct {
 	Read  string `json:"read"`
 	Write string `json:"write"`

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// MaxBytes limits the name and the password of a user together. Longer ones would not leave enough of the head of a
-// request for the other headers, and the user could never log in.
+// MaxBytes is the maximum combined length of a user name and password. Longer credentials could exceed the request
+// header limit, so the user could never log in.
 const MaxBytes = 4096
 
-// The cost of a hash: 19 MiB and two passes, as OWASP advises.
+// Hash parameters: 19 MiB and two passes, as recommended by OWASP.
 const (
 	memoryKiB = 19 << 10
 	passes    = 2
@@ -23,12 +23,12 @@ const (
 	hashBytes = 32
 )
 
-// form is the PHC string format, which contains all that is needed to verify a password. All hashes have the
-// same cost: others are not accepted, so that a restored archive cannot make this one pay more.
+// form is the prefix of a hash in PHC string format. Hashes with other cost parameters are rejected, so that a restored
+// archive cannot make verification more expensive.
 var form = fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, memoryKiB, passes, threads)
 
-// unknownUser is a hash that no password has. It is compared where there is no user, so that the time of a
-// refusal does not tell which users exist.
+// unknownUser is a hash that matches no password. It is checked for nonexistent users, so that response times do not
+// reveal which users exist.
 var unknownUser = form + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" + base64.RawStdEncoding.EncodeToString(make([]byte, hashBytes))
 
 // hashOf returns the hash of a password with a new salt.
@@ -42,7 +42,7 @@ func compute(password string, salt []byte) []byte {
 	return argon2.IDKey([]byte(password), salt, passes, memoryKiB, threads, hashBytes)
 }
 
-// parseHash returns the parts of a hash.
+// parseHash extracts the salt and digest from a hash.
 func parseHash(hash string) (salt, sum []byte, ok bool) {
 	rest, ok := strings.CutPrefix(hash, form)
 	saltText, sumText, _ := strings.Cut(rest, "$")
@@ -51,7 +51,7 @@ func parseHash(hash string) (salt, sum []byte, ok bool) {
 	return salt, sum, ok && saltErr == nil && sumErr == nil && len(sum) == hashBytes
 }
 
-// matches reports whether a hash is that of a password.
+// matches reports whether password matches hash.
 func matches(hash, password string) bool {
 	salt, sum, ok := parseHash(hash)
 	return ok && subtle.ConstantTimeCompare(sum, compute(password, salt)) == 1

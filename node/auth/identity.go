@@ -6,19 +6,19 @@ import (
 	"holdfast/kernel"
 )
 
-// IsName reports whether a user or a role can have this name. It is one element of the path with which they are changed.
+// IsName reports whether name is a valid user or role name. A name must be usable as a single URL path segment.
 func IsName(name string) bool {
 	return name != "" && name != "." && name != ".." && !strings.Contains(name, "/")
 }
 
-// Identity is who sends a request: a user, a token, or a guest, which is the zero value.
+// Identity identifies the sender of a request: a user, a token or a guest. The zero value is a guest.
 type Identity struct {
 	name, hash string
 	isToken    bool
-	certified  bool // known by a certificate, so the password does not matter
+	certified  bool // authenticated by certificate, so password changes do not apply
 }
 
-// Certified returns the user whom the verified certificate of a client names, or a guest if there is no such user.
+// Certified returns the user named in a verified client certificate, or a guest if there is no such user.
 func Certified(a *kernel.Access, name string) Identity {
 	if name == "" || a.User(name) == nil {
 		return Identity{}
@@ -26,12 +26,12 @@ func Certified(a *kernel.Access, name string) Identity {
 	return Identity{name: name, certified: true}
 }
 
-// IsGuest reports whether nobody has proved who he is.
+// IsGuest reports whether the caller is unauthenticated.
 func (i Identity) IsGuest() bool { return i.name == "" }
 
 var guestRoles = []string{kernel.GuestRole}
 
-// Name returns the name of the user, or "token" and its id.
+// Name returns the user name, or "token" followed by the token ID.
 func (i Identity) Name() string {
 	if i.isToken {
 		return "token " + i.name
@@ -39,8 +39,8 @@ func (i Identity) Name() string {
 	return i.name
 }
 
-// Roles returns the roles that a gives. There are none once the user has another password, and once the token has
-// expired or was revoked.
+// Roles returns the identity's roles in a. It returns nil if the user's password has changed, or if the token has
+// expired or been revoked.
 func (i Identity) Roles(a *kernel.Access) []string {
 	switch {
 	case i.IsGuest():
@@ -57,8 +57,8 @@ func (i Identity) Roles(a *kernel.Access) []string {
 	return nil
 }
 
-// TokenCreator returns the kernel.Token.Creator for a token that this identity creates. Tokens inherit it. The user root
-// cannot lose its role, so its tokens have none.
+// TokenCreator returns the kernel.Token.Creator for a token created by this identity. A token passes on its own
+// creator. The result is empty for the root user, which cannot lose its role.
 func (i Identity) TokenCreator(a *kernel.Access) string {
 	if t := a.Token(i.name); i.isToken && t != nil {
 		return t.Creator

@@ -12,15 +12,15 @@ import (
 	"strings"
 )
 
-// Who may write the data directory of a member owns the data, and may do what root may. He proves it with a file
-// there, which has the hash of a secret, and sends the secret to this member. So the file is worth nothing to those
-// who can read it, or a copy of the directory.
+// Anyone who can write to a member's data directory has root permissions on that member. To prove write access, the
+// caller writes the hash of a secret to a file in the directory and sends the secret to the member. Read access to the
+// file, or to a copy of the directory, grants nothing.
 
 // ownerScheme is the scheme of the Authorization header.
 const ownerScheme = "DataDirectory "
 
-// ProveOwner writes the file, and returns the Authorization header that belongs to it. After the requests the caller
-// calls done, which removes the file.
+// ProveOwner writes the proof file and returns the matching Authorization header. The caller must call done after its
+// requests to remove the file.
 func ProveOwner(file string) (authorization string, done func() error, err error) {
 	secret := randomText(secretChars)
 	done = func() error {
@@ -29,7 +29,7 @@ func ProveOwner(file string) (authorization string, done func() error, err error
 		}
 		return nil
 	}
-	// root may run this in a directory of another user, who could have put a link there: never write through one.
+	// Remove the file first. This may run as root in another user's directory, so it must not follow a planted symlink.
 	if err = done(); err == nil {
 		err = writeNew(file, hashSecret(secret))
 	}
@@ -46,10 +46,10 @@ func writeNew(file, text string) error {
 		return err
 	}
 	_, err = f.WriteString(text)
-	return errors.Join(err, f.Chmod(0o644), f.Close()) // whatever the umask is
+	return errors.Join(err, f.Chmod(0o644), f.Close()) // override the umask
 }
 
-// IsOwner reports whether an Authorization header belongs to the file of ProveOwner.
+// IsOwner reports whether an Authorization header matches the file written by ProveOwner.
 func IsOwner(file string, authorization []byte) bool {
 	secret, ok := strings.CutPrefix(string(authorization), ownerScheme)
 	if !ok || file == "" {

@@ -13,8 +13,8 @@ import (
 	"holdfast/kernel"
 )
 
-// The lengths of the id and the secret of a token. With the colon between them they are a multiple of three, and
-// both have letters and digits only. So the base64 of them has no "+", "/" or "=", and needs no escape in a query.
+// The lengths of a token's ID and secret. Both are alphanumeric, and with the separating colon their total is a
+// multiple of three. The base64 encoding therefore contains no "+", "/" or "=", and needs no URL escaping.
 const (
 	tokenIDChars = 8
 	secretChars  = 36
@@ -34,7 +34,7 @@ func randomText(length int) string {
 	return string(text)
 }
 
-// NewToken returns a token for a role, and the text that proves it. expires is the zero time for never.
+// NewToken returns a token for a role and its secret text. If expires is zero, the token never expires.
 func NewToken(role string, expires time.Time) (t kernel.Token, text string) {
 	secret := randomText(secretChars)
 	t = kernel.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
@@ -44,7 +44,7 @@ func NewToken(role string, expires time.Time) (t kernel.Token, text string) {
 	return t, base64.StdEncoding.EncodeToString([]byte(t.ID + ":" + secret))
 }
 
-// hashSecret needs no salt and no slow function: nobody can guess a secret.
+// hashSecret uses a fast, unsalted hash, which is safe because secrets are long and random.
 func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
@@ -53,21 +53,21 @@ func hashSecret(secret string) string {
 // Expired reports whether a token is no longer valid.
 func Expired(t *kernel.Token) bool { return t.Expires != 0 && t.Expires <= uint64(time.Now().Unix()) }
 
-// tokenIn returns the token in an Authorization header. ok is false if it has another scheme.
+// tokenIn returns the token in an Authorization header. ok is false unless the scheme is Bearer or ApiKey.
 func tokenIn(authorization []byte) (text string, ok bool) {
 	scheme, rest, _ := bytes.Cut(authorization, []byte(" "))
 	return string(rest), strings.EqualFold(string(scheme), "Bearer") || strings.EqualFold(string(scheme), "ApiKey")
 }
 
-// TokenID returns the id of a token that is given by its id or as a whole.
+// TokenID returns the token ID in text, which is either an ID or a complete token.
 func TokenID(text string) string {
-	if id, _, ok := parseToken(text); ok && len(text) > tokenIDChars { // an id could be valid base64, too
+	if id, _, ok := parseToken(text); ok && len(text) > tokenIDChars { // an ID can also be valid base64
 		return id
 	}
 	return text
 }
 
-// parseToken returns the id and the secret in the text of NewToken.
+// parseToken extracts the ID and secret from the text returned by NewToken.
 func parseToken(text string) (id, secret string, ok bool) {
 	raw, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
