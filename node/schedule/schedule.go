@@ -23,23 +23,24 @@ const (
 	MinInterval = time.Second
 	// maxRetryPause is the pause after a failure, unless the interval is shorter.
 	maxRetryPause = time.Minute
-	// A snapshot is overdue when it is late by one interval, within these limits.
+	// A snapshot is overdue when it is late by one interval, clamped to this range.
 	minGrace, maxGrace = 5 * time.Second, time.Hour
-	// attemptTimeout ends an attempt that makes slow progress, so that later ones can run.
+	// attemptTimeout bounds one attempt, so that a slow attempt cannot block later ones.
 	attemptTimeout = time.Hour
 
-	// Suffix ends the name of each snapshot file.
+	// Suffix is the file name extension of snapshots.
 	Suffix     = ".snap"
 	timeLayout = "20060102T150405Z"
 )
 
-// namePattern matches the names of scheduled snapshots: the time in UTC, and the start of the cluster's lineage. Unlike the
-// cluster id, the lineage changes when a cluster is re-created, so an empty successor never deletes the snapshots it needs.
+// namePattern matches scheduled snapshot names, which contain the UTC time and a prefix of the cluster's lineage.
+// Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new cluster never deletes its
+// predecessor's snapshots.
 var namePattern = regexp.MustCompile(`^holdfast-\d{8}T\d{6}Z-([0-9a-f]{8})\.snap$`)
 
 // Config configures a schedule. All fields are required.
 type Config struct {
-	// Location names the storage in messages. Open opens it for a writer, which identifies this member.
+	// Location identifies the storage in messages. Open opens it with a writer ID that identifies this member.
 	Location string
 	Open     func(ctx context.Context, writer string) (backup.Storage, error)
 	// Interval is the time between two snapshots, at least MinInterval.
@@ -49,12 +50,12 @@ type Config struct {
 	Log    *logs.Logger
 }
 
-// Schedule is the schedule of one member. Its methods may be called from any goroutine.
+// Schedule runs scheduled snapshots on one member. It is safe for concurrent use.
 type Schedule struct {
 	cfg       Config
 	replica   *replica.Replica
 	started   time.Time
-	notBefore time.Time // of the next attempt; only Run uses it
+	notBefore time.Time // earliest time of the next attempt; used only by Run
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
 }
@@ -66,7 +67,8 @@ func New(cfg Config, r *replica.Replica) *Schedule {
 
 func (s *Schedule) grace() time.Duration { return min(max(s.cfg.Interval, minGrace), maxGrace) }
 
-// lastSuccess ignores a time in the future, which a wrong clock has recorded and which would suspend the schedule.
+// lastSuccess returns the time of the last snapshot. It ignores a future time from a bad clock, which would suspend the
+// schedule.
 func (s *Schedule) lastSuccess() time.Time {
 	if last := s.replica.LastSuccess(replica.ScheduledSnapshot); time.Until(last) < s.grace() {
 		return last
@@ -78,7 +80,7 @@ func (s *Schedule) lastSuccess() time.Time {
 func (s *Schedule) Warnings() (list []string) {
 	failure := s.saveErr.Load()
 	switch last := s.lastSuccess(); {
-	case !s.replica.Status().Ready: // the state may be old
+	case !s.replica.Status().Ready: // the state may be stale
 	case last.IsZero() && (failure != nil || time.Since(s.started) > s.grace()):
 		list = append(list, "scheduled snapshots are overdue: no snapshot has been saved")
 	case !last.IsZero() && time.Since(last)-s.grace() > s.cfg.Interval:
@@ -93,7 +95,7 @@ func (s *Schedule) Warnings() (list []string) {
 	return list
 }
 
-// Run saves snapshots whenever this member is the leader and one is due, until ctx ends.
+// Run saves snapshots as they become due while this member is the leader. It returns when ctx is done.
 func (s *Schedule) Run(ctx context.Context) {
 	tick := time.NewTicker(MinInterval / 4)
 	defer tick.Stop()
@@ -128,7 +130,8 @@ func (s *Schedule) pause(d time.Duration) {
 	}
 }
 
-// attempt saves a snapshot if one is still due after a linearizable read, which gives a new leader its predecessor's record.
+// attempt saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
+// predecessor's last success.
 func (s *Schedule) attempt(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(replica.Internal(ctx), attemptTimeout)
 	defer cancel()
@@ -165,7 +168,7 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 	return r.RecordSuccess(ctx, replica.ScheduledSnapshot, meta.Time)
 }
 
-// verify reads a snapshot back, so that an unusable one never displaces a good one.
+// verify reads a snapshot back, so that a corrupt snapshot never displaces a good one.
 func verify(ctx context.Context, storage backup.Storage, name string) error {
 	f, err := storage.Open(ctx, name)
 	if err != nil {
@@ -175,7 +178,8 @@ func verify(ctx context.Context, storage backup.Storage, name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// prune deletes the oldest of this cluster's scheduled snapshots that precede newest. It touches no other file.
+// prune deletes this cluster's scheduled snapshots beyond the retention count. It only deletes snapshots older than
+// newest.
 func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest string) error {
 	if s.cfg.Retain == 0 {
 		return nil
@@ -194,7 +198,7 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest str
 	var failed error
 	for _, name := range older[:max(0, len(older)+1-s.cfg.Retain)] {
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = fmt.Errorf("%s: %w", name, err) // one protected file must not stop the retention of the others
+			failed = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
 		}
 	}
 	return failed
