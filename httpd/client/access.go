@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// User is a user as /v2/auth/users describes it.
+// User is a user as returned by /v2/auth/users.
 type User struct {
 	Name  string `json:"user"`
 	Roles []Role `json:"roles"`
@@ -20,7 +20,7 @@ type Role struct {
 	Permissions Permissions `json:"permissions"`
 }
 
-// Permissions are patterns of keys.
+// Permissions lists the key patterns that a role can read and write.
 type Permissions struct {
 	KV struct {
 		Read  []string `json:"read"`
@@ -28,7 +28,7 @@ type Permissions struct {
 	} `json:"kv"`
 }
 
-// Token is a token as /v2/auth/tokens describes it. Only the response that creates it has its text.
+// Token is a token as returned by /v2/auth/tokens. The Token field is set only in the response that creates it.
 type Token struct {
 	ID      string     `json:"id"`
 	Role    string     `json:"role"`
@@ -36,8 +36,8 @@ type Token struct {
 	Token   string     `json:"token"`
 }
 
-// Access reads what is at a path below /v2/auth, or changes it with a PUT, POST or DELETE. It decodes the response into result, unless
-// that is nil, and returns it.
+// Access sends a request to a path under /v2/auth and returns the response body. If result is not nil, the body is also
+// decoded into it.
 func (c *Client) Access(ctx context.Context, method, path string, request, result any) (raw []byte, err error) {
 	var resp Response
 	path = "/v2/auth/" + path
@@ -55,10 +55,10 @@ func (c *Client) Access(ctx context.Context, method, path string, request, resul
 	return resp.Body, nil
 }
 
-// Authenticate makes the client send a name and a password with each request.
+// Authenticate sets the Basic authentication credentials that are sent with each request.
 func (c *Client) Authenticate(name, password string) {
 	c.Authorize("Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
 }
 
-// Authorize makes the client send an Authorization header with each request.
+// Authorize sets the Authorization header that is sent with each request.
 func (c *Client) Authorize(header string) { c.authorization = header }

@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// BootstrapStatus is the state of the bootstrap of a node, in Redis Enterprise's form.
+// BootstrapStatus is a node's bootstrap state in the Redis Enterprise format.
 type BootstrapStatus struct {
 	State   string `json:"state"`
 	Code    string `json:"error_code,omitempty"`
@@ -18,8 +18,8 @@ type BootstrapStatus struct {
 	} `json:"warnings,omitempty"`
 }
 
-// StartBootstrap sends an action with its body to the only endpoint. The node executes
-// it in the background.
+// StartBootstrap submits a bootstrap action, which the node executes in the background. The client should have a single
+// endpoint.
 func (c *Client) StartBootstrap(ctx context.Context, action string, body any) error {
 	ctx, cancel := c.limit(ctx, http.MethodPost)
 	defer cancel()
@@ -28,15 +28,15 @@ func (c *Client) StartBootstrap(ctx context.Context, action string, body any) er
 		return err
 	}
 	var failure struct {
-		BootstrapStatus        // from a validation
+		BootstrapStatus        // set by validation requests
 		Description     string `json:"description"`
 	}
-	_ = json.Unmarshal(r.Body, &failure) // apiError shows any other body
+	_ = json.Unmarshal(r.Body, &failure) // on failure, apiError reports the raw body
 	return r.apiError(failure.Description + failure.Details.Message)
 }
 
-// Bootstrap returns the state of the first endpoint that responds, and the whole response. A node that does not know the sender tells only
-// the state.
+// Bootstrap returns the bootstrap status of the first endpoint that responds, and the raw response. Unauthenticated
+// clients receive only the state.
 func (c *Client) Bootstrap(ctx context.Context) (s BootstrapStatus, resp []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()

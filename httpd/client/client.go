@@ -22,38 +22,34 @@ import (
 	"holdfast/transport"
 )
 
-// Limits for what a server sends and what a user lists.
+// Client limits and timeouts.
 const (
-	// MaxEndpoints is the highest number of endpoints.
+	// MaxEndpoints is the maximum number of endpoints.
 	MaxEndpoints = 64
-	// MaxResponseBytes is the longest response. A directory with a longer recursive listing must
-	// be read in parts.
+	// MaxResponseBytes is the maximum response size. A directory with a larger recursive listing must be read in parts.
 	MaxResponseBytes = 256 << 20
-	// maxDial is the timeout of one connection attempt. A host that drops packets must not use
-	// up the time for the other endpoints.
+	// dialTimeout bounds one connection attempt, so that a host that drops packets leaves time for the other endpoints.
 	dialTimeout = 2 * time.Second
-	// defaultSlowTimeout is the minimum default of Client.SlowTimeout.
+	// defaultSlowTimeout is the lower bound for the default Client.SlowTimeout.
 	defaultSlowTimeout = 20 * time.Second
-	// snippetBytes is how much of an unexpected response an error shows.
+	// snippetBytes is the number of bytes of an unexpected response to include in an error.
 	snippetBytes = 120
 )
 
-// Client sends requests to a list of endpoints, in this order. It is not safe for concurrent
-// use.
+// Client sends requests to a list of endpoints, which it tries in order. It is not safe for concurrent use.
 type Client struct {
 	// SlowTimeout replaces the timeout for management writes, which may wait until a node has joined or left a cluster.
 	SlowTimeout time.Duration
 
 	endpoints     []string // scheme://host:port, no trailing slash
 	timeout       time.Duration
-	stall         time.Duration // longest time without progress of a snapshot
+	stall         time.Duration // inactivity timeout for snapshot downloads
 	http          *http.Client
-	authorization string // the value of the header; empty: none
+	authorization string // Authorization header; omitted if empty
 }
 
-// New returns a client for endpoints in the form "http://host:port", "https://host:port" or "host:port". All calls
-// except a watch end within timeout. New makes no connection. Errors are of type
-// *EndpointError.
+// New returns a client for endpoints of the form "http://host:port", "https://host:port" or "host:port". The timeout
+// applies to all calls except watches. New does not connect. Errors are of type *EndpointError.
 func New(endpoints []string, timeout time.Duration) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, &EndpointError{Reason: "contains no endpoints"}
@@ -74,8 +70,7 @@ func New(endpoints []string, timeout time.Duration) (*Client, error) {
 	return newClient(normal, timeout), nil
 }
 
-// ForURL returns a client for the server of a URL, which may have the scheme https. The client's paths do
-// not begin with that of the URL.
+// ForURL returns a client for the server in an http or https URL. The URL's path is ignored.
 func ForURL(server *url.URL, timeout time.Duration) *Client {
 	return newClient([]string{BaseURL(server)}, timeout)
 }
@@ -90,7 +85,7 @@ func newClient(endpoints []string, timeout time.Duration) *Client {
 	}
 	c.http = &http.Client{
 		Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1},
-		// The store never redirects. To follow a redirect could send a write twice.
+		// The store never redirects, and following a redirect could send a write twice.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c
@@ -102,7 +97,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Endpoints returns the endpoints in their normalized form.
 func (c *Client) Endpoints() []string { return c.endpoints }
 
-// Next makes the second endpoint the first.
+// Next moves the first endpoint to the end of the list.
 func (c *Client) Next() {
 	c.endpoints = append(c.endpoints[1:len(c.endpoints):len(c.endpoints)], c.endpoints[0])
 }
@@ -143,7 +138,7 @@ func BaseURL(u *url.URL) string { return (&url.URL{Scheme: u.Scheme, Host: u.Hos
 // Response is the response of one endpoint.
 type Response struct {
 	Status   int
-	Body     []byte // empty if the server ended a watch
+	Body     []byte // empty if the server closed a watch
 	Index    uint64 // X-Etcd-Index, 0 if absent
 	Endpoint string
 }
@@ -165,16 +160,16 @@ func (r Response) unexpected() error {
 	return &ProtocolError{Endpoint: r.Endpoint, Status: r.Status, Body: strings.TrimSpace(string(r.Body[:min(len(r.Body), snippetBytes)]))}
 }
 
-// Get reads a path from the first endpoint that responds. After a lost connection, a timeout or
-// a 5xx status it tries the next one.
+// Get reads a path from the first endpoint that responds. It fails over after a lost connection, a timeout or a 5xx
+// status.
 func (c *Client) Get(ctx context.Context, path string, query url.Values) (Response, error) {
 	return first(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
 		return c.getOne(ctx, endpoint, path, query, timeout)
 	})
 }
 
-// first calls try for one endpoint after another until one responds. The client's timeout is
-// for all endpoints together. Each gets an equal part of the remaining time.
+// first calls try for each endpoint in turn until one responds. The client's timeout covers all attempts, and each
+// attempt gets an equal share of the remaining time.
 func first[T any](ctx context.Context, c *Client, try func(endpoint string, timeout time.Duration) (T, error)) (T, error) {
 	var none T
 	var failed []Attempt
@@ -193,7 +188,7 @@ func first[T any](ctx context.Context, c *Client, try func(endpoint string, time
 			break
 		}
 	}
-	// The response "no leader" of one member is more useful than a failed connection to another.
+	// A "no leader" response from one member is more useful than a connection error from another.
 	if storeErr != nil {
 		return none, storeErr
 	}
@@ -210,8 +205,8 @@ func (c *Client) getOne(ctx context.Context, endpoint, path string, query url.Va
 	return r, r.err()
 }
 
-// GetFrom reads a path from one endpoint, given as a base URL. It is the only call for URLs that a server reports. A
-// client with an https:// endpoint does not follow such a URL to http://, which would expose its credentials.
+// GetFrom reads a path from one endpoint, given as a base URL. Use it for all server-supplied URLs. If the client has
+// an https:// endpoint, it rejects unconfigured http:// URLs, which would expose its credentials.
 func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, error) {
 	endpoint = strings.TrimRight(endpoint, "/")
 	isHTTPS := func(url string) bool { return strings.HasPrefix(url, "https://") }
@@ -223,9 +218,8 @@ func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, 
 
 var errClearText = errors.New("skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow a plaintext connection")
 
-// Write sends a request that changes the store. It tries the next endpoint only if no
-// connection was made, or if the store answers 503. After the request was sent, a missing response or
-// another 5xx status gives an *UnknownOutcomeError.
+// Write sends a request that modifies the store. It fails over only if it could not connect or the store responds with
+// 503. Once the request has been sent, a lost response or any other 5xx status results in an *UnknownOutcomeError.
 func (c *Client) Write(ctx context.Context, method, path string, query, form url.Values) (Response, error) {
 	if form == nil {
 		return c.write(ctx, method, path, query, body{})
@@ -249,7 +243,7 @@ func jsonBody(request any) (body, error) {
 	if request == nil {
 		return body{}, nil
 	}
-	if !utf8.ValidString(fmt.Sprintf("%v", request)) { // the text contains all strings unchanged
+	if !utf8.ValidString(fmt.Sprintf("%v", request)) { // %v prints all strings verbatim
 		return body{}, ErrNotUTF8
 	}
 	text, err := json.Marshal(request)
@@ -262,7 +256,7 @@ func jsonBody(request any) (body, error) {
 func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	// A proxy may return 503 after it has forwarded the request. The store does so only if nothing was changed.
+	// A proxy may return 503 after forwarding the request. The store returns 503 only if nothing was changed.
 	r, err := c.failover(ctx, method, target(path, query), content, func(r Response) bool {
 		_, fromStore := errors.AsType[*StoreError](r.err())
 		return fromStore
@@ -286,8 +280,9 @@ func (c *Client) writeJSON(ctx context.Context, method, path string, request any
 	return c.write(ctx, method, path, nil, content)
 }
 
-// failover sends a request to one endpoint after another, and returns the last response of any status. It continues if no
-// connection was made, if a read failed, or after a 503 response that retry accepts. Reads share the time until the deadline.
+// failover tries the endpoints in turn and returns the last response, whatever its status. It moves on after a
+// connection failure, a failed read request, or a 503 response for which retry returns true. Reads divide the remaining
+// time among the endpoints.
 func (c *Client) failover(ctx context.Context, method, target string, content body, retry func(Response) bool) (last Response, _ error) {
 	var failed []Attempt
 	for i, endpoint := range c.endpoints {
@@ -315,8 +310,8 @@ func (c *Client) failover(ctx context.Context, method, target string, content bo
 	return last, nil
 }
 
-// roundTrip sends a request to one endpoint and reads the response. If a write fails after the connection was made, the error is
-// an *UnknownOutcomeError.
+// roundTrip sends a request to one endpoint and reads the response. If a write fails after the connection was
+// established, the error is an *UnknownOutcomeError.
 func (c *Client) roundTrip(ctx context.Context, method, endpoint, target string, content body) (r Response, err error) {
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
@@ -356,7 +351,7 @@ func (c *Client) start(ctx context.Context, method, url string, content body) (*
 	return response, plain(err)
 }
 
-// readResponse reads a response. A body that is too long is an error, and is never truncated.
+// readResponse reads a response. An oversized body results in an error rather than being truncated.
 func readResponse(response *http.Response, endpoint string) (Response, error) {
 	body, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes+1))
 	if err != nil {
@@ -368,11 +363,11 @@ func readResponse(response *http.Response, endpoint string) (Response, error) {
 	return Response{Status: response.StatusCode, Body: body, Endpoint: endpoint, Index: parseIndex(response.Header.Get("X-Etcd-Index"))}, nil
 }
 
-// canTryNext reports whether another endpoint may give a better response. Other errors would be the same on every member.
+// canTryNext reports whether the request might succeed on another endpoint. Other errors would recur on every member.
 func canTryNext(err error) bool { return StatusOf(err) == 0 || StatusOf(err)/100 == 5 }
 
-// plain removes the method and the URL from a transport error, because the message already has
-// the endpoint and the key.
+// plain strips the method and URL from a transport error, because the final message already includes the endpoint and
+// key.
 func plain(err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
@@ -384,14 +379,14 @@ func plain(err error) error {
 	return err
 }
 
-// UseTLS sets the configuration for endpoints with https. It must be called before the first request.
+// UseTLS sets the TLS configuration for https endpoints. It must be called before the first request.
 func (c *Client) UseTLS(cfg *tls.Config) {
 	transport := c.http.Transport.(*http.Transport)
 	transport.TLSClientConfig = cfg
 	if !strings.Contains(strings.Join(c.endpoints, ""), "%") {
 		return
 	}
-	// net/http would look for the IPv6 zone in the certificate.
+	// Strip the IPv6 zone, which net/http would otherwise match against the certificate.
 	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := transport.DialContext(ctx, network, addr)
 		if err != nil {

@@ -1,8 +1,8 @@
-// Package client is the HTTP client that the holdfast command line and the test tools share. It supports the etcd v2 API and the
-// management APIs, with failover between endpoints.
+// Package client is the HTTP client shared by the holdfast command and the test tools. It supports the etcd v2 API and
+// the management APIs, with failover between endpoints.
 //
-// It repeats requests only if that is safe. A read may be repeated at the next endpoint. A write is repeated only if it cannot have
-// been applied. If a write was sent and its response is lost, the error is an [UnknownOutcomeError].
+// Requests are retried only when it is safe. A read may be retried on the next endpoint. A write is retried only if it
+// cannot have been applied. If a write was sent and its response is lost, the error is an [UnknownOutcomeError].
 //
-// Applications can use any client for etcd v2 instead.
+// Applications can use any etcd v2 client instead.
 package client

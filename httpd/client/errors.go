@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// StoreError is an error response of the store, in the format of etcd v2. Nothing was changed.
+// StoreError is an error response in the etcd v2 format. The request did not modify the store.
 type StoreError struct {
 	Code     int    `json:"errorCode"` // etcd v2 error code, 100..499; 0 under /v2/members
 	Message  string `json:"message"`
@@ -25,14 +25,14 @@ func (e *StoreError) Error() string {
 	return fmt.Sprintf("%d: %s (%s) [%d]", e.Code, e.Message, e.Cause, e.Index)
 }
 
-// UnknownOutcomeError says that a write was sent to a member, but there is no clear response.
-// The write may have succeeded, or may still do so.
+// UnknownOutcomeError is returned when a write was sent but no definite response was received. The write may have been
+// applied, or may be applied later.
 type UnknownOutcomeError struct {
 	Endpoint string
-	Err      error // why there is no response
+	Err      error // the underlying failure
 }
 
-// Error says that the outcome is unknown, and why.
+// Error implements error.
 func (e *UnknownOutcomeError) Error() string {
 	return fmt.Sprintf("outcome unknown, the write may or may not have been applied: %v", e.Err)
 }
@@ -46,7 +46,7 @@ type Attempt struct {
 	Err      error
 }
 
-// UnreachableError says that no endpoint responded. Nothing was written.
+// UnreachableError is returned when no endpoint responded. Nothing was written.
 type UnreachableError struct {
 	Attempts []Attempt // in the order tried, at least one
 }
@@ -81,15 +81,15 @@ func (e *UnreachableError) Unwrap() []error {
 	return errs
 }
 
-// ProtocolError says that a response is not from the etcd v2 API. Usually another service
-// listens at the endpoint.
+// ProtocolError is returned for a response that is not from the etcd v2 API. It usually means that another service is
+// listening on the endpoint.
 type ProtocolError struct {
 	Endpoint string
 	Status   int
-	Body     string // its first bytes
+	Body     string // the first bytes of the response body
 }
 
-// Error has the status and the beginning of the body.
+// Error returns a message with the status and the start of the body.
 func (e *ProtocolError) Error() string {
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
 		return fmt.Sprintf("access denied (status %d): %s", e.Status, e.Body)
@@ -97,13 +97,13 @@ func (e *ProtocolError) Error() string {
 	return fmt.Sprintf("not an etcd v2 response (status %d): %q", e.Status, e.Body)
 }
 
-// EndpointError says that an endpoint is invalid.
+// EndpointError describes an invalid endpoint.
 type EndpointError struct {
 	Endpoint string
 	Reason   string
 }
 
-// Error has the endpoint and the reason.
+// Error implements error.
 func (e *EndpointError) Error() string { return fmt.Sprintf("%q %s", e.Endpoint, e.Reason) }
 
 // APIError is an error response of the Consul, Antfly or Redis Enterprise API.
@@ -112,7 +112,7 @@ type APIError struct {
 	Text   string
 }
 
-// Error returns the text.
+// Error implements error.
 func (e *APIError) Error() string { return e.Text }
 
 // StatusOf returns the HTTP status of an error response of any API, or 0 for other errors.
@@ -129,5 +129,5 @@ func StatusOf(err error) int {
 	return 0
 }
 
-// ErrNotUTF8 says that a request cannot be sent as it is. JSON would change it.
+// ErrNotUTF8 is returned for a request that contains invalid UTF-8, which JSON encoding would alter.
 var ErrNotUTF8 = errors.New("not UTF-8")

@@ -15,7 +15,7 @@ type Node struct {
 	Key           string `json:"key"`
 	Dir           bool   `json:"dir"`
 	Value         string `json:"value"`
-	TTLSeconds    int64  `json:"ttl"` // 0: does not expire
+	TTLSeconds    int64  `json:"ttl"` // 0 if the node does not expire
 	Nodes         []Node `json:"nodes"`
 	ModifiedIndex uint64 `json:"modifiedIndex"`
 	CreatedIndex  uint64 `json:"createdIndex"`
@@ -28,7 +28,7 @@ type Result struct {
 	PrevNode *Node  `json:"prevNode"`
 
 	Index uint64 `json:"-"` // store index at the time of the response
-	Raw   []byte `json:"-"` // the response as the server sent it
+	Raw   []byte `json:"-"` // the raw response body
 }
 
 // KeyPath returns the URL path of a key. Missing and repeated slashes do not matter. A trailing slash is kept, because
@@ -41,10 +41,10 @@ func KeyPath(key string) string {
 	return "/v2/keys" + clean
 }
 
-// CleanKey returns the key in the form that the store uses.
+// CleanKey returns the canonical form of key.
 func CleanKey(key string) string { return path.Clean("/" + key) }
 
-// GetKey reads a key or directory. The query may have the options sorted, recursive and quorum.
+// GetKey reads a key or directory. The query can set the sorted, recursive and quorum options.
 func (c *Client) GetKey(ctx context.Context, key string, query url.Values) (Result, error) {
 	resp, err := c.Get(ctx, KeyPath(key), query)
 	if err != nil {

@@ -11,26 +11,26 @@ import (
 	"strings"
 )
 
-// Antfly sends a request of Antfly's API; see [Client.Do] for the choice of the endpoint. path is already escaped,
-// and body is sent as JSON. It returns the body of the response.
+// Antfly sends an Antfly API request and returns the response body. path must already be escaped, and body is sent as
+// JSON. See [Client.Do] for endpoint selection.
 func (c *Client) Antfly(ctx context.Context, method, path string, body any) ([]byte, error) {
 	ctx, cancel := c.limit(ctx, method)
 	defer cancel()
 	return c.AntflyLong(ctx, method, path, nil, body)
 }
 
-// AntflyLong is like Antfly, but waits for the response until ctx ends.
+// AntflyLong is like Antfly, but waits for the response until ctx is done.
 func (c *Client) AntflyLong(ctx context.Context, method, path string, query url.Values, body any) ([]byte, error) {
 	r, err := c.Do(ctx, method, "/api/v1"+path+target("", query), body)
 	if err != nil || r.Status/100 == 2 {
 		return r.Body, err
 	}
 	var failure struct{ Error string }
-	_ = json.Unmarshal(r.Body, &failure) // apiError shows any other body
+	_ = json.Unmarshal(r.Body, &failure) // on failure, apiError reports the raw body
 	return nil, r.apiError(failure.Error)
 }
 
-// Consul sends a request of Consul's API and returns the body of the response. path is already escaped. See [Client.Do].
+// Consul sends a Consul API request and returns the response body. path must already be escaped. See [Client.Do].
 func (c *Client) Consul(ctx context.Context, method, path string, query url.Values) ([]byte, error) {
 	ctx, cancel := c.limit(ctx, method)
 	defer cancel()
@@ -49,10 +49,10 @@ func (c *Client) limit(ctx context.Context, method string) (context.Context, con
 	return context.WithTimeout(ctx, c.SlowTimeout)
 }
 
-// Do sends a request to one endpoint after another until one serves it, and returns the response, whatever its status. That
-// endpoint becomes the first. target is the escaped path with the query, and request is sent as JSON unless it is nil. Only ctx
-// limits the time. A write is repeated only if it was certainly not applied: without a connection, or after status 503. If its
-// response is lost, the error is an *UnknownOutcomeError.
+// Do tries the endpoints in turn until one serves the request, and returns the response, whatever its status. That
+// endpoint is tried first next time. target is the escaped path and query; request, if not nil, is sent as JSON. Only
+// ctx bounds the call. A write is retried only if it cannot have been applied, that is, after a connection failure or
+// status 503. If its response is lost, the error is an *UnknownOutcomeError.
 func (c *Client) Do(ctx context.Context, method, target string, request any) (Response, error) {
 	content, err := jsonBody(request)
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Client) Do(ctx context.Context, method, target string, request any) (Re
 	return r, err
 }
 
-// apiError returns an *APIError with the message of the server, or with the start of the body if there is none.
+// apiError returns an *APIError with the server's message, or with the start of the body if message is empty.
 func (r Response) apiError(message string) error {
 	return &APIError{r.Status, cmp.Or(message, fmt.Sprintf("unexpected response with status %d: %.*q", r.Status, snippetBytes, r.Body))}
 }

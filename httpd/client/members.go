@@ -8,10 +8,10 @@ import (
 	"net/http"
 )
 
-// Member is a member of the cluster as /v2/members lists it.
+// Member is a cluster member as listed by /v2/members.
 type Member struct {
 	ID         string   `json:"id"`
-	Name       string   `json:"name"` // empty until it started once
+	Name       string   `json:"name"` // empty until the member's first start
 	PeerURLs   []string `json:"peerURLs"`
 	ClientURLs []string `json:"clientURLs"`
 }
@@ -31,7 +31,7 @@ func (c *Client) Members(ctx context.Context) (members []Member, raw []byte, err
 	return *list.Members, resp.Body, nil
 }
 
-// AddMember adds a member with these peer URLs.
+// AddMember adds a member with the given peer URLs.
 func (c *Client) AddMember(ctx context.Context, peerURLs []string) (added Member, raw []byte, err error) {
 	resp, err := c.writeJSON(ctx, http.MethodPost, "/v2/members", map[string][]string{"peerURLs": peerURLs})
 	if err != nil {
@@ -49,19 +49,19 @@ func (c *Client) UpdateMember(ctx context.Context, id string, peerURLs []string)
 	return err
 }
 
-// RemoveMember removes a member.
+// RemoveMember removes the member with the given ID from the cluster.
 func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	_, err := c.writeJSON(ctx, http.MethodDelete, "/v2/members/"+id, nil)
 	return err
 }
 
-// PromoteMember returns an error if a member does not vote yet.
+// PromoteMember returns an error if the member is not a voter yet.
 func (c *Client) PromoteMember(ctx context.Context, id string) error {
 	_, err := c.writeJSON(ctx, http.MethodPost, "/v2/members/"+id+"/promote", nil)
 	return err
 }
 
-// Leader returns the leader that the first responding endpoint knows.
+// Leader returns the leader as reported by the first endpoint that responds.
 func (c *Client) Leader(ctx context.Context) (Member, error) {
 	resp, err := c.Get(ctx, "/v2/members/leader", nil)
 	if err != nil {
@@ -74,8 +74,7 @@ func (c *Client) Leader(ctx context.Context) (Member, error) {
 	return leader, nil
 }
 
-// Health asks one member, at one of its client URLs, whether it is healthy. The status 503 of
-// an unhealthy member is not an error.
+// Health queries the health of the member at clientURL. A 503 status from an unhealthy member is not an error.
 func (c *Client) Health(ctx context.Context, clientURL string) (bool, error) {
 	resp, err := c.GetFrom(ctx, clientURL, "/health")
 	if _, ok := errors.AsType[*ProtocolError](err); err != nil && (!ok || resp.Status != http.StatusServiceUnavailable) {

@@ -8,12 +8,11 @@ import (
 	"strings"
 )
 
-// Restore replaces the whole store by the archive in file, which has size bytes. It asks the first
-// endpoint that can be reached. sent, if not nil, is called with the number of bytes that were sent so
-// far, from another goroutine.
+// Restore replaces the entire store with the size-byte archive in file, using the first reachable endpoint. If sent is
+// not nil, it is called from another goroutine with the number of bytes sent so far.
 //
-// There is no timeout: a restore takes as long as the size of the store requires. After an
-// *UnknownOutcomeError the store may have been replaced, after all other errors it has not.
+// There is no timeout, because the duration depends on the size of the store. After an *UnknownOutcomeError the store
+// may have been replaced; after any other error it is unchanged.
 func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent func(int64)) error {
 	content := body{"application/octet-stream", size, func() io.Reader { return &counted{r: io.NewSectionReader(file, 0, size), sent: sent} }}
 	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, func(Response) bool { return false })
@@ -29,7 +28,7 @@ func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent
 	return &StoreError{Status: r.Status, Endpoint: r.Endpoint, Message: message}
 }
 
-// counted reports how much was read.
+// counted is a reader that reports the number of bytes read so far.
 type counted struct {
 	r    io.Reader
 	n    int64

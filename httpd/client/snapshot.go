@@ -15,22 +15,22 @@ import (
 	"holdfast/kernel"
 )
 
-// stallTime is the longest time without progress after a snapshot has begun.
+// stallTimeout is how long a snapshot download can go without progress.
 const stallTimeout = time.Minute
 
-// maxErrorBytes is how much of an error in plain text is read.
+// maxErrorBytes is the maximum number of bytes read from a plain-text error.
 const maxErrorBytes = 4 << 10
 
-// ErrStalled says that the server stopped sending in the middle of a snapshot for a minute.
+// ErrStalled is returned when a snapshot download receives no data for a minute.
 var ErrStalled = errors.New("the transfer stalled")
 
-// Snapshot is the response with an archive. If the connection ends before the archive is
-// complete, Read returns an error and not io.EOF.
+// Snapshot is an archive that is being downloaded. If the connection closes before the archive is complete, Read
+// returns an error other than io.EOF.
 type Snapshot struct {
 	io.Reader
-	// Endpoint is the member that sends it.
+	// Endpoint is the member that is sending the archive.
 	Endpoint string
-	// Contents counts what is in the archive. It is nil if the response lacks the counts.
+	// Contents holds the archive's object counts. It is nil if the response omits them.
 	Contents *kernel.Contents
 
 	body   io.Closer
@@ -38,18 +38,18 @@ type Snapshot struct {
 	stall  *time.Timer
 }
 
-// Close closes the connection if the archive has not been read to its end.
+// Close releases the download, closing the connection if the archive was not fully read.
 func (s *Snapshot) Close() error {
 	s.stall.Stop()
 	s.cancel(nil)
 	return s.body.Close()
 }
 
-// Snapshot requests an archive of the whole state from the first endpoint that can send one.
-// With stale, a member sends what it has, even without a leader.
+// Snapshot requests an archive of the entire state from the first endpoint that can provide one. If stale is true, the
+// member sends its local state, even without a leader.
 //
-// The client's timeout is for the beginning of the response. The rest takes as long as the size
-// of the store requires. The caller must close the result.
+// The client's timeout applies only to the response headers, because the transfer time depends on the size of the
+// store. The caller must close the result.
 func (c *Client) Snapshot(ctx context.Context, stale bool) (*Snapshot, error) {
 	query := url.Values{}
 	if stale {
@@ -92,7 +92,7 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.unexpected()
 }
 
-// contentsOf returns what the head of an answer says about a snapshot, or nil.
+// contentsOf returns the object counts in a snapshot's response headers, or nil if any is missing.
 func contentsOf(h http.Header) *kernel.Contents {
 	var c kernel.Contents
 	for name, count := range map[string]*uint64{"X-Holdfast-Nodes": &c.Nodes, "X-Holdfast-Secrets": &c.Secrets, "X-Holdfast-Access": &c.Access} {

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// IsCertificateRejected reports whether a server has refused the client's certificate, or that it has none. With
-// TLS 1.3 the client learns that only after its request, which the server has not read.
+// IsCertificateRejected reports whether the server rejected a missing or invalid client certificate. With TLS 1.3, this
+// error arrives after the request is sent, but the server has not read the request.
 func IsCertificateRejected(err error) bool {
 	var alert *net.OpError
 	return errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Error(), "certificate")
 }
 
-// IsUntrusted reports whether the certificate of a server is refused.
+// IsUntrusted reports whether the server's certificate failed verification.
 func IsUntrusted(err error) bool {
 	var refused *tls.CertificateVerificationError
 	return errors.As(err, &refused)

@@ -11,24 +11,21 @@ import (
 	"time"
 )
 
-// pause is the time between two attempts to watch. It limits the requests to a server that ends
-// every watch at once.
+// pause is the delay between watch attempts. It limits the request rate if a server closes every watch immediately.
 const pause = 100 * time.Millisecond
 
-// Watcher watches a key with long polls. It returns each event once and in order, even when it
-// changes the endpoint. If the store has dropped an event from its history, Next returns error
-// 401.
+// Watcher watches a key by long polling. It returns each event once and in order, even across a failover. If the store
+// has dropped an event from its history, Next returns error 401.
 type Watcher struct {
 	client    *Client
 	key       string
 	recursive bool
-	waitIndex uint64 // 0: from now on
-	current   int    // position of the current endpoint
+	waitIndex uint64 // 0 waits for the next event
+	current   int    // index of the current endpoint
 }
 
-// Watch returns a watcher of key. If recursive is true, it also gets the events of everything
-// below. With afterIndex 0 it starts now, otherwise with the first event after that index. It
-// sends no request before the first call of Next.
+// Watch returns a watcher for key and, if recursive is true, its descendants. The watcher starts with the first event
+// after afterIndex, or at the current index if afterIndex is 0. No request is sent until Next is called.
 func (c *Client) Watch(key string, recursive bool, afterIndex uint64) *Watcher {
 	if recursive {
 		key += "/" // see KeyPath
@@ -40,8 +37,8 @@ func (c *Client) Watch(key string, recursive bool, afterIndex uint64) *Watcher {
 	return w
 }
 
-// Next waits for the next event. If an endpoint fails, it tries the next one. If no endpoint
-// accepts the watch for the client's timeout, it returns an *UnreachableError.
+// Next waits for the next event, failing over between endpoints. If no endpoint accepts the watch within the client's
+// timeout, it returns an *UnreachableError.
 func (w *Watcher) Next(ctx context.Context) (Result, error) {
 	lastContact := time.Now()
 	var failed []Attempt
@@ -57,7 +54,7 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 				w.waitIndex = result.Node.ModifiedIndex + 1
 			}
 			return result, err
-		case err == nil: // the server ended the watch: continue after its index
+		case err == nil: // the server closed the watch; resume after its index
 			if w.waitIndex == 0 && resp.Index > 0 {
 				w.waitIndex = resp.Index + 1
 			}
@@ -81,9 +78,8 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 	}
 }
 
-// poll makes one long poll. The headers must arrive within the client's timeout, because a
-// store sends them at once. The event may take any time. connected reports whether the endpoint
-// accepted the watch.
+// poll performs one long poll. The headers must arrive within the client's timeout, because the store sends them
+// immediately; the event itself has no deadline. connected reports whether the endpoint accepted the watch.
 func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, connected bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -105,7 +101,7 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, con
 	}
 	defer response.Body.Close()
 	timer.Stop()
-	// Remember the index of the start, in case the connection breaks before the first event.
+	// Save the starting index in case the connection fails before the first event.
 	if index := parseIndex(response.Header.Get("X-Etcd-Index")); w.waitIndex == 0 && index > 0 && response.StatusCode == http.StatusOK {
 		defer func() {
 			if err != nil {
