@@ -2,8 +2,7 @@ package engine
 
 import "math/bits"
 
-// readingNanos is the virtual time that a host call for the time takes, so that a loop that waits
-// for time to pass ends.
+// readingNanos is the virtual time consumed by each clock reading, so that a busy-wait loop terminates.
 const readingNanos = 40
 
 // MaxDriftPPM is ρ, the largest rate error of any clock, in
@@ -14,35 +13,32 @@ const MaxDriftPPM = 10_000
 
 const million = 1_000_000
 
-// clock converts virtual time, which is the true time, into what the clocks of a machine show. The
-// wall clock and the monotonic clock run on one oscillator. They differ in their start values, and
-// only the wall clock can be set. The zero clock is exact.
+// clock converts virtual time, which is the true time, into a machine's clock readings. The wall clock and the
+// monotonic clock share one oscillator; only the wall clock can be set. The zero value is an exact clock.
 //
-// What the oscillator has counted at a moment is the smaller value of two lines. The line course
-// rises with 1 + rate. The line limit starts at a stall: it is level during the stall and then
-// rises with 1 + ρ. So a clock that has stood still then runs as fast as it may until it has caught
-// up. Both lines depend on the present state only. So a caller must not ask about times before the
-// last change. The own time of a process can be a few nanoseconds before it; it then gets what the
-// clock showed at the change.
+// The oscillator count is the minimum of two lines. The course line has slope 1 + rate. The limit line is flat during a
+// stall and then has slope 1 + ρ, so a stalled clock catches up at the maximum rate. No history is kept, so callers
+// must not query times before the last change. A process's local time can precede that change by a few nanoseconds; it
+// then gets the reading at the time of the change.
 type clock struct {
 	bootNanos int64 // the monotonic clock at virtual time 0
 	wallNanos int64 // how far the wall clock is ahead of the true time, without the rate error; may be negative
 	stepped   bool  // the wall clock has been set
 
 	course line
-	limit  line // meaningful if stalled
-	// stalled reports that there has been a stall.
+	limit  line // valid only if stalled is set
+	// stalled is set once the clock has stalled.
 	stalled bool
 }
 
-// line is a count that is constant until a moment and rises from then on.
+// line is a counter that is constant until a start time and then increases linearly.
 type line struct {
 	from int64 // virtual time
-	base int64 // the count at that moment
-	ppm  int64 // how much faster than time it rises, in parts per million; > -million
+	base int64 // counter value at the start time
+	ppm  int64 // rate error in parts per million; must be greater than -million
 }
 
-// at returns the count at a moment, rounded down.
+// at returns the counter value at the given time, rounded down.
 func (l line) at(virtual int64) int64 {
 	d := max(virtual-l.from, 0)
 	if l.ppm != 0 {
@@ -53,8 +49,8 @@ func (l line) at(virtual int64) int64 {
 	return l.base + d
 }
 
-// when returns the first moment at which the count is n, 0 if that was before the start of the
-// line. n is at most longestWait.
+// when returns the earliest time at which the counter reaches n, or 0 if it did so before the line starts. n must not
+// exceed longestWait.
 func (l line) when(n int64) int64 {
 	if n <= l.base {
 		return 0
@@ -72,7 +68,7 @@ func (l line) when(n int64) int64 {
 	return l.from + d
 }
 
-// elapsed returns what the oscillator has counted since virtual time 0.
+// elapsed returns the oscillator count since virtual time 0.
 func (c *clock) elapsed(virtual int64) int64 {
 	n := c.course.at(virtual)
 	if c.stalled {
@@ -81,7 +77,7 @@ func (c *clock) elapsed(virtual int64) int64 {
 	return n
 }
 
-// when returns the first moment at which the oscillator has counted n.
+// when returns the earliest time at which the oscillator count reaches n.
 func (c *clock) when(n int64) int64 {
 	at := c.course.when(n)
 	if c.stalled {
@@ -93,19 +89,17 @@ func (c *clock) when(n int64) int64 {
 func (c *clock) monotonic(virtual int64) int64 { return c.bootNanos + c.elapsed(virtual) }
 func (c *clock) wall(virtual int64) int64      { return EpochNanos + c.wallNanos + c.elapsed(virtual) }
 
-// monotonicAt and wallAt return the first moment at which a clock shows a time, 0 if that was in
-// the past.
+// monotonicAt and wallAt return the earliest virtual time at which the clock reaches the given reading, or 0 if that is
+// in the past.
 func (c *clock) monotonicAt(shown int64) int64 { return c.when(shown - c.bootNanos) }
 func (c *clock) wallAt(shown int64) int64      { return c.when(shown - EpochNanos - c.wallNanos) }
 
-// setRate makes both clocks run faster than the true time by ppm parts per million from a moment
-// on, or slower if ppm is negative. The limits are ±MaxDriftPPM. The clocks do not jump.
+// setRate sets the rate error of both clocks from the given time on, clamped to ±MaxDriftPPM. The clocks do not jump.
 func (c *clock) setRate(virtual, ppm int64) {
 	c.course = line{from: virtual, base: c.course.at(virtual), ppm: min(max(ppm, -MaxDriftPPM), MaxDriftPPM)}
 }
 
-// stall stops both clocks for some time, beginning at a moment. A stall that already lasts longer
-// is not shortened.
+// stall stops both clocks for nanos, starting at the given time. It never shortens a stall in progress.
 func (c *clock) stall(virtual, nanos int64) {
 	if nanos <= 0 {
 		return
@@ -139,8 +133,8 @@ func (m *Machine) StepClock(delta int64) {
 	m.clockChanged()
 }
 
-// clockChange returns the time at which a change made now takes effect: not before the last time
-// that the process has read.
+// clockChange returns the time at which a clock change takes effect, which is never before the process's last clock
+// reading.
 func (m *Machine) clockChange() int64 {
 	if m.proc != nil {
 		return max(m.w.now, m.proc.local)
@@ -148,7 +142,7 @@ func (m *Machine) clockChange() int64 {
 	return m.w.now
 }
 
-// clockChanged wakes a waiting process, so that it computes its deadline again.
+// clockChanged wakes a waiting process so that it recomputes its deadline.
 func (m *Machine) clockChanged() {
 	if m.proc != nil {
 		m.proc.wake(m.w.now)

@@ -2,8 +2,7 @@ package engine
 
 import "container/heap"
 
-// event is something that will happen at a moment of virtual time. Events of the same moment happen
-// in the order in which they were planned.
+// event is a function scheduled at a virtual time. Events with the same time run in scheduling order.
 type event struct {
 	at  int64 // nanoseconds since the run began
 	seq uint64

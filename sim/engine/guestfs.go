@@ -26,14 +26,14 @@ func (r *rootFS) OpenFile(path string, flag sys.Oflag, perm fs.FileMode) (sys.Fi
 	return r.FS.OpenFile(path, flag, perm)
 }
 
-// doorbell is a queue of sockets with events for their process. Each socket is in it once at most,
-// so it is bounded by the number of sockets.
+// doorbell is a process's queue of sockets with pending events. A socket is queued at most once, which bounds the
+// queue.
 type doorbell struct {
-	fd    int32 // the descriptor that the process uses for it; -1: unknown
+	fd    int32 // the guest's file descriptor for the doorbell, or -1 if not yet registered
 	queue []*socket
 }
 
-// ring queues the socket as one with an event, and plans a turn for its process.
+// ring adds the socket to the doorbell queue and wakes its process.
 func (s *socket) ring(at int64) {
 	p := s.p
 	if p == nil || p.done || s.rung || !s.known() {
@@ -44,7 +44,7 @@ func (s *socket) ring(at int64) {
 	p.wake(at)
 }
 
-// take moves ids from the queue to b, as little-endian uint32, and returns their number.
+// take dequeues socket IDs into b as little-endian uint32 values and returns the count.
 func (d *doorbell) take(b []byte) int {
 	n := min(len(b)/4, len(d.queue))
 	for i, s := range d.queue[:n] {
@@ -80,7 +80,7 @@ func (f *doorbellFile) SetNonblock(on bool) sys.Errno {
 // Poll implements sys.PollableFile.
 func (f *doorbellFile) Poll(sys.Pflag, int32) (bool, sys.Errno) { return len(f.p.door.queue) > 0, 0 }
 
-// stdio receives what a process prints.
+// stdio captures the standard output and standard error of a process.
 type stdio struct{ p *Process }
 
 // Write implements io.Writer; it never fails.
@@ -91,15 +91,15 @@ func (s stdio) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// lines splits output into lines and keeps the last ones.
+// lines splits output into lines and retains the most recent ones.
 type lines struct {
 	partial []byte
 	last    []string
-	// panicked reports that the runtime has printed a panic or a fatal error.
+	// panicked is set once the guest has printed a panic or a fatal error.
 	panicked bool
 }
 
-// Limits of the output that is kept of a process.
+// Limits on the output retained per process.
 const (
 	maxLineBytes = 16 << 10
 	keptLines    = 40

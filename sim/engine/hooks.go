@@ -9,7 +9,7 @@ import (
 // Hooks observes one process and injects faults into it. Byte slices are valid only during the call. Embed [NopHooks] to
 // implement only some methods.
 type Hooks interface {
-	// Exited is called after the process has ended and its sockets are closed.
+	// Exited is called after the process has exited and its sockets are closed.
 	Exited(Exit)
 	// Printed receives each line of standard output and standard error.
 	Printed(line []byte)
@@ -66,12 +66,12 @@ func (NopHooks) AfterDisk(disk.Op, string, sys.Errno) {}
 
 // Tap observes one direction of a connection.
 type Tap interface {
-	// Sent reports data that was sent at one time and is due at another, which includes the delay of a retransmission if the data
-	// was lost. The result is passed to Arrived.
+	// Sent is called when data is sent. If lost is set, the arrival time due includes the retransmission delay. The
+	// returned tag is passed to Arrived.
 	Sent(data []byte, at, due int64, lost bool) (tag int)
 	// Arrived reports data that reached the receiver. Unread is true if earlier data is still buffered there.
 	Arrived(tag int, data []byte, unread bool)
-	// Read reports that the receiver reads data.
+	// Read is called when the receiver reads data.
 	Read(at int64)
 	// Blocked reports that a send failed because the receiver's window is full.
 	Blocked()

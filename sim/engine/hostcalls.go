@@ -9,11 +9,11 @@ import (
 	wasi "github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 )
 
-// maxNoteBytes bounds the size of a note. A longer one is cut.
+// maxNoteBytes is the maximum size of a note. Longer notes are truncated.
 const maxNoteBytes = 16 << 20
 
-// hostCall is a function of the host module "sim": arguments in, one int32 out. If the guest passes
-// an invalid memory range it gets errInvalid.
+// hostCall implements a function of the "sim" host module. It returns errInvalid if the guest passes an invalid memory
+// range.
 type hostCall func(p *Process, mem api.Memory, a []uint64) int32
 
 func (e *Runtime) exportHostCalls(ctx context.Context) error {
@@ -71,14 +71,14 @@ func netDoorbell(p *Process, _ api.Memory, a []uint64) int32 {
 	return 0
 }
 
-// netEvents returns the ids of sockets with events, as many as fit into the buffer.
+// netEvents fills the guest's buffer with the IDs of sockets that have pending events.
 func netEvents(p *Process, mem api.Memory, a []uint64) int32 {
-	room, ok := mem.Read(uint32(a[0]), 4*uint32(min(a[1], maxSockets)))
+	buf, ok := mem.Read(uint32(a[0]), 4*uint32(min(a[1], maxSockets)))
 	if !ok {
 		return 0
 	}
-	n := p.door.take(room)
-	p.step(opEvents, uint64(n), 0, 0, room[:4*n])
+	n := p.door.take(buf)
+	p.step(opEvents, uint64(n), 0, 0, buf[:4*n])
 	return int32(n)
 }
 
@@ -90,7 +90,7 @@ func netDial(p *Process, mem api.Memory, a []uint64) int32 {
 	return p.open(opDial, mem, a, p.m.w.net.dial)
 }
 
-// open makes a socket for the address in memory and returns its id.
+// open creates a socket for the address in guest memory and returns its ID.
 func (p *Process) open(op opcode, mem api.Memory, a []uint64, connect func(*Process, string) (*socket, int32)) int32 {
 	addr, ok := mem.Read(uint32(a[0]), uint32(a[1]))
 	rc := int32(-errInvalid)
@@ -160,7 +160,7 @@ func netRecv(p *Process, mem api.Memory, a []uint64) int32 {
 	return rc
 }
 
-// onStream moves bytes between the memory of the guest and a socket that is not a listener.
+// onStream transfers bytes between guest memory and a connected socket.
 func onStream(p *Process, mem api.Memory, a []uint64, move func(*socket, []byte, int64) int32) (int32, []byte) {
 	s := p.sockets.get(int32(a[0]))
 	b, ok := mem.Read(uint32(a[1]), uint32(a[2]))
@@ -183,7 +183,7 @@ func netClose(p *Process, _ api.Memory, a []uint64) int32 {
 	return rc
 }
 
-// netShutdown ends the sending direction of a connection.
+// netShutdown shuts down the writing side of a connection.
 func netShutdown(p *Process, _ api.Memory, a []uint64) int32 {
 	rc := int32(-errBadFD)
 	if s := p.sockets.get(int32(a[0])); s != nil && s.state != listening {

@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// splitImage removes the data from a module and returns it as the initial memory image of a
-// process. Go's linker writes a hundred thousand pieces of data. wazero computes their places one
-// by one each time a module is instantiated, which takes a fifth of the time of a run. Copying the
-// image is one step. A module whose data has another layout than Go's is returned whole, without an
+// splitImage removes the data section from a module and returns it as the initial memory image of a process. Go's
+// linker emits about 100,000 data segments, and wazero evaluates their offsets on every instantiation, which costs a
+// fifth of a run. An image needs only a single copy. A module with a different layout is returned unchanged, with a nil
 // image.
 //
 // See the WebAssembly core specification 2.0, sections 5.5.14 (data) and 5.5.8 (memories).
@@ -20,25 +19,25 @@ func splitImage(module []byte) (rest, image []byte) {
 	return slices.Concat(module[:from], module[to:]), image
 }
 
-// maxImageBytes is more than the memory with which a guest starts.
+// maxImageBytes is an upper bound on the initial memory size of a guest.
 const maxImageBytes = 64 << 20
 
-// readImage returns the image, and the range of its section in the module.
+// readImage returns the memory image and the byte range of the module's data section.
 func readImage(module []byte) (image []byte, from, to int, err error) {
 	r := wasmReader{rest: module}
 	r.take(moduleHeaderBytes)
-	least := uint64(0)
+	minSize := uint64(0)
 	for len(r.rest) > 0 && r.err == nil {
 		at := len(module) - len(r.rest)
 		id := r.byte()
 		section := wasmReader{rest: r.take(r.uint())}
 		switch id {
 		case sectionMemory:
-			least = section.memoryBytes()
+			minSize = section.memoryBytes()
 		case sectionDataCount:
 			return nil, 0, 0, errOtherForm
 		case sectionData:
-			image, from, to = section.data(least), at, len(module)-len(r.rest)
+			image, from, to = section.data(minSize), at, len(module)-len(r.rest)
 		}
 		r.err = errors.Join(r.err, section.err)
 	}
@@ -56,10 +55,10 @@ func (r *wasmReader) memoryBytes() uint64 {
 	return r.uint() << 16
 }
 
-// data reads the data section. Parameter least is the minimum size of the memory; data beyond it is
-// an error of the module. A memory that starts larger than maxImageBytes gets no image.
-func (r *wasmReader) data(least uint64) []byte {
-	if least > maxImageBytes {
+// data decodes the data section into a memory image. It fails if a segment extends beyond minSize, the initial memory
+// size, or if minSize exceeds maxImageBytes.
+func (r *wasmReader) data(minSize uint64) []byte {
+	if minSize > maxImageBytes {
 		r.err = errOtherForm
 		return nil
 	}
@@ -68,7 +67,7 @@ func (r *wasmReader) data(least uint64) []byte {
 		kind, op := r.byte(), r.byte()
 		at, end := r.int(), r.byte()
 		piece := r.take(r.uint())
-		if kind != 0 || op != opI32Const || end != opEnd || at < 0 || uint64(at)+uint64(len(piece)) > least {
+		if kind != 0 || op != opI32Const || end != opEnd || at < 0 || uint64(at)+uint64(len(piece)) > minSize {
 			r.err = errOtherForm
 			return nil
 		}

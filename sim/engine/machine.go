@@ -8,7 +8,7 @@ const EpochNanos = 1_935_817_689_000_000_000
 // Machine is a computer with an address, clocks, a disk and at most one process. It outlives its processes. Changes to Disk,
 // Module, Args and Env apply to the next process.
 type Machine struct {
-	Name string // also resolves to the machine in addresses
+	Name string // host name; resolves to this machine
 	IP   string
 	Disk *disk.Disk
 	// Module is the index of the guest among the modules of the [Runtime].
@@ -21,7 +21,7 @@ type Machine struct {
 	ReceiveWindow int
 	// PausedUntil is the virtual time before which the process does not run, as with SIGSTOP.
 	PausedUntil int64
-	// LagNanos delays each turn of the process.
+	// LagNanos is the scheduling delay added each time the process is resumed.
 	LagNanos int64
 
 	Index       int // position in the world, from 0; read-only
@@ -29,12 +29,12 @@ type Machine struct {
 
 	w      *World
 	clock  clock
-	proc   *Process // nil: no process runs
-	syncs  uint64   // number of fsyncs so far, the counter for drawing their durations
+	proc   *Process // nil if no process is running
+	syncs  uint64   // number of fsyncs so far; used to derive their durations
 	output lines
 }
 
-// Start starts a process on a machine that has none. It first runs in a later event of [World.Run].
+// Start starts a process on an idle machine. The process begins executing in a later event of [World.Run].
 func (m *Machine) Start(hooks Hooks) *Process {
 	m.Incarnation++
 	m.output = lines{}
@@ -67,12 +67,12 @@ func (m *Machine) KillAfter(calls int64, onDeath func()) {
 
 const killGraceNanos = 100_000_000
 
-// ended handles the end of a process.
+// ended cleans up after a process has exited or been killed.
 func (m *Machine) ended(p *Process) {
 	e := p.exit()
 	if e.Killed {
 		p.step(opKill, uint64(m.Incarnation), 0, 0, nil)
-		p.die() // while the machine still has the process, so that a power cut drops its sockets without closing them
+		p.die() // before clearing m.proc, so that a power cut drops the sockets without closing them
 	} else {
 		p.step(opExit, uint64(e.Code), 0, 0, nil)
 	}

@@ -8,13 +8,14 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// memories is a pool of linear memories. A run starts dozens of processes, and pages that are used again cost less than new ones.
+// memories is a pool of linear memories. A run starts dozens of processes, and reusing pages is cheaper than allocating
+// them.
 type memories struct {
 	image []byte    // initial content, see splitImage
-	idle  []*memory // zero after the image
+	idle  []*memory // zeroed beyond the length of the image
 }
 
-// take returns a memory that has the image and is otherwise zero.
+// take returns a memory initialized with the image and otherwise zeroed.
 func (ms *memories) take() (*memory, error) {
 	m := &memory{from: ms}
 	if last := len(ms.idle) - 1; last >= 0 {
@@ -27,7 +28,7 @@ func (ms *memories) take() (*memory, error) {
 	return m, nil
 }
 
-// close gives the idle memories back to the system.
+// close releases the idle memories to the operating system.
 func (ms *memories) close() (err error) {
 	for _, m := range ms.idle {
 		err = errors.Join(err, m.release())
@@ -40,15 +41,16 @@ func (ms *memories) close() (err error) {
 // so no lock is needed.
 type memory struct {
 	from  *memories
-	bytes []byte // all that the process can write
+	bytes []byte // the region that the process can write
 }
 
-// within returns a context in which a started process gets this memory.
+// within returns a context that makes wazero use m as the memory of a new instance.
 func (m *memory) within(ctx context.Context) context.Context {
 	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(func(_, _ uint64) experimental.LinearMemory { return m }))
 }
 
-// Reallocate implements experimental.LinearMemory. If the system has no more memory the process learns that, and ends.
+// Reallocate implements experimental.LinearMemory. It returns nil if the host is out of memory, which causes the guest
+// to exit.
 func (m *memory) Reallocate(size uint64) []byte {
 	if size > uint64(len(m.bytes)) && m.resize(int(size)) != nil {
 		return nil

@@ -9,19 +9,19 @@ import (
 
 const (
 	largePageBytes = 2 << 20
-	// reachBytes is beyond what any instruction can reach: it adds an offset of 32 bits to an address of 32 bits.
+	// reachBytes exceeds the largest effective address, which is a 32-bit address plus a 32-bit offset.
 	reachBytes = min(2<<32+largePageBytes, math.MaxInt)
 )
 
-// resize makes at least size bytes usable. All addresses that a process can reach behind them are guard pages, on which the
-// build by sim/hostbuild depends. They take no memory.
+// resize makes at least size bytes accessible. The rest of the addressable range consists of guard pages, which use no
+// memory. Binaries built by sim/hostbuild rely on them in place of bounds checks.
 func (m *memory) resize(size int) (err error) {
 	if m.bytes == nil {
 		all, err := unix.Mmap(-1, 0, reachBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 		if err != nil {
 			return fmt.Errorf("reserve 8 GiB of address space: %w; remove the ulimit -v limit", err)
 		}
-		_ = unix.Madvise(all, unix.MADV_HUGEPAGE) // a system without large pages is only slower
+		_ = unix.Madvise(all, unix.MADV_HUGEPAGE) // best effort; huge pages only improve speed
 		m.bytes = all[:0]
 	}
 	size = (size + largePageBytes - 1) &^ (largePageBytes - 1)

@@ -4,7 +4,7 @@ package engine
 
 import "slices"
 
-// resize makes size bytes usable. There are no guard pages here, so sim/hostbuild leaves the checks of bounds in place.
+// resize makes size bytes accessible. This platform has no guard pages, so sim/hostbuild keeps bounds checks enabled.
 func (m *memory) resize(size int) error {
 	m.bytes = slices.Grow(m.bytes, max(0, size-len(m.bytes)))[:size]
 	return nil

@@ -7,14 +7,13 @@ import (
 	"sync"
 )
 
-// ModuleHash identifies a guest module by its bytes: the first 16 hex digits of their SHA-256. The
-// bytes must not be changed afterwards, because the hash is cached. A run needs it several times,
-// and hashing 16 MB costs as much as some tenths of a virtual second.
+// ModuleHash returns the first 16 hex digits of the SHA-256 hash of a guest module. The result is cached, because a run
+// needs it several times and hashing 16 MB is slow, so the caller must not modify module afterward.
 func ModuleHash(module []byte) string {
 	hashed.Lock()
 	defer hashed.Unlock()
 	for i := range hashed.modules {
-		// For the same slice bytes.Equal compares only the addresses.
+		// bytes.Equal returns immediately if both slices share the same array.
 		if h := &hashed.modules[i]; h.name != "" && bytes.Equal(h.module, module) {
 			return h.name
 		}
@@ -31,7 +30,7 @@ type hashedModule struct {
 	name   string
 }
 
-// hashed caches the hashes of the last modules: one for most runs, two for a run of mixed versions.
+// hashed caches the hashes of the two most recent modules. A mixed-version run uses two.
 var hashed struct {
 	sync.Mutex
 	modules [2]hashedModule

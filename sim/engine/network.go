@@ -5,17 +5,17 @@ package engine
 type Network struct {
 	w     *World
 	links [][]linkState // [from][to]
-	off   []bool        // by machine: it has no power
-	// conns are the ends of connections that may have segments in flight, in the order of their creation.
+	off   []bool        // whether each machine is powered off
+	// conns lists the endpoints that may have segments in flight, in creation order.
 	conns    []*socket
-	forgetAt int // length of conns at which dead ones are removed
+	forgetAt int // length of conns that triggers the removal of dead sockets
 }
 
 type linkState struct {
 	condition Condition
 	base      int64  // latency without jitter
-	drawn     uint64 // number of latencies drawn so far, the counter of the next draw
-	chances   uint64 // the same for faults
+	drawn     uint64 // number of latency samples drawn so far
+	chances   uint64 // number of fault samples drawn so far
 }
 
 // grow adds the links of a new machine.
@@ -28,7 +28,7 @@ func (n *Network) grow() {
 	}
 }
 
-// One link in slowLinks is slower than drawn, by slowFactor.
+// One in slowLinks links has its base latency multiplied by slowFactor.
 const (
 	slowLinks  = 8
 	slowFactor = 3
@@ -44,41 +44,40 @@ func (n *Network) drawBase(from, to int) int64 {
 	return nanos
 }
 
-// segmentKind is the type of a segment.
 type segmentKind uint8
 
 const (
-	segSyn    segmentKind = iota + 1 // from the dialling end
-	segSynAck                        // the answer: accepted
+	segSyn    segmentKind = iota + 1 // connection request
+	segSynAck                        // connection accepted
 	segData
-	segWindow // size bytes were read, so as many more may be sent
+	segWindow // window update: the receiver has read size bytes
 	segFin    // end of the stream
-	segReset  // there is no such connection, or no longer
+	segReset  // the connection does not exist
 	segProbe  // keep-alive
 )
 
 type segment struct {
 	kind segmentKind
-	lost bool // it was lost; it arrives when its sender sends it again, if that still exists
+	lost bool // dropped; arrives only if the sender survives to retransmit it
 	data []byte
 	size int
-	at   int64 // when it arrives
+	at   int64 // arrival time
 	tag  int   // from Tap.Sent
 }
 
-// pipe is one direction of a connection: the segments on their way to one end.
+// pipe is one direction of a connection. It holds the segments in flight to one endpoint.
 type pipe struct {
 	queue        []segment
-	last         int64  // when the last one arrives; later ones must not overtake it
-	stalled      bool   // the first segment could not arrive; nothing is planned
-	since        int64  // when it stalled
-	round        uint64 // number of the current plan; arrivals planned earlier are ignored
+	last         int64  // arrival time of the last segment; later segments must not overtake it
+	stalled      bool   // the first segment is blocked, and no delivery is scheduled
+	since        int64  // time at which the pipe stalled
+	round        uint64 // generation number; deliveries scheduled in earlier generations are ignored
 	delayedUntil int64  // nothing arrives before this time
-	tap          Tap    // nil: not observed
-	orphaned     bool   // the sender no longer has the data; lost segments are not sent again
+	tap          Tap    // observer, or nil
+	orphaned     bool   // the sender has discarded its data, so lost segments are not retransmitted
 }
 
-// latency draws how long one segment takes between two machines.
+// latency returns a random latency for one segment between two machines.
 func (n *Network) latency(from, to, size int) int64 {
 	if from == to {
 		return loopbackNanos + int64(size)*nanosPerByte
@@ -97,11 +96,11 @@ func (n *Network) latency(from, to, size int) int64 {
 	return nanos + int64(size)*nanosPerByte
 }
 
-// transmit sends a segment to one end at a moment, which is not before now.
+// transmit sends a segment to an endpoint at the given time, which must not be in the past.
 func (n *Network) transmit(to *socket, seg segment, at int64) {
 	from, in := to.peer.m.Index, &to.in
 	if seg.kind == segReset {
-		n.senderGone(to) // after a reset the sender does not send earlier data again
+		n.senderGone(to) // a sender does not retransmit after a reset
 	}
 	seg.at = at + n.latency(from, to.m.Index, len(seg.data))
 	if again := n.retransmitDelay(from, to.m.Index); again > 0 {
@@ -145,7 +144,7 @@ func (n *Network) arrive(to *socket) {
 	n.deliver(to, seg)
 }
 
-// track adds the ends of a new connection, and sometimes removes those of dead ones.
+// track registers the endpoints of a new connection and periodically prunes dead connections.
 func (n *Network) track(ends ...*socket) {
 	n.conns = append(n.conns, ends...)
 	if len(n.conns) < n.forgetAt {
@@ -163,14 +162,14 @@ func (n *Network) track(ends ...*socket) {
 
 const minTracked = 64
 
-// deliver handles a segment like the kernel of the receiving machine.
+// deliver processes a segment as the receiving kernel would.
 func (n *Network) deliver(to *socket, seg segment) {
 	if seg.kind == segSyn {
 		n.accept(to)
 		return
 	}
 	if to.state == dead {
-		// Data for an end that no longer exists is answered with a reset. Resets are not answered.
+		// A closed endpoint responds with a reset, except to resets and window updates.
 		if seg.kind != segReset && seg.kind != segWindow {
 			n.reset(to)
 		}
@@ -205,19 +204,18 @@ func (n *Network) deliver(to *socket, seg segment) {
 	to.ring(n.w.now)
 }
 
-// reset sends a reset in the name of an end that does not exist, unless the peer is gone as well.
+// reset sends a reset on behalf of the closed endpoint s, unless the peer is also closed.
 func (n *Network) reset(s *socket) {
 	if s.peer.state != dead {
 		n.transmit(s.peer, segment{kind: segReset}, n.w.now)
 	}
 }
 
-// accept handles the first segment of a connection at the dialled machine. Parameter s is the end
-// to be created there.
+// accept handles a SYN at the destination machine. s is the server-side endpoint.
 func (n *Network) accept(s *socket) {
 	p := s.m.proc
 	if s.state == dead {
-		return // broken on the way
+		return // the connection was reset while the SYN was in flight
 	}
 	if p == nil || s.peer.state == dead {
 		s.state = dead
@@ -230,11 +228,11 @@ func (n *Network) accept(s *socket) {
 		n.reset(s)
 		return
 	}
-	s.state, s.window = established, s.peer.room()
+	s.state, s.window = established, s.peer.receiveWindow()
 	l.waiting = append(l.waiting, s)
 	n.transmit(s.peer, segment{kind: segSynAck}, n.w.now)
 	l.ring(n.w.now)
 }
 
-// link is the entity for one direction between two machines, or for a machine and an incarnation.
+// link packs two machine indexes, or a machine index and an incarnation, into an entity ID for [Seed].
 func link(from, to int) uint64 { return uint64(from)<<32 | uint64(uint32(to)) }

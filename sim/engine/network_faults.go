@@ -2,37 +2,36 @@ package engine
 
 import "strings"
 
-// Condition is what is wrong with one direction between two machines. The zero value is a working
-// link. Any combination is possible.
+// Condition describes the faults on one direction of a link. The zero value is a healthy link. Faults can be combined
+// freely.
 type Condition struct {
-	// Cut drops everything. After it ends, senders that still exist send their data again after a
-	// while. Resets that met the cut, and data lost before a reset, are not sent again. The other
-	// end then stays half open until its keep-alive, or what it sends, finds out.
+	// Cut drops all segments. When the link is restored, surviving senders retransmit after a delay. Dropped resets,
+	// and data lost before a reset, are not retransmitted; the peer then stays half-open until its next keep-alive or
+	// write.
 	Cut bool `json:"cut,omitempty"`
-	// Clogged delays everything, resets too. Once it ends all of it arrives at once, in order.
+	// Clogged holds all segments, including resets. They are delivered in order as soon as it is cleared.
 	Clogged bool `json:"clogged,omitempty"`
-	// Times multiplies latencies; 0 means 1. At most 10,000.
+	// Times is a latency multiplier of at most 10,000. Zero means 1.
 	Times int64 `json:"times,omitempty"`
 	// ExtraNanos is added to each segment's latency. At most one minute.
 	ExtraNanos int64 `json:"extra_ns,omitempty"`
-	// TailNanos is the maximum of a heavy tail that is added to latencies. About one segment of
-	// 1000 gets TailNanos, another half of it, another a third, and so on. At most one minute.
+	// TailNanos is the maximum of a heavy-tailed extra latency: each segment is delayed by TailNanos/k, with k uniform
+	// in [1, 1000]. It is capped at one minute.
 	TailNanos int64 `json:"tail_ns,omitempty"`
-	// LossPerMille is the share of transmissions that are lost. A lost segment is sent again after
-	// 200 ms, then 400 ms, and so on, at most six times. Segments behind it wait. A reset is
-	// not sent again.
+	// LossPerMille is the packet loss rate. A lost segment is retransmitted up to six times, with exponential backoff
+	// starting at 200 ms, and blocks later segments. Resets are not retransmitted.
 	LossPerMille int `json:"loss_per_mille,omitempty"`
-	// BreakPerMillion is the share of arriving segments that reset both ends of their connection
-	// instead.
+	// BreakPerMillion is the probability that an arriving segment resets both ends of its connection instead of being
+	// delivered.
 	BreakPerMillion int `json:"break_per_million,omitempty"`
 }
 
-// Limits of a condition. Greater values are reduced to the limit.
+// Limits on the fields of a Condition. Larger values are clamped.
 const (
 	maxTimes      = 10_000
 	maxExtraNanos = 60_000_000_000
 	maxLosses     = 6
-	lossNanos     = 200_000_000 // until a segment is sent again for the first time
+	lossNanos     = 200_000_000 // initial retransmission timeout
 	tailParts     = 1000
 )
 
@@ -49,15 +48,15 @@ func (c Condition) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// slowed returns the latency on a slow link; draw decides the tail.
+// slowed returns the latency on a slow link. The random value draw determines the tail latency.
 func (c *Condition) slowed(nanos int64, draw uint64) int64 {
 	nanos *= min(max(c.Times, 1), maxTimes)
 	nanos += min(max(c.ExtraNanos, 0), maxExtraNanos)
 	return nanos + min(max(c.TailNanos, 0), maxExtraNanos)/(1+int64(draw%tailParts))
 }
 
-// SetCondition replaces the condition of one direction between two machines. Segments on their way meet a
-// new cut or clog when they arrive; other changes do not concern them.
+// SetCondition replaces the condition of one direction between two machines. A new cut or clog also affects segments in
+// flight; other changes do not.
 func (n *Network) SetCondition(from, to int, c Condition) {
 	n.links[from][to].condition = c
 	for _, s := range n.conns {
@@ -70,16 +69,15 @@ func (n *Network) SetCondition(from, to int, c Condition) {
 // Condition returns the condition of one direction between two machines.
 func (n *Network) Condition(from, to int) Condition { return n.links[from][to].condition }
 
-// SetCut cuts or mends one direction between two machines and leaves the rest of its condition.
+// SetCut cuts or restores one direction between two machines, leaving its other faults unchanged.
 func (n *Network) SetCut(from, to int, cut bool) {
 	c := n.links[from][to].condition
 	c.Cut = cut
 	n.SetCondition(from, to, c)
 }
 
-// ResetConns breaks all connections between two machines and returns their number. Both ends are
-// reset. With half set only the end at a is reset. The end at b notices when it sends something, or
-// by its keep-alive.
+// ResetConns resets all connections between two machines and returns the count. If half is set, only the endpoint on a
+// is reset; b detects the reset on its next write or keep-alive.
 func (n *Network) ResetConns(a, b int, half bool) int {
 	count := 0
 	for _, s := range n.between(a, b) {
@@ -101,8 +99,8 @@ func (n *Network) ResetConns(a, b int, half bool) int {
 	return count
 }
 
-// DelayConns delays all established connections between two machines for some time, in both
-// directions, and returns their number.
+// DelayConns suspends delivery on all established connections between two machines for nanos, in both directions, and
+// returns the count.
 func (n *Network) DelayConns(a, b int, nanos int64) int {
 	until, count := n.w.now+max(nanos, 0), 0
 	for _, s := range n.between(a, b) {
@@ -118,9 +116,8 @@ func (n *Network) DelayConns(a, b int, nanos int64) int {
 	return count
 }
 
-// powerOff removes a machine from the network without notice to its peers. Its sockets and its
-// unsent data are gone. Until powerOn nothing that is sent to it is answered, SYNs included. Its
-// process must be killed before its next turn.
+// powerOff disconnects a machine without notifying its peers, discarding its sockets and unsent data. It responds to
+// nothing, not even SYNs, until powerOn. The caller must kill its process before it is next resumed.
 func (n *Network) powerOff(m int) {
 	n.off[m] = true
 	if p := n.w.machines[m].proc; p != nil {
@@ -133,8 +130,8 @@ func (n *Network) powerOff(m int) {
 	}
 }
 
-// powerOn connects a machine to the network again, before its process is started. It answers
-// segments of old connections, and keep-alives, with resets.
+// powerOn reconnects a machine before its process starts. The machine responds to segments and keep-alives of old
+// connections with resets.
 func (n *Network) powerOn(m int) {
 	if !n.off[m] {
 		return
@@ -150,7 +147,7 @@ func (n *Network) powerOn(m int) {
 	}
 }
 
-// between lists the ends at a of all connections between two machines.
+// between returns a's endpoints of all connections between machines a and b.
 func (n *Network) between(a, b int) []*socket {
 	var ends []*socket
 	for _, s := range n.conns {
@@ -161,7 +158,7 @@ func (n *Network) between(a, b int) []*socket {
 	return ends
 }
 
-// breakConn resets both ends of a connection and drops everything on its way.
+// breakConn resets both ends of a connection and drops all segments in flight.
 func (n *Network) breakConn(s *socket) {
 	for _, end := range []*socket{s, s.peer} {
 		end.in.clear()
@@ -169,7 +166,7 @@ func (n *Network) breakConn(s *socket) {
 	}
 }
 
-// clear drops everything on its way.
+// clear drops all segments in flight.
 func (in *pipe) clear() {
 	in.queue, in.stalled, in.last = nil, false, 0
 	in.round++
@@ -223,8 +220,8 @@ func (n *Network) wait(p string, from, to int, lo, hi int64) int64 {
 	return lo + int64(n.chance(p, from, to)%uint64(hi-lo))
 }
 
-// retransmitDelay draws how often a segment is lost on a lossy link. It returns the delay of the
-// last transmission, 0 if the first one arrives.
+// retransmitDelay simulates packet loss for one segment. It returns the total retransmission delay, or 0 if the first
+// transmission succeeds.
 func (n *Network) retransmitDelay(from, to int) int64 {
 	c := &n.links[from][to].condition
 	if c.LossPerMille <= 0 {
@@ -238,8 +235,8 @@ func (n *Network) retransmitDelay(from, to int) int64 {
 	return late
 }
 
-// senderGone says that the sender no longer has the data that it sent. Lost segments, and all
-// behind them, will not arrive. The same goes for segments that get lost from now on.
+// senderGone records that the sender can no longer retransmit. From now on, a lost segment and all segments after it
+// are dropped.
 func (n *Network) senderGone(to *socket) {
 	to.in.orphaned = true
 	for i := range to.in.queue {
@@ -250,7 +247,7 @@ func (n *Network) senderGone(to *socket) {
 	}
 }
 
-// abandon drops all segments on their way to one end, except for the first keep ones.
+// abandon drops all but the first keep segments in flight to an endpoint.
 func (n *Network) abandon(to *socket, keep int) {
 	in := &to.in
 	queue, stalled := in.queue[:keep:keep], in.stalled && keep > 0
@@ -268,8 +265,8 @@ func (n *Network) abandon(to *socket, keep int) {
 	}
 }
 
-// missed handles a reset that will never arrive. An existing end finds out by its keep-alive. An
-// end that was still to be created is dead.
+// missed handles a lost reset. An established endpoint detects it with a keep-alive; an endpoint not yet accepted is
+// marked dead.
 func (n *Network) missed(to *socket) {
 	if to.p == nil {
 		to.state = dead
@@ -279,8 +276,8 @@ func (n *Network) missed(to *socket) {
 	n.probeLater(to)
 }
 
-// release restarts a stalled pipe if nothing blocks it any more. Lost segments are sent again after
-// a while, delayed ones arrive now.
+// release restarts a stalled pipe if it is no longer blocked. Lost segments are retransmitted after a delay; held
+// segments arrive immediately.
 func (n *Network) release(s *socket) {
 	from, to, in := s.peer.m.Index, s.m.Index, &s.in
 	c := &n.links[from][to].condition
@@ -290,8 +287,7 @@ func (n *Network) release(s *socket) {
 	in.stalled = false
 	at := n.w.now
 	if in.queue[0].lost {
-		// A sender without answers tries ever more rarely: the longer the cut, the longer the time
-		// until the next attempt.
+		// Model exponential backoff: the longer the outage, the later the next retransmission.
 		at += n.wait(forResend, from, to, resendMinNanos, max(resendMaxNanos, min(at-in.since, resendLastNanos)))
 	}
 	for i := range in.queue {
@@ -302,7 +298,7 @@ func (n *Network) release(s *socket) {
 	in.last = max(in.last, at)
 }
 
-// probeLater plans a keep-alive of an end, which asks whether its peer still exists.
+// probeLater schedules a keep-alive probe from s to its peer.
 func (n *Network) probeLater(s *socket) {
 	n.w.queue.push(n.w.now+n.wait(forKeepAlive, s.m.Index, s.peer.m.Index, 0, keepAliveMaxNanos), func() {
 		if s.state != dead {
@@ -311,7 +307,7 @@ func (n *Network) probeLater(s *socket) {
 	})
 }
 
-// giveUpLater plans the moment at which a kernel without answers gives up a connection.
+// giveUpLater schedules the timeout of a connection whose segments are not acknowledged.
 func (n *Network) giveUpLater(to *socket) {
 	round := to.in.round
 	wait := n.wait(forGiveUp, to.peer.m.Index, to.m.Index, giveUpMinNanos, giveUpMaxNanos)

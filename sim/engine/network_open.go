@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// dial creates both ends of a connection and sends the first segment. When that arrives the far end
-// is added to the sockets of its process. It returns the near end, or an errno.
+// dial creates both endpoints of a connection and sends a SYN. The remote endpoint is added to its process when the SYN
+// arrives. dial returns the local endpoint or an errno.
 func (n *Network) dial(p *Process, addr string) (*socket, int32) {
 	ip, port, ok := splitAddr(addr)
 	if !ok || port == 0 {
@@ -31,7 +31,7 @@ func (n *Network) dial(p *Process, addr string) (*socket, int32) {
 	return near, 0
 }
 
-// listen opens a listener; port 0 draws one.
+// listen opens a listener. Port 0 selects an ephemeral port.
 func (n *Network) listen(p *Process, addr string) (*socket, int32) {
 	ip, port, ok := splitAddr(addr)
 	if !ok {
@@ -55,7 +55,7 @@ func (n *Network) listen(p *Process, addr string) (*socket, int32) {
 	return l, 0
 }
 
-// name returns the address of an end, or that of its peer.
+// name returns the local or remote address of the socket.
 func (s *socket) name(remote bool) string {
 	if !remote {
 		return net.JoinHostPort(s.m.IP, strconv.Itoa(s.port))
@@ -77,7 +77,7 @@ func splitAddr(addr string) (ip string, port int, ok bool) {
 
 func anyAddr(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 
-// machineAt returns the machine with an address or name, as seen from the machine self.
+// machineAt returns the machine with the given address or name. Loopback and wildcard addresses resolve to self.
 func (w *World) machineAt(ip string, self *Machine) *Machine {
 	if ip == "127.0.0.1" || ip == "::1" || ip == "localhost" || anyAddr(ip) {
 		return self
@@ -93,8 +93,8 @@ func (w *World) machineAt(ip string, self *Machine) *Machine {
 // Listens reports whether the running process has a listener on the port.
 func (m *Machine) Listens(port int) bool { return m.proc.sockets.listener(port) != nil }
 
-// Signal delivers a connection without a peer to a listener of the running process, and reports whether there was one. WASI has no
-// signals, so a guest waits for such a connection instead.
+// Signal delivers a dummy connection to the process's listener on port and reports whether it succeeded. WASI has no
+// signals, so guests wait for such a connection instead.
 func (m *Machine) Signal(port int) bool {
 	p := m.proc
 	l := p.sockets.listener(port)

@@ -19,52 +19,50 @@ const (
 	clockAbsolute     = 1 // flag
 	maxSubscriptions  = 1 << 16
 	never             = int64(-1)
-	// longestWait bounds the time in a subscription. Later times are treated like this one.
+	// longestWait is the maximum timeout of a subscription. Larger values are clamped.
 	longestWait = 1 << 62
 )
 
-// poll implements poll_oneoff. It waits until a subscription is due and returns all that are due
-// then. Apart from an fsync this is the only call in which a process waits.
+// poll implements poll_oneoff. It blocks until at least one subscription is ready and returns all that are ready. Apart
+// from fsync, this is the only blocking host call.
 func (p *Process) poll(mem api.Memory, a []uint64) uint32 {
 	in, out, n, result := uint32(a[0]), uint32(a[1]), uint32(a[2]), uint32(a[3])
 	if n == 0 || n > maxSubscriptions {
-		return p.pollRefused(n, 0)
+		return p.rejectPoll(n, 0)
 	}
-	asked, ok := mem.Read(in, n*subscriptionBytes)
+	request, ok := mem.Read(in, n*subscriptionBytes)
 	if !ok {
-		return p.pollRefused(n, 0)
+		return p.rejectPoll(n, 0)
 	}
-	sum := xxhash.Sum64(asked)
+	sum := xxhash.Sum64(request)
 	events, ok := mem.Read(out, n*eventBytes)
 	if !ok || !mem.WriteUint32Le(result, 0) {
-		return p.pollRefused(n, sum)
+		return p.rejectPoll(n, sum)
 	}
-	p.subs = append(p.subs[:0], asked...) // a copy, because deadlines are written to it
+	p.subs = append(p.subs[:0], request...) // copy, because fixDeadlines modifies the subscriptions
 	subs := p.subs
 	p.fixDeadlines(subs)
-	// The deadline is computed again after each wake-up: the clocks may have been set, or run at
-	// another rate.
+	// Recompute the deadline after each wakeup, because the clock may have been stepped or changed rate.
 	due := p.deadline(subs)
 	for !p.anyReady(subs) && (due == never || p.local < due) {
 		p.park(due)
 		due = p.deadline(subs)
 	}
-	count := p.answer(subs, events)
+	count := p.writeEvents(subs, events)
 	mem.WriteUint32Le(result, count)
 	p.step(opPoll, uint64(n)<<32|uint64(count), uint64(due), sum, events[:count*eventBytes])
 	return 0
 }
 
-// pollRefused answers an invalid call. Parameter sum is the hash of the subscriptions if they could
-// be read.
-func (p *Process) pollRefused(n uint32, sum uint64) uint32 {
+// rejectPoll fails an invalid call. sum is the hash of the subscriptions, or 0 if they could not be read.
+func (p *Process) rejectPoll(n uint32, sum uint64) uint32 {
 	p.step(opPoll, uint64(n)<<32, errInvalid, sum, nil)
 	return errInvalid
 }
 
-// answer writes the events that are due now and returns their number. An invalid subscription gets
-// an error.
-func (p *Process) answer(subs, events []byte) (count uint32) {
+// writeEvents writes an event for each ready subscription and returns the count. An invalid subscription yields an
+// error event.
+func (p *Process) writeEvents(subs, events []byte) (count uint32) {
 	clear(events)
 	for at := 0; at < len(subs); at += subscriptionBytes {
 		sub := subs[at:]
@@ -83,7 +81,7 @@ func (p *Process) answer(subs, events []byte) (count uint32) {
 	return count
 }
 
-// validSubscription reports whether the type of event and the clock exist.
+// validSubscription reports whether sub has a valid event type and clock ID.
 func validSubscription(sub []byte) bool {
 	if sub[8] == pollClock {
 		return binary.LittleEndian.Uint32(sub[16:]) <= clockMonotonic
@@ -91,8 +89,7 @@ func validSubscription(sub []byte) bool {
 	return sub[8] <= pollWrite
 }
 
-// fixDeadlines converts relative times to absolute ones of the monotonic clock, to which they are
-// relative.
+// fixDeadlines converts relative timeouts to absolute deadlines on the monotonic clock.
 func (p *Process) fixDeadlines(subs []byte) {
 	now := p.m.clock.monotonic(p.local)
 	for at := 0; at < len(subs); at += subscriptionBytes {
@@ -109,8 +106,7 @@ func (p *Process) fixDeadlines(subs []byte) {
 	}
 }
 
-// deadline returns the earliest time at which a clock subscription is due, given how its clock runs
-// at present.
+// deadline returns the earliest time at which a clock subscription expires, at the current clock rate.
 func (p *Process) deadline(subs []byte) int64 {
 	due := never
 	for at := 0; at < len(subs); at += subscriptionBytes {
@@ -123,8 +119,7 @@ func (p *Process) deadline(subs []byte) int64 {
 	return due
 }
 
-// dueAt returns the virtual time at which a clock subscription is due: the first moment at which
-// its clock shows the requested time or a later one.
+// dueAt returns the virtual time at which a clock subscription expires.
 func (p *Process) dueAt(sub []byte) int64 {
 	shown := int64(binary.LittleEndian.Uint64(sub[24:]))
 	if binary.LittleEndian.Uint32(sub[16:]) == clockRealtime {
@@ -133,7 +128,7 @@ func (p *Process) dueAt(sub []byte) int64 {
 	return p.m.clock.monotonicAt(shown)
 }
 
-// anyReady reports whether there is an event other than a clock's.
+// anyReady reports whether any non-clock subscription is ready or any subscription is invalid.
 func (p *Process) anyReady(subs []byte) bool {
 	for at := 0; at < len(subs); at += subscriptionBytes {
 		if sub := subs[at:]; !validSubscription(sub) || sub[8] != pollClock && p.ready(sub) {
@@ -143,7 +138,7 @@ func (p *Process) anyReady(subs []byte) bool {
 	return false
 }
 
-// ready reports whether a file is ready. Only the doorbell ever makes a process wait.
+// ready reports whether a file is ready for I/O. Only the doorbell can block.
 func (p *Process) ready(sub []byte) bool {
 	fd := int32(binary.LittleEndian.Uint32(sub[16:]))
 	return sub[8] == pollWrite || fd != p.door.fd || len(p.door.queue) > 0

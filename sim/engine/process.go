@@ -15,7 +15,7 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// errKilled is the panic value that ends a killed process in the middle of a host call.
+// errKilled is the panic value that unwinds a killed process from inside a host call.
 var errKilled = errors.New("killed")
 
 // Process is a running guest: a WebAssembly instance in its own coroutine.
@@ -24,24 +24,24 @@ type Process struct {
 	hooks       Hooks
 	module      int
 	coroutine   *coroutine
-	local       int64 // its virtual time: the world's plus what it has used in this turn
-	wakeAt      int64 // when its next turn is planned; meaningful if planned
+	local       int64 // local virtual time: the world's time plus the time consumed since the last resume
+	wakeAt      int64 // time of the next wakeup; valid only if planned is set
 	planned     bool
-	plan        uint64 // number of the current plan; events of earlier plans are ignored
+	plan        uint64 // generation number; wakeups from earlier generations are ignored
 	killed      bool
-	callsLeft   int64 // host calls left until it dies; meaningful if killPending
+	callsLeft   int64 // host calls remaining before the kill; valid only if killPending is set
 	killPending bool
-	onDeath     func() // called when it is killed; nil: nothing
+	onDeath     func() // called when the process is killed; may be nil
 	done        bool
-	err         error // how it ended; meaningful if done
+	err         error // exit error; valid only if done is set
 	door        doorbell
 	sockets     sockets
 	subs        []byte // copy of the subscriptions of poll_oneoff
 	readings    uint64 // number of clock readings so far
-	slept       int    // fsyncs for which a goroutine has already waited, see syncMicros
+	slept       int    // fsyncs whose delay the guest has already slept; see syncMicros
 }
 
-// Now returns the virtual time of the process, which is slightly ahead of the world's during its turn.
+// Now returns the virtual time of the process, which is slightly ahead of the world's time while the process runs.
 func (p *Process) Now() int64 { return p.local }
 
 // KillPending reports whether [Machine.KillAfter] was called for the process.
@@ -71,7 +71,7 @@ func (p *Process) run() {
 	p.done = true
 }
 
-// instantiate runs the guest until it ends.
+// instantiate runs the guest until it exits.
 func (p *Process) instantiate() error {
 	w := p.m.w
 	module := w.cfg.Runtime.modules[p.module]
@@ -105,8 +105,7 @@ func (p *Process) config() wazero.ModuleConfig {
 		WithFSConfig(files)
 }
 
-// enter is called at the start of each host call. A process that is to be killed dies here when it
-// has no calls left.
+// enter is called at the start of each host call. It executes a pending kill once callsLeft reaches zero.
 func (p *Process) enter() {
 	if p.killPending {
 		if p.callsLeft <= 0 {
@@ -120,7 +119,7 @@ func (p *Process) enter() {
 	}
 }
 
-// die runs onDeath, once. So a power cut happens in the middle of the write in progress.
+// die calls onDeath at most once. This lets a power cut interrupt the write in progress.
 func (p *Process) die() {
 	if f := p.onDeath; f != nil {
 		p.onDeath = nil
@@ -157,8 +156,7 @@ func (p *Process) wall() (sec int64, nsec int32) {
 	return t / 1e9, int32(t % 1e9)
 }
 
-// park yields until the next turn of the process. That is at until, or earlier if something wakes
-// the process. If until < 0 only a wake-up ends it.
+// park suspends the process until the given time or an earlier wakeup. A negative until means no deadline.
 func (p *Process) park(until int64) {
 	if until >= 0 {
 		p.wake(until)
@@ -168,14 +166,14 @@ func (p *Process) park(until int64) {
 	}
 }
 
-// sleep waits for d nanoseconds, whatever wakes the process meanwhile.
+// sleep blocks for d nanoseconds, ignoring earlier wakeups.
 func (p *Process) sleep(d int64) {
 	for until := p.local + d; p.local < until; {
 		p.park(until)
 	}
 }
 
-// wake plans the next turn of the process for a moment, unless an earlier one is planned.
+// wake schedules the process to resume at the given time, unless an earlier wakeup is already scheduled.
 func (p *Process) wake(at int64) {
 	at = max(at, p.local, p.m.PausedUntil)
 	if p.done || p.planned && p.wakeAt <= at {
@@ -196,7 +194,7 @@ func (p *Process) wake(at int64) {
 	})
 }
 
-// Kill ends the process immediately. It must not be called from a hook of a running process.
+// Kill terminates the process immediately. It must not be called from a hook of a running process.
 func (p *Process) Kill() {
 	if !p.done {
 		p.killed = true
@@ -204,15 +202,14 @@ func (p *Process) Kill() {
 	}
 }
 
-// Exit describes how a process ended.
+// Exit describes how a process terminated.
 type Exit struct {
 	Killed bool
-	Exited bool   // it exited: it did not panic, and its code did not trap
+	Exited bool   // the process exited without a trap
 	Code   uint32 // exit status, if it was not killed
-	Text   string // for display
+	Text   string // human-readable description
 }
 
-// exit returns how a process ended.
 func (p *Process) exit() Exit {
 	var exit *wsys.ExitError
 	switch {

@@ -18,12 +18,11 @@ type Runtime struct {
 	runtime wazero.Runtime
 	modules []*readyModule
 	cache   wazero.CompilationCache
-	world   *World // whose processes make the host calls
+	world   *World // the world currently using the runtime
 	lost    bool   // a process did not yield
 }
 
-// readyModule is a compiled module without its data, and the memory for its processes, which has
-// the data.
+// readyModule is a compiled module with its data section moved into a pool of initialized memories.
 type readyModule struct {
 	hash     string // ModuleHash of the module
 	compiled wazero.CompiledModule
@@ -68,15 +67,14 @@ func (e *Runtime) Has(modules ...[]byte) bool {
 		slices.EqualFunc(e.modules[:len(modules)], modules, func(r *readyModule, module []byte) bool { return r.hash == ModuleHash(module) })
 }
 
-// Lost reports whether a run was given up while one of its processes computed without a host call.
-// Nothing can interrupt that, and it goes on. The runtime cannot run anything else, and the host
-// process should end.
+// Lost reports whether a run was abandoned while a guest was looping without host calls. Such a guest cannot be
+// interrupted, so the runtime is unusable and the host process should exit.
 func (e *Runtime) Lost() bool { return e.lost }
 
 // Close frees the resources of the runtime. Call it after the last run.
 func (e *Runtime) Close(ctx context.Context) error {
 	if e.lost {
-		return nil // the lost process still runs the code that Close would free
+		return nil // the abandoned guest is still executing the code that Close would free
 	}
 	ctx = context.WithoutCancel(ctx)
 	err := e.runtime.Close(ctx)

@@ -10,7 +10,7 @@ import (
 // entity such as a machine or link, and a counter. Removing one fault from a run therefore changes no other decision.
 type Seed uint64
 
-// Purposes that the engine uses.
+// Purposes for which the engine draws random numbers.
 const (
 	forRandom    = "random"
 	forWallClock = "wall-clock"

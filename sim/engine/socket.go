@@ -1,6 +1,6 @@
 package engine
 
-// The errno values of WASI. They are the same as those of syscall.Errno in the guest.
+// WASI errno values, which match syscall.Errno in the guest.
 const (
 	errAddrInUse    = 3
 	errAddrNotAvail = 4
@@ -14,72 +14,71 @@ const (
 	errTimedOut     = 73
 )
 
-// DefaultWindow is the number of bytes that can be in flight to one end of a connection, or unread there.
+// DefaultWindow is the default receive window: the maximum number of bytes in flight or unread per endpoint.
 const DefaultWindow = 256 << 10
 
-// Limits of one process's sockets.
+// Socket limits and timing parameters.
 const (
-	maxSockets        = 4096 // open at one time
-	backlog           = 128  // connections of a listener that wait to be accepted
+	maxSockets        = 4096 // open sockets per process
+	backlog           = 128  // pending connections per listener
 	firstEphemeral    = 32768
 	loopbackNanos     = 20_000
 	nanosPerByte      = 1 // one gigabyte per second
 	resendMinNanos    = 5_000_000
-	resendMaxNanos    = 250_000_000   // or the duration of the cut if that is longer, up to
-	resendLastNanos   = 2_000_000_000 // this
+	resendMaxNanos    = 250_000_000   // extended to the duration of the outage if that is longer
+	resendLastNanos   = 2_000_000_000 // upper bound on that extension
 	keepAliveMaxNanos = 15_000_000_000
-	giveUpMinNanos    = 15_000_000_000 // how long a kernel sends again to a machine without power
+	giveUpMinNanos    = 15_000_000_000 // minimum time spent retransmitting to a powered-off machine
 	giveUpMaxNanos    = 30_000_000_000
 )
 
-// socketState is the state of a socket.
 type socketState uint8
 
 const (
 	listening socketState = iota + 1
 	connecting
 	established
-	dead // closed by its process, reset, or refused; errno tells the process which
+	dead // closed, reset or refused; see socket.errno
 )
 
-// socket is a listener or one end of a connection. An end outlives its process for as long as the
-// other end may send to it. Then p is nil, and it answers with resets.
+// socket is a listener or a connection endpoint. An endpoint outlives its process while the peer can still send to it;
+// p is then nil, and the endpoint responds with resets.
 type socket struct {
 	id    int32
 	m     *Machine
-	p     *Process // nil if closed, or its process has ended
+	p     *Process // nil once the socket is closed or the process has exited
 	state socketState
 	port  int
-	rung  bool // it is in the queue of the doorbell
+	rung  bool // whether the socket is in the doorbell queue
 
 	// Fields of a listener.
 	waiting []*socket // established but not yet accepted, in the order of arrival
 
-	// Fields of one end of a connection.
+	// Fields of a connection endpoint.
 	peer       *socket
 	remotePort int
-	in         pipe   // data on its way here
-	inbox      []byte // arrived, unread
-	ended      bool   // the peer's end of stream has arrived
-	finished   bool   // its own end of stream was sent
-	errno      int32  // the error that ended the connection here; 0: none
-	window     int    // bytes that it may still send
-	starved    bool   // a send was refused because the window was full
-	unreported int    // bytes read that the sender does not know of yet
-	accepted   bool   // its process has it (always true at the dialling end)
+	in         pipe   // incoming segments in flight
+	inbox      []byte // data received but not yet read
+	ended      bool   // FIN received
+	finished   bool   // FIN sent
+	errno      int32  // error that terminated the connection, or 0
+	window     int    // remaining send window, in bytes
+	starved    bool   // a send failed because the window was full
+	unreported int    // bytes read since the last window update
+	accepted   bool   // the process holds the socket; always true for the dialer
 }
 
-// room returns how many bytes may be on their way to this end, or unread there.
-func (s *socket) room() int {
+// receiveWindow returns the maximum number of bytes in flight to s or unread.
+func (s *socket) receiveWindow() int {
 	if s.m.ReceiveWindow > 0 {
 		return s.m.ReceiveWindow
 	}
 	return DefaultWindow
 }
 
-// sockets is the socket table of one process. An id is not used twice.
+// sockets is the socket table of one process. IDs are never reused.
 type sockets struct {
-	byID      []*socket // by id; nil: closed
+	byID      []*socket // nil for closed sockets
 	open      int
 	nextPort  int
 	listeners []*socket // in the order in which they were opened
@@ -138,9 +137,8 @@ func (t *sockets) remove(s *socket) {
 	}
 }
 
-// abortAll closes the sockets of a process that died, as its kernel does. Peers read what was sent
-// and then the end of the stream, or get a reset if the process had not read all their data. For a
-// machine that loses its power see network.powerOff.
+// abortAll closes the sockets of a dead process, as the kernel would. Peers read the remaining data and then EOF, or
+// get a reset if the process left data unread. For power loss, see Network.powerOff.
 func (t *sockets) abortAll() {
 	for _, s := range t.byID {
 		if s == nil {
@@ -169,11 +167,10 @@ func (t *sockets) vanish() {
 
 func (t *sockets) forget() { t.byID, t.listeners, t.open = t.byID[:1], nil, 0 }
 
-// known reports whether the process has the id of the socket. It does not know a connection that
-// waits to be accepted.
+// known reports whether the process holds the socket's ID, which is false for a connection not yet accepted.
 func (s *socket) known() bool { return s.state == listening || s.accepted }
 
-// abort closes an end with a reset.
+// abort closes the socket with a reset.
 func (s *socket) abort() {
 	was, at := s.state, s.m.w.now
 	if s.p != nil {
@@ -201,7 +198,7 @@ func (s *socket) die(errno int32) {
 	}
 }
 
-// fail ends a connection because of the network. The process gets the error from its next call.
+// fail terminates a connection with a network error, which the process receives on its next call.
 func (s *socket) fail(errno int32) {
 	if s.state == dead {
 		return
@@ -210,7 +207,7 @@ func (s *socket) fail(errno int32) {
 	s.ring(s.m.w.now)
 }
 
-// close is the close call of the process. The peer reads what was sent, then the end of the stream.
+// close implements the guest's close call. The peer reads the remaining data and then EOF.
 func (s *socket) close(at int64) {
 	was := s.state
 	unread := len(s.inbox) > 0
@@ -223,9 +220,8 @@ func (s *socket) close(at int64) {
 	}
 	switch {
 	case was == listening, was == connecting, unread:
-		// Closing a connection with unread data resets it, as in TCP, because the peer must not
-		// believe that its data was read. So does closing one that is still connecting, in case the
-		// other end has accepted it meanwhile.
+		// As in TCP, closing a connection with unread data resets it, to signal the data loss to the peer. A pending
+		// connection is also reset, in case the peer has already accepted it.
 		s.abort()
 	case was == established:
 		s.finish(at)
@@ -234,13 +230,13 @@ func (s *socket) close(at int64) {
 	}
 }
 
-// finish closes an end normally: the peer reads what was sent, then the end of the stream.
+// finish closes the socket gracefully: the peer reads the remaining data and then EOF.
 func (s *socket) finish(at int64) {
 	s.die(0)
 	s.sendEnd(at)
 }
 
-// sendEnd sends the end of the stream, once.
+// sendEnd sends a FIN unless one was already sent.
 func (s *socket) sendEnd(at int64) {
 	if !s.finished {
 		s.finished = true
@@ -248,7 +244,7 @@ func (s *socket) sendEnd(at int64) {
 	}
 }
 
-// shutdown ends what the process sends. It can still read.
+// shutdown closes the writing side of the connection.
 func (s *socket) shutdown(at int64) int32 {
 	switch {
 	case s.state == dead && s.errno != 0:
@@ -281,7 +277,7 @@ func (s *socket) send(b []byte, at int64) int32 {
 	return int32(n)
 }
 
-// recv moves arrived bytes to b. 0 is the end of the stream.
+// recv reads buffered data into b. It returns 0 at EOF.
 func (s *socket) recv(b []byte, at int64) int32 {
 	switch {
 	case s.state == dead && s.errno != 0:
@@ -300,9 +296,8 @@ func (s *socket) recv(b []byte, at int64) int32 {
 	if s.inbox = s.inbox[n:]; len(s.inbox) == 0 {
 		s.inbox = nil // free the buffer
 	}
-	// This is like a window update of TCP. It is only sent when it matters, so that not each small
-	// read costs an event.
-	if s.unreported += n; s.unreported >= s.room()/2 {
+	// Send a window update only after half the window has been read, so that small reads do not each cost an event.
+	if s.unreported += n; s.unreported >= s.receiveWindow()/2 {
 		s.m.w.net.transmit(s.peer, segment{kind: segWindow, size: s.unreported}, at)
 		s.unreported = 0
 	}

@@ -11,8 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// opcode is the type of a step: a host call of a process, or something that the simulator did to
-// it.
+// opcode is the type of a step: a host call or a simulator action such as a kill.
 type opcode uint8
 
 const (
@@ -38,10 +37,10 @@ const (
 	opClose
 	opShutdown
 	opSyncTime
-	opDisk // and above: opDisk + disk.Op
+	opDisk // first disk opcode; each disk operation is opDisk + disk.Op
 )
 
-var opNames = map[opcode]string{ // read by key only
+var opNames = map[opcode]string{ // never iterated
 	opStart: "start", opKill: "kill", opExit: "exit", opTurn: "turn", opPoll: "poll_oneoff", opMonotonic: "clock monotonic",
 	opWall: "clock wall", opRandom: "random_get", opStdio: "stdio", opNote: "note", opDoorbell: "net_doorbell",
 	opEvents: "net_news", opListen: "net_listen", opAccept: "net_accept", opDial: "net_dial",
@@ -56,30 +55,30 @@ func (o opcode) String() string {
 	return opNames[o]
 }
 
-// Divergence is the first step at which a run differs from the run that it was compared with.
+// Divergence is the first step at which a run differs from the reference trace.
 type Divergence struct {
-	Step    uint64 // from 1, over all processes
+	Step    uint64 // 1-based, counted across all processes
 	At      int64  // virtual nanoseconds
 	Process string
-	Call    string // what this run did in that step
+	Call    string // description of this run's step
 }
 
-// String describes it in one line.
+// String returns a one-line description of the divergence.
 func (d Divergence) String() string {
 	return fmt.Sprintf("step %d at %.9f s: %s: %s", d.Step, float64(d.At)/1e9, d.Process, d.Call)
 }
 
-// Trace has the hash after each step of a run, so that another run can be compared with it.
+// Trace records the hash after each step of a run, for comparison with another run.
 type Trace struct{ steps []uint64 }
 
 // Tracer computes a rolling hash over the arguments and results of all steps.
 type Tracer struct {
 	hash     uint64
 	count    uint64
-	log      *bufio.Writer // a line per step; nil: none
+	log      *bufio.Writer // receives one line per step; may be nil
 	logErr   error
-	record   *Trace // nil: not recorded
-	against  *Trace // nil: not compared
+	record   *Trace // trace being recorded, or nil
+	against  *Trace // reference trace, or nil
 	diverged *Divergence
 	scratch  [72]byte
 }
@@ -94,8 +93,7 @@ func NewTracer(log io.Writer, record, against *Trace) *Tracer {
 	return t
 }
 
-// step adds one step: the machine, its local time, the operation, and the numbers and bytes that
-// went in and out.
+// step hashes one step: the machine, its local time, the operation, and its arguments and results.
 func (t *Tracer) step(at int64, m *Machine, op opcode, a, b, c uint64, data []byte) {
 	s := t.scratch[:]
 	binary.LittleEndian.PutUint64(s[0:], t.hash)
@@ -136,8 +134,7 @@ func (t *Tracer) Steps() uint64 { return t.count }
 // Diverged returns the first step that differed from the compared trace, or nil.
 func (t *Tracer) Diverged() *Divergence { return t.diverged }
 
-// Close flushes the log. If the run ended before the one that it was compared with, it diverged at
-// its end.
+// Close flushes the log. It records a divergence if the run is shorter than the reference trace.
 func (t *Tracer) Close() error {
 	if t.against != nil && t.diverged == nil && uint64(len(t.against.steps)) != t.count {
 		t.diverged = &Divergence{Step: t.count + 1, Process: "the run", Call: "ended before the run that it was compared with"}

@@ -18,7 +18,7 @@ type Config struct {
 	TailPerMille, TailMaxNanos int64
 	// The duration of each fsync is drawn from this range.
 	SyncMinNanos, SyncMaxNanos int64
-	// Tracer receives all steps; nil: they are only hashed.
+	// Tracer receives all steps. If nil, steps are only hashed.
 	Tracer *Tracer
 	// Tap, if set, is called for each new connection. It returns observers for the dialer's outgoing and incoming data.
 	Tap func(dialer, listener *Machine) (out, in Tap)
@@ -27,10 +27,10 @@ type Config struct {
 // Stats counts events of a run.
 type Stats struct {
 	Turns    uint64 // times that a process was resumed
-	HeldUp   int    // segments that met a cut link
-	HalfOpen int    // connections that only one end knew to be broken
+	HeldUp   int    // segments blocked by a cut link
+	HalfOpen int    // connections left half-open
 	Broken   int    // connections that a flaky link reset
-	Lost     int    // transmissions that a lossy link lost
+	Lost     int    // transmissions dropped by a lossy link
 	GivenUp  int    // connections that timed out against a machine without power
 }
 
@@ -45,7 +45,7 @@ type World struct {
 	machines []*Machine
 	net      *Network
 	tracer   *Tracer
-	current  *Process // the process that makes host calls
+	current  *Process // the process currently executing
 	stats    Stats
 	// leak, if set, is added to the clocks of a machine, to test that nondeterminism is detected.
 	leak func(machine int, reading uint64) int64
@@ -102,7 +102,7 @@ func (w *World) Add(m *Machine) *Machine {
 // At schedules a function at a virtual time. Functions with the same time run in the order in which they were scheduled.
 func (w *World) At(nanos int64, do func()) { w.queue.push(nanos, do) }
 
-// lostAfter is the real time that a process gets to end its turn when the run is cancelled.
+// lostAfter is the wall-clock time that a process has to yield after the run is canceled.
 const lostAfter = 2 * time.Second
 
 // Run handles events in order up to the virtual time limit, or until stop, which may be nil, returns true. It returns an error if
@@ -144,7 +144,7 @@ func (w *World) loop(limit int64, stop func() bool) error {
 	return nil
 }
 
-// turn resumes a process until it yields or ends.
+// turn resumes a process until it yields or exits.
 func (w *World) turn(p *Process) {
 	p.local = max(p.local, w.now)
 	p.planned = false
