@@ -14,18 +14,18 @@ import (
 	"strings"
 )
 
-// againstRounds is how often each simulator plays, each time other seeds. The turns are short, so that a time in which
-// the machine is slow meets both.
+// againstRounds is the number of rounds per simulator, each with different seeds. Rounds are short, so that a temporary
+// slowdown of the machine affects both simulators.
 const againstRounds = 12
 
-// simulator is a holdfast-sim of any version, and its guest.
+// simulator holds the paths of a holdfast-sim binary and its guest module.
 type simulator struct{ program, module string }
 
-// comparison is a type of run that two builds play in turns. Each seed draws for itself what it costs, so a
-// few would not tell.
+// comparison is a benchmark scenario that two builds run alternately. The cost varies widely by seed, so many seeds are
+// needed.
 type comparison struct {
 	name  string
-	seeds int // in each round
+	seeds int // seeds per round
 	args  []string
 }
 
@@ -34,13 +34,13 @@ var comparisons = []comparison{
 	{"idle", 2, []string{"--duration", "10m", "--workload", "none", "--faults", "none"}},
 }
 
-// sweepOf plays seeds with a simulator, and returns its virtual seconds per CPU second.
+// sweepOf runs seeds with a simulator and returns its speed in virtual seconds per CPU second.
 type sweepOf func(ctx context.Context, s simulator, from uint64, c comparison) (float64, error)
 
-// speedLine matches the line that sweep prints about its speed, in every version.
+// speedLine matches the speed in the output of any version of the sweep command.
 var speedLine = regexp.MustCompile(`(?m)^virtual s per CPU s +([0-9.]+)$`)
 
-// callSweep returns a sweepOf for programs of any version. What the seeds find does not matter here.
+// callSweep returns a sweepOf that executes the simulator's sweep command and ignores the verdict.
 func callSweep(cache string) sweepOf {
 	return func(ctx context.Context, s simulator, from uint64, c comparison) (float64, error) {
 		args := append([]string{"sweep", "--module", s.module, "--nodes", "3", "--from", strconv.FormatUint(from, 10), "--seeds", strconv.Itoa(c.seeds)}, c.args...)
@@ -58,12 +58,12 @@ func callSweep(cache string) sweepOf {
 
 var errNoSpeed = errors.New("the output does not report a speed")
 
-// compareSpeed makes both simulators play in turns and returns the exit status: exitFailed if a ratio of their
-// mean speeds is below its floor. There is one for each comparison.
-func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, floors []float64, stdout io.Writer) (int, error) {
+// compareSpeed runs both simulators alternately. It returns exitFailed if the ratio of their mean speeds is below the
+// threshold for any comparison.
+func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, thresholds []float64, stdout io.Writer) (int, error) {
 	code := 0
 	for i, c := range comparisons {
-		floor := floors[i]
+		threshold := thresholds[i]
 		var sum [2]float64
 		for round := range uint64(againstRounds) {
 			for i, s := range []simulator{own, other} {
@@ -75,11 +75,11 @@ func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, floor
 			}
 		}
 		ratio, word := sum[0]/sum[1], "ok"
-		if !(ratio >= floor) {
+		if !(ratio >= threshold) {
 			word, code = "too slow", exitFailed
 		}
 		fmt.Fprintf(stdout, "%-48s mean %.1f, baseline %.1f: x%.2f; expected at least x%g: %s\n", c.name,
-			sum[0]/againstRounds, sum[1]/againstRounds, ratio, floor, word)
+			sum[0]/againstRounds, sum[1]/againstRounds, ratio, threshold, word)
 	}
 	return code, nil
 }

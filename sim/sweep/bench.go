@@ -11,22 +11,21 @@ import (
 	"holdfast/sim"
 )
 
-// The same seeds each time, one at a time. The module is loaded before.
+// Benchmark parameters. The seeds are fixed and run sequentially, after the module is loaded.
 const (
 	benchSeeds    = 6
 	benchFrom     = 0xbe0c4000
 	benchDuration = time.Minute
-	// idleDuration is longer, because otherwise the start would take most of the time of an idle
-	// run.
+	// idleDuration is longer, so that startup does not dominate an idle run.
 	idleDuration = 10 * time.Minute
 	benchOps     = 50 // per virtual second
 )
 
-// load is a type of run with a minimum speed.
+// load is a benchmark scenario with a minimum speed.
 type load struct {
 	name     string
 	scenario Scenario
-	least    float64 // virtual seconds per CPU second, on average
+	minSpeed float64 // minimum mean speed, in virtual seconds per CPU second
 }
 
 // Bench measures the simulation speed with the modules of s, and returns the exit status: 1 if it is too slow.
@@ -47,15 +46,13 @@ func Bench(ctx context.Context, s Scenario, stdout io.Writer) (int, error) {
 	return bench(ctx, ws.run, stdout, []load{{fmt.Sprintf("%d operations per virtual second, faults", benchOps), s, 8}, {"idle, no faults", idle, 60}})
 }
 
-// worked returns the virtual time, in nanoseconds, during which a run has its load. Reading back
-// comes after it and costs less.
-func worked(s Scenario) int64 {
+// loadNanos returns the virtual duration of a run's workload, excluding the cheaper read-back phase.
+func loadNanos(s Scenario) int64 {
 	plan := sim.Derive(sim.Options{Seed: s.Seed, Nodes: s.Nodes, Duration: s.Duration, Workloads: s.Workloads, OpsPerSecond: s.OpsPerSecond})
 	return plan.EndNanos
 }
 
-// bench measures each load and returns the exit status: exitFailed if one is too slow or a seed
-// does not succeed.
+// bench measures each load. It returns exitFailed if any load is too slow or any seed fails.
 func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (int, error) {
 	code := 0
 	for _, l := range loads {
@@ -67,11 +64,11 @@ func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (in
 			if o.report == nil {
 				return 0, fmt.Errorf("%s: %w", l.name, o.err)
 			}
-			if o.verdict() != sim.VerdictOK { // its time counts, but it is not what should be measured
+			if o.verdict() != sim.VerdictOK { // the timing of a failed run is not representative
 				fmt.Fprintf(stdout, "%s: seed=0x%x verdict=%s: reproduce with holdfast-sim run %s\n", l.name, s.Seed, o.verdict(), strings.Join(s.Args(), " "))
 				code = exitFailed
 			}
-			o.report.VirtualNanos = min(o.report.VirtualNanos, worked(s))
+			o.report.VirtualNanos = min(o.report.VirtualNanos, loadNanos(s))
 			one := totals{}
 			one.add(&o)
 			all.add(&o)
@@ -79,11 +76,11 @@ func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (in
 		}
 		slices.Sort(speeds)
 		word := "ok"
-		if all.speed() < l.least {
+		if all.speed() < l.minSpeed {
 			word, code = "too slow", exitFailed
 		}
 		fmt.Fprintf(stdout, "%-44s mean %.1f, min %.1f, median %.1f, max %.1f; expected at least %g: %s\n", l.name,
-			all.speed(), speeds[0], (speeds[(benchSeeds-1)/2]+speeds[benchSeeds/2])/2, speeds[benchSeeds-1], l.least, word)
+			all.speed(), speeds[0], (speeds[(benchSeeds-1)/2]+speeds[benchSeeds/2])/2, speeds[benchSeeds-1], l.minSpeed, word)
 	}
 	return code, nil
 }

@@ -11,9 +11,8 @@ import (
 	"holdfast/sim"
 )
 
-// corpusText is the corpus: one line per seed (see kept.String), and comments with #. What a seed
-// does changes with the guest, with the way plans are drawn and with the kinds of faults. Then make
-// corpus writes it again.
+// corpusText is the corpus: one line per seed (see corpusSeed.String), with # comments. Regenerate it with "make
+// corpus" when the guest, plan generation or the set of fault kinds changes.
 //
 //go:embed corpus.txt
 var corpusText string
@@ -21,12 +20,12 @@ var corpusText string
 // renewCorpus is the command that writes the corpus.
 const renewCorpus = "holdfast-sim corpus"
 
-// corpusSeed is a seed of the corpus. It is known to reach some probes.
+// corpusSeed is a seed that is known to reach certain probes.
 type corpusSeed struct {
 	seed     uint64
 	nodes    int
 	duration time.Duration
-	probes   []string // the probes for which it is in the corpus
+	probes   []string // probes for which the seed was selected
 }
 
 // String returns the seed's line in the corpus.
@@ -70,7 +69,7 @@ func (k corpusSeed) scenario(of Scenario) Scenario {
 	return of
 }
 
-// lost returns the probes that a seed of the corpus should have reached and did not.
+// lost returns the probes that a corpus seed was expected to reach but did not.
 func (o *outcome) lost() []string {
 	if o.report == nil {
 		return nil
@@ -78,7 +77,7 @@ func (o *outcome) lost() []string {
 	return slices.DeleteFunc(slices.Clone(o.scenario.probes), func(p string) bool { return o.report.Probes[p] > 0 })
 }
 
-// printLost prints the probes that a seed of the corpus does not reach any more.
+// printLost prints the probes that a corpus seed no longer reaches.
 func (sw *sweep) printLost(o *outcome) {
 	if lost := o.lost(); len(lost) > 0 {
 		sw.bar.clear()
@@ -87,13 +86,13 @@ func (sw *sweep) printLost(o *outcome) {
 	}
 }
 
-// coverings is the number of seeds of the corpus that should reach each probe.
+// coverings is the number of corpus seeds that should reach each probe.
 const coverings = 2
 
-// chooseCorpus chooses a few short seeds out of successful ones, so that each probe is reached by
-// coverings of them, and sorts them by cost. It returns the probes that no seed reaches as missing.
+// chooseCorpus selects a small set of passing seeds that reaches each probe coverings times, sorted by cost. It also
+// returns the probes that no seed reaches.
 func chooseCorpus(of []entry) (chosen []corpusSeed, missing []string) {
-	need := map[string]int{} // read by key only
+	need := map[string]int{} // never iterated
 	for _, p := range sim.Probes() {
 		if need[p] = min(countReaching(of, p), coverings); need[p] == 0 {
 			missing = append(missing, p)
@@ -101,7 +100,7 @@ func chooseCorpus(of []entry) (chosen []corpusSeed, missing []string) {
 	}
 	picked := prune(pick(of, need))
 	slices.SortStableFunc(picked, cheaper)
-	given := map[string]int{} // read by key only
+	given := map[string]int{} // never iterated
 	for _, e := range picked {
 		k := corpusSeed{seed: uint64(e.Report.Seed), nodes: e.Report.Nodes, duration: e.Duration}
 		for _, p := range sim.Probes() {
@@ -125,8 +124,8 @@ func countReaching(of []entry, probe string) int {
 	return n
 }
 
-// cost returns the cost of a seed, which does not depend on the load of the machine: virtual time
-// times members.
+// cost returns the virtual time multiplied by the number of members. Unlike CPU time, it is independent of machine
+// load.
 func (e *entry) cost() float64 { return float64(e.Report.VirtualNanos) * float64(e.Report.Nodes) }
 
 func cheaper(a, b entry) int {
@@ -139,7 +138,7 @@ func cheaper(a, b entry) int {
 	return 1
 }
 
-// pick repeatedly takes the seed with the best ratio of needed probes to cost.
+// pick greedily selects the seeds with the best ratio of needed probes to cost.
 func pick(of []entry, need map[string]int) []entry {
 	left := slices.Clone(of)
 	slices.SortStableFunc(left, cheaper)
@@ -148,7 +147,7 @@ func pick(of []entry, need map[string]int) []entry {
 		best, value := -1, 0.0
 		for i := range left {
 			gain := 0
-			for p, n := range left[i].Report.Probes { // added up: no order matters
+			for p, n := range left[i].Report.Probes { // iteration order does not matter
 				if n > 0 && need[p] > 0 {
 					gain++
 				}
@@ -160,7 +159,7 @@ func pick(of []entry, need map[string]int) []entry {
 		if best < 0 {
 			return chosen
 		}
-		for p, n := range left[best].Report.Probes { // each on its own: no order matters
+		for p, n := range left[best].Report.Probes { // iteration order does not matter
 			if n > 0 {
 				need[p]--
 			}
@@ -175,7 +174,7 @@ func prune(chosen []entry) []entry {
 	slices.SortStableFunc(chosen, func(a, b entry) int { return cheaper(b, a) })
 	for i := 0; i < len(chosen); {
 		needed := false
-		for p, n := range chosen[i].Report.Probes { // any: no order matters
+		for p, n := range chosen[i].Report.Probes { // iteration order does not matter
 			needed = needed || n > 0 && countReaching(chosen, p) <= coverings && slices.Contains(sim.Probes(), p)
 		}
 		if needed {

@@ -44,8 +44,8 @@ func SelectCorpus(names []string, stderr io.Writer) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// readLedger reads the seeds of a ledger without changing it. The seeds must have drawn all their
-// options, because the corpus is played like that.
+// readLedger reads a ledger without modifying it. The sweep must not have overridden any seed-derived options, because
+// the corpus runs without overrides.
 func readLedger(name string) (module string, of []entry, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -72,8 +72,8 @@ func readLedger(name string) (module string, of []entry, err error) {
 	return head.Module, of, nil
 }
 
-// parseLedgerFlags returns the duration from the flags of a sweep. They must leave everything else except
-// the number of members to the seeds.
+// parseLedgerFlags returns the duration from a sweep's flags. It fails if the flags set anything other than --nodes,
+// --duration and --module.
 func parseLedgerFlags(flags string) (time.Duration, error) {
 	var nodes int
 	var text string

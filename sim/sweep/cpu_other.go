@@ -6,5 +6,5 @@ import "time"
 
 var begun = time.Now()
 
-// cpuTime is not available on this system. It returns the real time, which is never less.
+// cpuTime returns the elapsed wall-clock time, because CPU time is not available on this platform.
 func cpuTime() time.Duration { return time.Since(begun) }

@@ -36,7 +36,7 @@ func sameTwice(ctx context.Context, r Range, module string, play runner, stdout 
 		},
 		func(s Scenario) outcome { return play(ctx, s) },
 		func(o outcome) {
-			if ctx.Err() != nil { // it was stopped half-way
+			if ctx.Err() != nil { // the run was interrupted
 				return
 			}
 			if o.verdict() == sim.VerdictOK || o.undecided() {

@@ -16,7 +16,7 @@ import (
 
 // Replay is one of the two decision logs that [Diff] compares.
 type Replay struct {
-	File    string        // for messages
+	File    string        // file name, used in messages
 	Options sim.Options   // Decisions is required; with a Module, the log is replayed
 	Timeout time.Duration // real-time limit of a replay
 	name    string
@@ -96,7 +96,7 @@ func faultLine(f *sim.Fault) string {
 	return text
 }
 
-// fieldChanges lists the fields in which two values of one type differ, by their names in a log.
+// fieldChanges lists the fields that differ between two values of the same type, by JSON name.
 func fieldChanges(what string, a, b any) []string {
 	left, right := map[string]string{}, map[string]string{}
 	flatten("", a, left)
@@ -112,18 +112,18 @@ func fieldChanges(what string, a, b any) []string {
 	return out
 }
 
-// flatten lists the fields of a value as a log has them. Nested ones have a path with dots. Numbers
-// are kept as they are written.
+// flatten stores the JSON fields of v in to, using dotted paths for nested fields. Numbers keep their JSON
+// representation.
 func flatten(path string, v any, to map[string]string) {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // plans and faults are numbers and names
+		panic(err) // plans and faults contain only numbers and strings
 	}
 	dec := json.NewDecoder(strings.NewReader(string(text)))
 	dec.UseNumber()
 	var tree any
 	if err := dec.Decode(&tree); err != nil {
-		panic(err) // it was just written
+		panic(err) // text was just produced by json.Marshal
 	}
 	var walk func(path string, v any)
 	walk = func(path string, v any) {

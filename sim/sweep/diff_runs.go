@@ -9,15 +9,15 @@ import (
 	"holdfast/sim"
 )
 
-// How much is shown around the first step in which two runs differ.
+// Amount of context shown around the first difference between two runs.
 const (
 	stepsBefore  = 4
 	stepsAfter   = 1
 	eventsBefore = 3
 )
 
-// compareRuns plays both logs and prints their first difference in steps, which are host calls, and
-// in events, which are easier to understand. Two builds may differ in a step that does not matter.
+// compareRuns replays both logs and prints the first differing step (host call) and the first differing timeline event.
+// Events are easier to read, and two builds can differ in irrelevant steps.
 func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 	recs := [2]*sim.Recording{{}, {}}
 	first, err := a.play(ctx, func(o *sim.Options) { o.Record, o.Recording = true, recs[0] })
@@ -49,10 +49,10 @@ func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 	return nil
 }
 
-// play plays a log with its module.
+// play replays the log with its module.
 func (s *Replay) play(ctx context.Context, want func(*sim.Options)) (*sim.Report, error) {
 	o, log := s.Options, *s.Options.Decisions
-	log.Untouched = false // the module may be another one, so the recorded result does not count
+	log.Untouched = false // the module may differ, so ignore the recorded result
 	o.Decisions = &log
 	want(&o)
 	rep, err := Simulate(ctx, o, s.Timeout)
@@ -65,7 +65,7 @@ func (s *Replay) play(ctx context.Context, want func(*sim.Options)) (*sim.Report
 	return rep, nil
 }
 
-// showSteps plays a log up to a step and prints it with a few steps before and after.
+// showSteps replays the log and prints the given step with surrounding context.
 func (s *Replay) showSteps(ctx context.Context, step uint64, stdout io.Writer) error {
 	w := &stepWindow{from: max(step, stepsBefore+1) - stepsBefore, to: step + stepsAfter}
 	_, err := s.play(ctx, func(o *sim.Options) { o.HashLog, o.UntilStep = w, w.to })
@@ -79,11 +79,11 @@ func (s *Replay) showSteps(ctx context.Context, step uint64, stdout io.Writer) e
 	return err
 }
 
-// stepWindow keeps some lines of a hash log, which it gets in pieces of any size.
+// stepWindow is an io.Writer that retains a range of lines of a hash log.
 type stepWindow struct {
 	from, to uint64
 	partial  []byte
-	step     uint64 // of the line before
+	step     uint64 // step number of the last complete line
 	lines    []stepLine
 }
 
@@ -101,7 +101,7 @@ func (w *stepWindow) Write(b []byte) (int, error) {
 			w.partial = append(w.partial, b...)
 			return n, nil
 		}
-		w.step++ // a line a step, from 1
+		w.step++ // one line per step, starting at 1
 		if w.step >= w.from && w.step <= w.to {
 			w.lines = append(w.lines, stepLine{w.step, string(append(w.partial, b[:i]...))})
 		}

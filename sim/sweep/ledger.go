@@ -14,18 +14,15 @@ import (
 	"holdfast/sim"
 )
 
-// ledger is a file with the successful seeds of a sweep. The first line describes the sweep, and
-// each other line is a seed as JSON. With it a sweep of hours can continue after an interruption.
-// Seeds that failed or were undecided are not in it. They are played again, so that their results
-// are printed again.
+// ledger is a file of passing seeds that lets an interrupted sweep resume. The first line describes the sweep; each
+// other line is a JSON entry. Failed and undecided seeds are not recorded, so a resumed sweep reruns and reports them.
 type ledger struct {
 	file  *os.File
-	usual time.Duration     // duration of the seeds of the sweep's range
-	done  map[entryID]entry // read by key only
+	usual time.Duration     // default duration of a seed
+	done  map[entryID]entry // never iterated
 }
 
-// entryID identifies the run of an entry. Seeds of the corpus have their own number of members and
-// duration.
+// entryID identifies a run. It includes the cluster size and duration because corpus seeds set their own.
 type entryID struct {
 	seed     uint64
 	nodes    int
@@ -34,25 +31,24 @@ type entryID struct {
 
 func (s *Scenario) id() entryID { return entryID{s.Seed, s.Nodes, s.Duration} }
 
-// ledgerHead describes how all seeds of a ledger were played. With another module or duration it is
-// another sweep.
+// ledgerHead identifies the sweep that a ledger belongs to.
 type ledgerHead struct {
-	Module string `json:"module"` // its hash
-	// Commit is that of the simulator, which decides what a seed draws.
+	Module string `json:"module"` // module hash
+	// Commit is the simulator's commit, which affects the plan derived from a seed.
 	Commit string `json:"commit"`
-	Flags  string `json:"flags"` // of every seed
+	Flags  string `json:"flags"` // flags common to all seeds
 }
 
 // entry is one successful seed.
 type entry struct {
 	CPU time.Duration `json:"cpu_nanos"`
-	// Duration is how long clients worked; 0: as the flags say.
+	// Duration is the length of the workload. Zero means the duration in the ledger's flags.
 	Duration time.Duration `json:"duration_nanos,omitempty"`
 	Report   *Result       `json:"report"`
 }
 
-// openLedger opens the ledger of a sweep, or creates it. Parameter usual is the duration of most
-// seeds. It removes an incomplete last line.
+// openLedger opens or creates a sweep's ledger and truncates an incomplete last line. usual is the default duration of
+// a seed.
 func openLedger(name string, head ledgerHead, usual time.Duration) (*ledger, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
@@ -86,8 +82,8 @@ func (l *ledger) read(name string, head ledgerHead) error {
 	return nil
 }
 
-// readLines passes the lines of a ledger to take, counted from 1, and returns their length in
-// bytes. It ignores an incomplete last line, which is left if a sweep was interrupted.
+// readLines calls take with each line and its 1-based number, and returns the total length in bytes. It ignores an
+// incomplete last line left by an interrupted sweep.
 func readLines(r io.Reader, take func(line []byte, n int) error) (whole int64, err error) {
 	in := bufio.NewReader(r)
 	for n := 1; ; n++ {
@@ -105,7 +101,7 @@ func readLines(r io.Reader, take func(line []byte, n int) error) (whole int64, e
 	}
 }
 
-// take handles a line, the first of which is the head.
+// take parses one line of the ledger. The first line must match head.
 func (l *ledger) take(line []byte, first bool, head ledgerHead) error {
 	if first {
 		var found ledgerHead
@@ -125,7 +121,7 @@ func (l *ledger) take(line []byte, first bool, head ledgerHead) error {
 	return err
 }
 
-// readEntry reads the line of a seed. Its duration is usual unless it has its own.
+// readEntry parses a ledger entry. Its duration defaults to usual.
 func readEntry(line []byte, usual time.Duration) (e entry, err error) {
 	if err = json.Unmarshal(line, &e); err == nil && (e.Report == nil || e.Report.Verdict != sim.VerdictOK) {
 		err = errors.New("not a passing seed")
@@ -136,7 +132,7 @@ func readEntry(line []byte, usual time.Duration) (e entry, err error) {
 
 func (e *entry) id() entryID { return entryID{uint64(e.Report.Seed), e.Report.Nodes, e.Duration} }
 
-// outcome returns the result of a seed if the ledger has it.
+// outcome returns the recorded result of a scenario, if any.
 func (l *ledger) outcome(s Scenario) (outcome, bool) {
 	if l == nil {
 		return outcome{}, false
@@ -145,7 +141,7 @@ func (l *ledger) outcome(s Scenario) (outcome, bool) {
 	return outcome{scenario: s, report: e.Report, cpu: e.CPU}, ok
 }
 
-// add writes a successful seed and ignores others.
+// add records o if the seed passed.
 func (l *ledger) add(o *outcome) error {
 	if l == nil || o.verdict() != sim.VerdictOK {
 		return nil
@@ -154,7 +150,7 @@ func (l *ledger) add(o *outcome) error {
 		return nil
 	}
 	report := *o.report
-	report.Nodes = o.scenario.Nodes // a formation has its own number of machines
+	report.Nodes = o.scenario.Nodes // a formation run reports a different number of machines
 	e := entry{CPU: o.cpu, Report: &report}
 	if o.scenario.Duration != l.usual {
 		e.Duration = o.scenario.Duration
@@ -180,7 +176,7 @@ func (l *ledger) close() error {
 	return l.file.Close()
 }
 
-// head returns the head for the ledger of this sweep.
+// head returns the ledger header for this sweep.
 func (sw *sweep) head() ledgerHead {
 	return ledgerHead{Module: sw.module, Commit: sw.Scenario.Commit, Flags: strings.Join(sw.Scenario.Flags(), " ")}
 }

@@ -8,22 +8,20 @@ import (
 	"holdfast/sim"
 )
 
-// readFile is a module that was read, with the state of its file at that time.
+// readFile is a cached module and its file metadata.
 type readFile struct {
 	info   os.FileInfo
 	module []byte
 }
 
-// lastRead has the last modules. A worker plays many runs with the same one, or with the same two
-// versions.
+// lastRead caches the two most recently read modules, because a worker uses the same modules for many runs.
 var lastRead struct {
 	sync.Mutex
 	files [2]readFile
 	next  int
 }
 
-// readModule reads the module of a guest, unless it has the same file already. The bytes are shared
-// and must not be changed.
+// readModule reads a guest module, using the cache if the file is unchanged. The caller must not modify the result.
 func readModule(name string) ([]byte, error) {
 	lastRead.Lock()
 	defer lastRead.Unlock()

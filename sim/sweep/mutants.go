@@ -17,15 +17,15 @@ import (
 
 // MutantOptions configures a test of the simulator with mutants.
 type MutantOptions struct {
-	Scenario  Scenario        // for every run; Mutants writes its module
+	Scenario  Scenario        // template for every run; Mutants builds its module
 	Campaign  mutant.Campaign // the first seed and the CPU budget
-	Campaigns int             // per mutant
+	Campaigns int             // number of campaigns per mutant
 	MaxMissed int             // number of mutants that may survive
 	Jobs      int             // number of worker processes
-	Dir       string          // keeps the decision logs; empty: discard them
+	Dir       string          // directory for decision logs; if empty, they are discarded
 }
 
-// mutantTest is one or more campaigns against several mutants.
+// mutantTest holds the state of a mutation test.
 type mutantTest struct {
 	MutantOptions
 	play   runner
@@ -49,7 +49,7 @@ func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *m
 			return false, Usagef("keep: %w; specify a directory that can be created", err)
 		}
 	}
-	// The module has all mutants, so that the list changes neither the runs nor the cached machine code.
+	// Build all mutants into the module, so that the selection affects neither the runs nor the compilation cache.
 	if err := mutant.Build(ctx, mutant.All(), o.Scenario.Module); err != nil {
 		return false, err
 	}
@@ -65,15 +65,15 @@ func (h *mutantTest) first(campaign int) uint64 {
 	return h.Campaign.First + uint64(campaign)*mutant.Apart
 }
 
-// run plays seeds against every mutant, and then plays all these seeds without a mutant. It
-// fills the page, and reports whether enough mutants were caught and the clean runs had no failure.
+// run tests every mutant and then reruns the same seeds without a mutant. It stores the results in page and reports
+// whether enough mutants were caught and the clean runs passed.
 func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
 	s := h.Scenario
 	if err := warm(ctx, h.play, s); err != nil {
 		return false, err
 	}
 	var failed error
-	each(ctx, h.Jobs, within(list),
+	each(ctx, h.Jobs, iterate(list),
 		func(m mutant.Mutant) mutantResult { return h.testMutant(ctx, s, m) },
 		func(q mutantResult) {
 			if q.err != nil {
@@ -92,14 +92,14 @@ func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant
 	}
 	var err error
 	page.Clean, err = h.clean(ctx, h.spent(page))
-	// As in a sweep, more than one undecided seed in a hundred is too many.
+	// As in a sweep, at most 1% of the seeds may be undecided.
 	return err == nil && page.Missed() <= h.MaxMissed && !page.Clean.Caught && 100*page.Clean.Undecided <= page.Clean.Seeds, err
 }
 
-// spent lists the seeds that were played against any mutant.
+// spent returns the seeds that were run against any mutant.
 func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
 	for i := range h.Campaigns {
-		most := 0 // for the mutant that took most
+		most := 0 // maximum number of seeds used by any mutant
 		for _, row := range page.Rows {
 			most = max(most, row.Scores[i].Seeds)
 		}
@@ -136,8 +136,8 @@ func (h *mutantTest) testMutant(ctx context.Context, s Scenario, m mutant.Mutant
 	return q
 }
 
-// printResult prints the result for a mutant, and keeps the log of the first run that caught it if that
-// was requested.
+// printResult prints the result for a mutant. If Dir is set, it also saves the log of the first run that caught the
+// mutant.
 func (h *mutantTest) printResult(q *mutantResult) error {
 	h.bar.clear()
 	for i := range q.row.Scores {
@@ -162,8 +162,7 @@ func (h *mutantTest) printResult(q *mutantResult) error {
 	return err
 }
 
-// outcomeOf converts the result of a child process. A run with a report but without a verdict is
-// undecided. One without a report is an error.
+// outcomeOf converts a worker's outcome to a mutant.Outcome. It returns an error if the run produced no report.
 func outcomeOf(o *outcome) (mutant.Outcome, error) {
 	if o.report == nil {
 		return mutant.Outcome{}, o.err
@@ -172,11 +171,11 @@ func outcomeOf(o *outcome) (mutant.Outcome, error) {
 	return mutant.Outcome{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
 }
 
-// clean plays the seeds that were used for mutants with all mutants disabled.
+// clean runs the given seeds with all mutants disabled.
 func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, error) {
 	var score mutant.Score
 	var failed error
-	next := within(seeds)
+	next := iterate(seeds)
 	each(ctx, h.Jobs,
 		func() (Scenario, bool) {
 			seed, more := next()

@@ -8,8 +8,8 @@ import (
 // tickEvery is the interval at which each calls tick.
 const tickEvery = 500 * time.Millisecond
 
-// each runs jobs, at most so many at a time, until next has no more or ctx is done, and waits for
-// those in progress. It calls next, done and tick from a single goroutine.
+// each runs up to jobs calls of do concurrently, until next is exhausted or ctx is done, and waits for them to finish.
+// It calls next, done and tick from a single goroutine.
 func each[J, R any](ctx context.Context, jobs int, next func() (J, bool), do func(J) R, done func(R), tick func()) {
 	results, running := make(chan R), 0
 	fill := func() {
@@ -36,8 +36,8 @@ func each[J, R any](ctx context.Context, jobs int, next func() (J, bool), do fun
 	}
 }
 
-// within returns a function that returns the elements of a list one by one.
-func within[J any](list []J) func() (J, bool) {
+// iterate returns a function that yields the elements of list in order.
+func iterate[J any](list []J) func() (J, bool) {
 	return func() (job J, more bool) {
 		if len(list) > 0 {
 			job, list, more = list[0], list[1:], true

@@ -14,9 +14,9 @@ type visits struct {
 	first        uint64 // the lowest seed that reached it
 }
 
-// add counts what one seed reached.
+// add records the probes that one seed reached.
 func (p probes) add(seed uint64, reached map[string]int) {
-	for name, times := range reached { // added up: no order matters
+	for name, times := range reached { // iteration order does not matter
 		v := p[name]
 		if v == nil {
 			v = &visits{first: seed}
@@ -37,7 +37,7 @@ func (p probes) missing(names []string) []string {
 	return out
 }
 
-// write writes the table: probe, seeds, times.
+// write prints a table with the seed count, hit count and first seed of each probe.
 func (p probes) write(w io.Writer, names []string) {
 	fmt.Fprintf(w, "%-48s %8s %8s  %s\n", "probe", "seeds", "times", "first seed")
 	for _, name := range names {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Progress is printed to stderr.
+// Progress display settings.
 const (
 	barWidth = 20
 	// plainEvery is the time between two lines if the output is not a terminal.
@@ -16,8 +16,7 @@ const (
 	clearLine  = "\r\x1b[K"
 )
 
-// progress shows the state of a command in one line. On a terminal the line is redrawn, otherwise a
-// new one is printed from time to time.
+// progress displays a status line. It redraws the line on a terminal and otherwise prints a new line periodically.
 type progress struct {
 	w        io.Writer
 	terminal bool
@@ -34,7 +33,7 @@ func newProgress(w io.Writer) *progress {
 	return p
 }
 
-// show prints the line if it is due.
+// show displays line. Output that is not a terminal is rate-limited.
 func (p *progress) show(line string) {
 	switch now := time.Now(); {
 	case p.terminal:
@@ -54,7 +53,7 @@ func (p *progress) clear() {
 	}
 }
 
-// line describes the state of a sweep.
+// line returns the status line of a sweep.
 func (t *totals) line(seeds uint64, elapsed time.Duration, first *outcome) string {
 	done := uint64(t.played())
 	filled := int(done * barWidth / max(seeds, 1))

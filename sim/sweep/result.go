@@ -25,7 +25,7 @@ type Result struct {
 	Verdict sim.Verdict `json:"verdict"`
 	Fired   string      `json:"fired,omitempty"`
 	Detail  string      `json:"detail,omitempty"`
-	// Operations of the clients, by outcome.
+	// Number of client operations, by outcome.
 	OK      int `json:"ok"`
 	Failed  int `json:"failed"`
 	Unknown int `json:"unknown"`
@@ -42,23 +42,23 @@ type Result struct {
 	VirtualNanos int64          `json:"virtual_nanos"`
 }
 
-// Hex is a number of 64 bits as text, because JSON numbers are too small for it in some languages.
+// Hex is a uint64 encoded as a hexadecimal string, because some JSON parsers cannot represent 64-bit integers.
 type Hex uint64
 
-// MarshalText writes 0x and 16 digits.
+// MarshalText encodes h in the format of [Hex.String].
 func (h Hex) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
-// String returns 0x and 16 digits.
+// String formats h as 16 hex digits with a 0x prefix.
 func (h Hex) String() string { return fmt.Sprintf("0x%016x", uint64(h)) }
 
-// UnmarshalText accepts any format of Go.
+// UnmarshalText accepts any Go integer literal.
 func (h *Hex) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 0, 64)
 	*h = Hex(n)
 	return err
 }
 
-// NewResult converts the report of a run, or its error.
+// NewResult returns the Result for a run's report, or for its error if failed is not nil.
 func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result {
 	if failed != nil {
 		return &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Module: engine.ModuleHash(o.Module), Verdict: verdictFailed, Detail: failed.Error()}
@@ -72,14 +72,14 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 	}
 }
 
-// outcome is the result of a child process that played a scenario.
+// outcome is the result of running a scenario in a worker process.
 type outcome struct {
 	scenario Scenario
-	report   *Result       // nil: there is none
-	cpu      time.Duration // user and system
-	output   []byte        // the last of it
-	log      []byte        // its decision log, if it wrote one
-	err      error         // why there is no report
+	report   *Result       // nil if the run produced no report
+	cpu      time.Duration // user and system CPU time
+	output   []byte        // tail of the run's output
+	log      []byte        // decision log, if any
+	err      error         // reason for a missing report
 }
 
 // verdict returns the verdict of the run, verdictFailed if it has none.
@@ -90,7 +90,7 @@ func (o *outcome) verdict() sim.Verdict {
 	return o.report.Verdict
 }
 
-// undecided reports whether a checker ran out of time and nothing else was found.
+// undecided reports whether a checker timed out and no violation was found.
 func (o *outcome) undecided() bool {
 	return o.report != nil && o.report.Verdict == sim.VerdictTimeout && o.report.Fired == sim.FiredLimit
 }
@@ -112,10 +112,10 @@ func (o *outcome) detail() string {
 	return "no details"
 }
 
-// runner plays a scenario in another process.
+// runner runs a scenario in another process.
 type runner func(ctx context.Context, s Scenario) outcome
 
-// maxKeptOutput is how much of a child's last output is kept.
+// maxKeptOutput is the number of trailing bytes of a worker's stderr that are retained.
 const maxKeptOutput = 64 << 10
 
 // warm compiles the module into the cache, so that this time is not part of a measured run.

@@ -33,7 +33,7 @@ func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Repo
 	return sim.Run(ctx, o)
 }
 
-// printHead prints everything that was decided before the run.
+// printHead prints the plan and fault schedule of a run.
 func printHead(w io.Writer, o *sim.Options) {
 	seed, plan, faults := o.Seed, sim.Plan{}, []sim.Fault(nil)
 	if d := o.Decisions; d != nil {
@@ -51,15 +51,14 @@ func printHead(w io.Writer, o *sim.Options) {
 	for _, line := range plan.Lines() {
 		fmt.Fprintln(w, line)
 	}
-	scheduled := map[string]int{} // read by key only
+	scheduled := map[string]int{} // never iterated
 	for i := range faults {
 		scheduled[faults[i].Kind]++
 	}
 	fmt.Fprintf(w, "faults scheduled=%d%s\n", len(faults), perKind(scheduled))
 }
 
-// perKind lists the number of faults of each kind in the order of the catalogue, each after a
-// space.
+// perKind formats the fault counts as " kind=n" pairs in catalog order.
 func perKind(counts map[string]int) string {
 	var b strings.Builder
 	for _, kind := range sim.FaultKinds() {
@@ -110,10 +109,9 @@ func RunTwice(ctx context.Context, o sim.Options, wall time.Duration, stdout io.
 		func(o sim.Options) (*sim.Report, error) { return Simulate(ctx, o, wall) })
 }
 
-// compareWithReplay plays a run, then plays it again from its decision log, and compares the second time with
-// the first. So a log that lacks a decision is found too. It returns the second report, or the first
-// one if that run failed. If a checker does not end in real time this says nothing about the steps,
-// which are compared. So the run is repeated anyway, and keeps its verdict.
+// compareWithReplay runs a simulation, replays it from its decision log, and compares the steps, which also detects
+// decisions missing from the log. It returns the replay's report, or the first report if that run failed. A checker
+// timeout does not affect the steps, so such a run is still replayed and keeps its verdict.
 func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Options) (*sim.Report, error)) (*sim.Report, error) {
 	var log bytes.Buffer
 	o.Record = true
@@ -142,14 +140,13 @@ func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Op
 	return again, nil
 }
 
-// canCompare reports whether a run can be compared with another one: it was complete and without
-// findings.
+// canCompare reports whether a run completed without violations and can be compared with a replay.
 func canCompare(rep *sim.Report) bool {
 	return rep.Verdict == sim.VerdictOK || rep.Verdict == sim.VerdictTimeout && Complete(rep)
 }
 
-// Complete reports whether a run was complete. It also is if checkers did not end in time, because
-// they do not change its hash.
+// Complete reports whether the simulation ran to the end. Checker timeouts are ignored, because they do not affect the
+// hash.
 func Complete(rep *sim.Report) bool {
 	return rep.Verdict != sim.VerdictTimeout || rep.Fired == sim.FiredLimit
 }

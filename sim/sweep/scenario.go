@@ -23,36 +23,34 @@ const None = "none"
 // AnyFormation is the value of --formation with which consecutive seeds cycle through all modes.
 const AnyFormation = "any"
 
-// Scenario has the options that decide a run, in a form that can be passed to another process or
-// shown to the user.
+// Scenario holds the options that determine a run, in a form that can be sent to a worker or shown to the user.
 type Scenario struct {
 	Seed     uint64
-	Nodes    int // 0: the seed decides
+	Nodes    int // if 0, derived from the seed
 	Duration time.Duration
-	// Nil: drawn from the seed.
+	// If nil, these lists are derived from the seed.
 	Workloads, Faults []string
-	Formation         string        // a mode or AnyFormation; empty: drawn from the seed
-	Mutant            string        // an ID; empty: none
-	Schedule          string        // empty: drawn from the seed
-	OpsPerSecond      int64         // operations a virtual second, 0: drawn
-	Pace              time.Duration // between two faults, 0: drawn
+	Formation         string        // a mode or AnyFormation; if empty, derived from the seed
+	Mutant            string        // mutant ID, or empty for none
+	Schedule          string        // if empty, derived from the seed
+	OpsPerSecond      int64         // operations per virtual second; if 0, derived from the seed
+	Pace              time.Duration // interval between faults; if 0, derived from the seed
 	Module            string
-	Before            string        // module of an earlier version; empty: none
-	CacheDir          string        // for compiled modules; empty: the user's cache directory
+	Before            string        // module of an earlier version, if any
+	CacheDir          string        // compilation cache; defaults to the user's cache directory
 	Timeout           time.Duration // real-time limit
-	Commit            string        // of the simulator
+	Commit            string        // the simulator's commit
 	// Decisions is the text of a decision log to replay. It overrides the fields that determine the plan.
 	Decisions []byte
 	// UntilStep stops the run at that step, without a decision log; 0 means never.
 	UntilStep uint64
 	// Twice repeats the run from its decision log and compares the steps.
 	Twice bool
-	// probes has the probes for which the seed is in the corpus; nil: it is not.
+	// probes lists the probes that a corpus seed is expected to reach. It is nil for other seeds.
 	probes []string
 }
 
-// with returns the scenario with another seed, and with the number of members that the seed
-// decides, unless it was given.
+// with returns a copy of s with the given seed. If Nodes is unset, it is derived from the seed.
 func (s Scenario) with(seed uint64) Scenario {
 	s.Seed = seed
 	s.Nodes = cmp.Or(s.Nodes, clusterSizes[seed%uint64(len(clusterSizes))])
@@ -107,7 +105,7 @@ func (s Scenario) Flags() []string {
 	return s.withBefore(args...)
 }
 
-// withBefore adds the flag of the earlier version, if there is one.
+// withBefore appends the --before flag to args if Before is set.
 func (s Scenario) withBefore(args ...string) []string {
 	if s.Before != "" {
 		args = append(args, "--before", s.Before)

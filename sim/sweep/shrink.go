@@ -16,7 +16,7 @@ import (
 	"holdfast/sim/shrink"
 )
 
-// ShrunkSuffix is appended to the name of a log for the shrunk one.
+// ShrunkSuffix is appended to a log's file name to name the shrunk log.
 const ShrunkSuffix = ".shrunk"
 
 // ShrinkOptions configures the reduction of a decision log.
@@ -32,7 +32,7 @@ type ShrinkOptions struct {
 type shrinking struct {
 	ShrinkOptions
 	play  runner
-	clean runner // plays the runs that must succeed, with workers of its own, because a worker keeps its module
+	clean runner // runs the passing module; uses separate workers because each worker caches its module
 	bar   *progress
 
 	first outcome // result of the original log
@@ -75,8 +75,7 @@ func shrinkFile(ctx context.Context, o ShrinkOptions, out string, stdout, stderr
 	return done(sh, small)
 }
 
-// run shrinks the log and returns the result of the last run, with the log that this run has
-// written.
+// run shrinks the log and returns the outcome of a final replay, including the log that it wrote.
 func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer) (*outcome, error) {
 	var err error
 	if sh.first, err = sh.try(ctx, sh.Scenario.Module, d); err != nil {
@@ -109,7 +108,7 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	return &small, nil
 }
 
-// fails is the test of the shrinker.
+// fails is the shrinker's test function. It reports whether d still reproduces the failure.
 func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcome, error) {
 	o, err := sh.try(ctx, sh.Scenario.Module, d)
 	if err != nil || !sh.alike(&o) {
@@ -167,7 +166,7 @@ func (sh *shrinking) printResult(p shrink.Progress) {
 	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s", sh.tried.Load(), sh.spent().Seconds(), sh.Budget.Seconds(), p.What, sizes(p.Smallest)))
 }
 
-// sizes describes how much there is in a log.
+// sizes summarizes the size of a decision log.
 func sizes(d *sim.Decisions) string {
 	work := make([]string, 0, len(d.Plan.Workloads))
 	for _, w := range d.Plan.Workloads {

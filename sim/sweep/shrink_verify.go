@@ -12,15 +12,15 @@ import (
 	"holdfast/sim"
 )
 
-// The maximum contents of a shrunk log of a planted fault.
+// Target size of a mutant's shrunk log.
 const (
 	shrunkFaults  = 6
 	shrunkClients = 3
 )
 
-// proof is the result of shrinking the log of one planted fault.
+// proof is the result of verifying one shrunk log.
 type proof struct {
-	lacking []string // limits that it exceeds
+	lacking []string // descriptions of the failed checks
 }
 
 // VerifyShrinking shrinks the logs that [Mutants] kept in dir and checks the results. The module of o is the one without
@@ -54,7 +54,7 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 	return code, nil
 }
 
-// prove checks a shrunk log. Function run has already checked that it fails in the same checker.
+// prove verifies a shrunk log. The caller has already checked that it fails in the same checker.
 func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error {
 	d, err := sim.ReadDecisions(bytes.NewReader(small.log))
 	if err != nil {

@@ -16,13 +16,13 @@ import (
 	"holdfast/sim/build"
 )
 
-// sweep is a range of seeds that are played.
+// sweep holds the state of a running sweep.
 type sweep struct {
 	Options
-	module   string         // its hash, with that of the earlier version if there is one
-	corpus   []corpusSeed   // played before the range
-	ledger   *ledger        // nil: none is kept
-	coverage build.Coverage // nil: not measured
+	module   string         // module hash, followed by the earlier version's hash if any
+	corpus   []corpusSeed   // seeds to run before the range
+	ledger   *ledger        // nil if no ledger is used
+	coverage build.Coverage // nil if coverage is disabled
 	play     runner
 	stdout   io.Writer
 	bar      *progress
@@ -30,12 +30,12 @@ type sweep struct {
 	begun  time.Time
 	next   uint64 // index of the next seed; the corpus comes first
 	totals totals
-	first  *outcome // the first failing one that ended, and finally the one with the lowest seed
-	err    error    // error of the sweep itself
+	first  *outcome // outcome of the lowest failing seed so far
+	err    error    // internal error, as opposed to a failing seed
 }
 
-// Run runs a range of seeds and prints a summary. It returns the exit status: that of the lowest failing seed, or 1 if the
-// seeds tested too little.
+// Run runs a range of seeds and prints a summary. It returns the exit status of the lowest failing seed, or 1 if the
+// sweep missed its coverage requirements.
 func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, err error) {
 	ws := &workerPool{}
 	defer ws.close()
@@ -73,7 +73,7 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 
 // Range is a range of consecutive seeds.
 type Range struct {
-	Scenario    Scenario // for every seed
+	Scenario    Scenario // template for every seed
 	From, Seeds uint64
 	Jobs        int // number of worker processes
 }
@@ -90,7 +90,7 @@ type Options struct {
 	Profile     string        // coverage profile to update; empty: none
 }
 
-// run plays the seeds and returns the exit status, or an error of the sweep itself.
+// run runs the seeds and returns the exit status. A failing seed is not an error.
 func (sw *sweep) run(ctx context.Context) (int, error) {
 	sw.begun = time.Now()
 	each(ctx, sw.Jobs, sw.take,
@@ -123,11 +123,11 @@ func (sw *sweep) take() (Scenario, bool) {
 	return sw.Scenario.with(sw.From + n - before), true
 }
 
-// all returns the number of seeds to play.
+// all returns the total number of seeds, including the corpus.
 func (sw *sweep) all() uint64 { return uint64(len(sw.corpus)) + sw.Seeds }
 
 func (sw *sweep) collect(ctx context.Context, o *outcome) {
-	if ctx.Err() != nil { // it was stopped half-way
+	if ctx.Err() != nil { // the run was interrupted
 		return
 	}
 	sw.totals.add(o)
@@ -135,7 +135,7 @@ func (sw *sweep) collect(ctx context.Context, o *outcome) {
 		maps.Copy(sw.coverage, o.report.Covered)
 	}
 	sw.printLost(o)
-	if sw.err == nil { // no line may follow an incomplete one
+	if sw.err == nil { // do not append after a partial write
 		sw.err = sw.ledger.add(o)
 	}
 	switch {
@@ -148,7 +148,7 @@ func (sw *sweep) collect(ctx context.Context, o *outcome) {
 	sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first))
 }
 
-// fail prints a failing seed and keeps its files.
+// fail reports a failing seed and saves its output and decision log.
 func (sw *sweep) fail(o *outcome) {
 	if sw.first == nil || o.scenario.Seed < sw.first.scenario.Seed {
 		sw.first = o
@@ -162,7 +162,7 @@ func (sw *sweep) fail(o *outcome) {
 	}
 }
 
-// tell prints the result of a seed and the command that repeats it.
+// printResult prints the result of a seed and the command that reproduces it.
 func (sw *sweep) printResult(o *outcome) {
 	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n", o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
 	fmt.Fprintf(sw.stdout, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
@@ -180,8 +180,7 @@ func indent(text string) string {
 	return "  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ")
 }
 
-// keepFailure keeps the last output of a failing seed and its decision log. It returns the name of
-// the log, if there is one.
+// keepFailure saves the output and decision log of a failing seed. It returns the path of the log, if any.
 func keepFailure(dir string, o *outcome) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
@@ -231,7 +230,7 @@ func (sw *sweep) conclude(interrupted error) int {
 	return code
 }
 
-// lacking returns what the sweep lacks for a verdict: requested probes, and decided seeds.
+// lacking describes why the sweep cannot pass: unmet requirements, unreached probes or too many undecided seeds.
 func (sw *sweep) lacking() []string {
 	t := &sw.totals
 	where := fmt.Sprintf("sweep: seeds from 0x%x:", sw.From)
@@ -249,8 +248,8 @@ func (sw *sweep) lacking() []string {
 	return lacking
 }
 
-// requirements returns the requirements that were not met. They are about what seeds draw. So there
-// are none if workloads or faults are given, or if there are few seeds.
+// requirements returns the unmet coverage requirements. They are statistical, so they are skipped if there are too few
+// seeds or if the workloads or faults are overridden.
 func (sw *sweep) requirements() []string {
 	switch {
 	case sw.Scenario.Workloads != nil || sw.Scenario.Faults != nil:

@@ -9,25 +9,24 @@ import (
 	"holdfast/sim"
 )
 
-// totals has the totals of the seeds of a sweep.
+// totals aggregates the results of a sweep.
 type totals struct {
 	passed, failing int
-	// undecided counts seeds on which a checker's search did not end in time and nothing else was
-	// wrong. They never count as successful.
+	// undecided counts seeds for which a checker timed out and no violation was found. They do not count as passed.
 	undecided int
 	virtual   time.Duration
 	cpu       time.Duration
 
 	ok, failed, unknown   int
 	checks, checkTimeouts int
-	faults                map[string]int // faults that struck, by kind
-	leaderChanges         []int          // for each seed with a report
-	// Number of seeds in which it happened at least once.
+	faults                map[string]int // number of injected faults, by kind
+	leaderChanges         []int          // one entry per seed that produced a report
+	// Number of seeds in which each event occurred at least once.
 	installs, lossyPowerCuts, wrappedWatches, lateExpiries int
 	probes                                                 probes
 }
 
-// add adds one seed. One without a report only counts as failed.
+// add records the outcome of one seed. A seed without a report counts as failed.
 func (t *totals) add(o *outcome) {
 	t.cpu += o.cpu
 	switch {
@@ -48,7 +47,7 @@ func (t *totals) add(o *outcome) {
 	if t.faults == nil {
 		t.faults = map[string]int{}
 	}
-	for kind, n := range r.Counts.Faults { // added up: no order matters
+	for kind, n := range r.Counts.Faults { // iteration order does not matter
 		t.faults[kind] += n
 	}
 	t.leaderChanges = append(t.leaderChanges, r.Stats.LeaderChanges)
@@ -87,7 +86,7 @@ func ratio(part, whole float64) float64 {
 	return part / whole
 }
 
-// percent returns a part in percent of the whole.
+// percent returns part as a percentage of whole.
 func percent(part, whole int) float64 { return 100 * ratio(float64(part), float64(whole)) }
 
 // fact is a total that must reach a minimum, or stay below a maximum.
@@ -105,11 +104,10 @@ func (f fact) holds() bool {
 	return f.have >= f.bound
 }
 
-// requiredFrom is the number of seeds from which a sweep must meet the requirements.
+// requiredFrom is the minimum number of seeds for which the coverage requirements are checked.
 const requiredFrom = 20
 
-// facts returns the requirements for a sweep. Success means nothing if nothing rare happens in its
-// seeds.
+// facts returns the coverage requirements, which ensure that a passing sweep has exercised rare events.
 func (t *totals) facts() []fact {
 	seeds, all := len(t.leaderChanges), t.ok+t.failed+t.unknown
 	share := func(name string, n int) fact {
@@ -126,8 +124,8 @@ func (t *totals) facts() []fact {
 	}
 }
 
-// decided returns the requirement that seeds were decided. It does not depend on what seeds draw,
-// or on their number. An undecided seed proves nothing, and a sweep of few seeds needs all of them.
+// decided returns the limit on undecided seeds. Unlike the coverage requirements, it applies to every sweep, because an
+// undecided seed proves nothing.
 func (t *totals) decided() fact {
 	return fact{name: "seeds undecided", have: percent(t.undecided, t.played()), bound: 1, atMost: true, unit: " %"}
 }

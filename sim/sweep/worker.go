@@ -15,8 +15,8 @@ import (
 // response is a worker's result for one scenario.
 type response struct {
 	Report *Result       // nil if the run could not start
-	Error  string        // why it could not start
-	CPU    time.Duration // user and system
+	Error  string        // reason that the run could not start
+	CPU    time.Duration // user and system CPU time
 	Output []byte
 	Log    []byte // the decision log
 	Last   bool   // the worker exits because a guest cannot be interrupted

@@ -17,30 +17,28 @@ import (
 	"holdfast/sim"
 )
 
-// workerTasks is the number of runs after which a worker is replaced, in case it does not release
-// everything.
+// workerTasks is the number of runs after which a worker is replaced, to contain resource leaks.
 const workerTasks = 100
 
-// workerPool plays scenarios in processes of this program that each play many, one after the other,
-// because loading a compiled module takes as long as a short run. If a process dies only its
-// current run is lost.
+// workerPool runs scenarios in child processes. Workers are reused, because loading a compiled module takes as long as
+// a short run. If a worker dies, only its current run is lost.
 type workerPool struct {
 	mu   sync.Mutex
 	idle []*worker
 }
 
-// worker is such a process.
+// worker is a child process that runs [Serve].
 type worker struct {
 	modules   [2]string
 	cmd       *exec.Cmd
 	stdin     io.WriteCloser
 	responses *json.Decoder
 	stderr    *tailWriter
-	cpu       time.Duration // of the tasks that it has finished
+	cpu       time.Duration // total CPU time of completed tasks
 	tasks     int
 }
 
-// run is a player.
+// run runs a scenario on a worker. It has the signature of a runner.
 func (ws *workerPool) run(ctx context.Context, s Scenario) outcome {
 	o := outcome{scenario: s}
 	o.err = cmp.Or(ws.do(ctx, &o), context.Cause(ctx))
@@ -54,8 +52,7 @@ func (ws *workerPool) run(ctx context.Context, s Scenario) outcome {
 	return o
 }
 
-// do gives a task to a worker and records the result in the outcome. If an idle worker has died
-// another one takes the task.
+// do sends a task to a worker and stores the result in o. If an idle worker has died, it retries with another.
 func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 	for {
 		w, err := ws.take(ctx, [2]string{o.scenario.Module, o.scenario.Before})
@@ -64,7 +61,7 @@ func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 		}
 		sent := json.NewEncoder(w.stdin).Encode(o.scenario)
 		if sent != nil && w.tasks > 0 && ctx.Err() == nil {
-			_ = w.end() // it is dead already
+			_ = w.stop() // the worker is already dead
 			continue
 		}
 		var done response
@@ -72,7 +69,7 @@ func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 			sent = w.await(o.scenario.Timeout+responseGrace, &done)
 		}
 		if sent != nil {
-			ended := w.end()
+			ended := w.stop()
 			o.output = w.stderr.kept
 			if state := w.cmd.ProcessState; state != nil {
 				o.cpu = state.UserTime() + state.SystemTime() - w.cpu
@@ -85,7 +82,7 @@ func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 		}
 		w.cpu += done.CPU
 		if w.tasks++; done.Last || w.tasks >= workerTasks {
-			return errors.Join(err, w.end())
+			return errors.Join(err, w.stop())
 		}
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
@@ -94,20 +91,19 @@ func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 	}
 }
 
-// responseGrace is how much longer than the run's limit the program waits for the answer of its
-// worker. A guest that computes without host calls blocks the only thread, so that the limit inside
-// the worker has no effect.
+// responseGrace is how long the pool waits for a response beyond the run's timeout. A guest that loops without host
+// calls blocks the worker's only thread, so the worker cannot enforce the timeout itself.
 var responseGrace = 30 * time.Second
 
-// errNoResponse is the error about a worker that was killed because it did not answer.
+// errNoResponse indicates that a worker was killed because it did not respond in time.
 var errNoResponse = errors.New("timed out because a simulated process appears to be in an infinite loop")
 
-// await waits for the worker's answer.
+// await reads the worker's response and kills the worker if limit expires first.
 func (w *worker) await(limit time.Duration, done *response) error {
 	var late atomic.Bool
 	t := time.AfterFunc(limit, func() {
 		late.Store(true)
-		_ = w.cmd.Process.Kill() // it may have ended already
+		_ = w.cmd.Process.Kill() // the process may have exited already
 	})
 	defer t.Stop()
 	err := w.responses.Decode(done)
@@ -117,7 +113,8 @@ func (w *worker) await(limit time.Duration, done *response) error {
 	return err
 }
 
-// take returns an idle worker with the modules, or a new one that replaces an idle one with others.
+// take returns an idle worker that has loaded the given modules. If there is none, it starts a new worker and stops an
+// idle one.
 func (ws *workerPool) take(ctx context.Context, modules [2]string) (*worker, error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -130,7 +127,7 @@ func (ws *workerPool) take(ctx context.Context, modules [2]string) (*worker, err
 	if len(ws.idle) > 0 {
 		w := ws.idle[0]
 		ws.idle = ws.idle[1:]
-		_ = w.end() // how it ends says nothing about the runs, which have been answered for
+		_ = w.stop() // all its runs have completed, so the exit status is irrelevant
 	}
 	return startWorker(ctx, modules)
 }
@@ -156,8 +153,8 @@ func startWorker(ctx context.Context, modules [2]string) (*worker, error) {
 	return w, nil
 }
 
-// end tells the worker to end and waits for it.
-func (w *worker) end() error {
+// stop closes the worker's stdin and waits for it to exit.
+func (w *worker) stop() error {
 	err := w.stdin.Close()
 	if errors.Is(err, os.ErrClosed) {
 		err = nil
@@ -168,13 +165,12 @@ func (w *worker) end() error {
 	return err
 }
 
-// close ends the idle workers. When no scenario is being played these are all. Their exit status
-// does not matter.
+// close stops all idle workers, ignoring their exit status.
 func (ws *workerPool) close() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range ws.idle {
-		_ = w.end()
+		_ = w.stop()
 	}
 	ws.idle = nil
 }
