@@ -19,9 +19,10 @@ type Caller struct {
 	// Authorization holds the credentials in the form of an HTTP Authorization header, or nil. It must not change until the
 	// operation has returned.
 	Authorization []byte
-	// Certified is the common name in the caller's verified certificate. As in etcd, it counts only without Authorization.
+	// Certified is the common name in the caller's verified certificate. As in etcd, it is ignored if Authorization is
+	// set.
 	Certified string
-	// Client is the caller's address, by which shared limits are divided.
+	// Client is the caller's address, which is used for per-client limits.
 	Client fair.Client
 	// OverTLS is set if the credentials arrived encrypted. They are then never forwarded in plaintext.
 	OverTLS bool
@@ -34,7 +35,8 @@ type Caller struct {
 // Embedder returns the caller for the program that runs the node. It has the root role.
 func Embedder() Caller { return Caller{embedder: true} }
 
-// Permission is what an operation requires while authentication is on. The zero value denies all callers.
+// Permission is the access level that an operation requires while authentication is enabled. The zero value denies all
+// callers.
 type Permission uint8
 
 const (
@@ -42,19 +44,21 @@ const (
 	PerKey                        // a permission for the key, which the operation checks itself
 	AnyUser                       // any valid credentials
 	Root                          // the root role
-	Joining                       // like Root, but an idle server may leave the check to the cluster that it joins
+	Joining                       // like Root, but an idle server may delegate the check to the cluster that it joins
 )
 
 var (
-	// ErrNotCaughtUp is the usual reason for ErrAccessUnknown.
+	// ErrNotCaughtUp is the most common cause of ErrAccessUnknown.
 	ErrNotCaughtUp   = fmt.Errorf("%w: this node has not caught up with its cluster; try again later, or use another member", ErrAccessUnknown)
 	errSeeksCluster  = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host", ErrAccessUnknown)
 	errAwaitsConsent = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'", ErrAccessUnknown)
 )
 
-// Authorize checks that a caller has the permission AnyUser, Root or Joining. It returns the users and roles that it has
-// checked against, or nil if those are unknown. It may be called in any state, and may wait for the leader. A client agent
-// stores no users, so it must let a member decide instead.
+// Authorize checks that a caller has the permission AnyUser, Root or Joining. It returns the users and roles used for
+// the
+// check, or nil if they are unknown. It may be called in any state, and may wait for the leader. A client agent stores
+// no
+// users, so it must delegate authorization to a member instead.
 //
 // The error wraps ErrForbidden, ErrAccessUnknown or [auth.ErrBusy].
 func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {
@@ -71,7 +75,7 @@ func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) 
 	switch m, b := n.Member(), n.Bootstrap(); {
 	case b == nil || b.InProgress(): // a new cluster does not have its users yet
 		return nil, nil
-	case m != nil && c.Proxied: // the proxy may have newer permissions than this member, so only the leader's are safe
+	case m != nil && c.Proxied: // the proxy may have newer permissions than this member, so use a linearizable read
 		view, err := m.replica.Linearizable(context.Background())
 		if err != nil {
 			return nil, nil
@@ -131,7 +135,8 @@ func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
 	return who, err
 }
 
-// as returns a context whose commands take effect only if the caller still has the root role when they are applied.
+// as returns a context for proposals on behalf of c. They take effect only if c still has the root role when they are
+// applied.
 func (n *Node) as(ctx context.Context, c Caller) context.Context {
 	if c.embedder {
 		return replica.Internal(ctx)

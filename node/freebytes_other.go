@@ -2,5 +2,5 @@
 
 package node
 
-// freeBytes knows nothing on this system.
+// freeBytes is not implemented on this platform.
 func freeBytes(string) (free int64, known bool) { return 0, false }

@@ -4,7 +4,7 @@ package node
 
 import "golang.org/x/sys/unix"
 
-// freeBytes returns how much this user may still write to the disk of a directory.
+// freeBytes returns the disk space available to this user on the file system that contains dir.
 func freeBytes(dir string) (free int64, known bool) {
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) != nil {

@@ -13,7 +13,7 @@ import (
 const (
 	// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
 	maxAccessAttempts = 16
-	// accessTimeout limits how long a denial waits for the leader to confirm the permissions.
+	// accessTimeout limits how long to wait for the leader to confirm the permissions before a request is denied.
 	accessTimeout = time.Second
 )
 
@@ -79,7 +79,7 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 	if !a.Enabled {
 		return nil
 	}
-	who, err := m.node.identify(a, c) // as in etcd, wrong credentials are denied even where guests are allowed
+	who, err := m.node.identify(a, c) // as in etcd, invalid credentials are rejected even if guests are allowed
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 			return may.Self || may.Below && child.Dir
 		}
 	case !may.Self:
-		// etcd also returns a key /app for "/app/*". That is safe only if the key needs no credentials.
+		// etcd lets "/app/*" match a key named /app. Allow that only if guests can read the key.
 		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{kernel.GuestRole}, q.Path).Self {
 			return ErrForbidden
 		}
@@ -101,8 +101,8 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 	return nil
 }
 
-// accessChanged reports whether the leader has newer users and roles than a, and waits for them. A member that lags
-// slightly must not deny a permission that was just granted.
+// accessChanged catches up with the leader and reports whether the users and roles are newer than a. This keeps a
+// lagging member from denying a permission that was just granted.
 func (m *Member) accessChanged(a *kernel.Access) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), accessTimeout)
 	defer cancel()
@@ -135,7 +135,7 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 		case err == nil:
 		case m.accessChanged(a):
 			continue
-		case !m.replica.Ready(): // the applied state may lack the caller's permission
+		case !m.replica.Ready(): // the caller's permission may not have been applied yet
 			return Result{}, ErrNotReady
 		default:
 			return Result{}, err
@@ -159,7 +159,7 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 	return Result{}, ErrBusy
 }
 
-// authorizeWrite checks a write against a, and ties the command to that revision of the permissions.
+// authorizeWrite checks a write against a, and records a's revision in the command.
 func (m *Member) authorizeWrite(a *kernel.Access, c Caller, command *kernel.KeyCommand, asDir bool) (mayRead bool, err error) {
 	if !a.Enabled {
 		return true, nil
@@ -174,9 +174,9 @@ func (m *Member) authorizeWrite(a *kernel.Access, c Caller, command *kernel.KeyC
 	switch command.Op {
 	case kernel.OpCreateInOrder:
 		allowed = may.Below && (may.Self || asDir)
-	case kernel.OpSet, kernel.OpCreate: // when a directory expires, it deletes the keys that were added later
+	case kernel.OpSet, kernel.OpCreate: // an expiring directory also deletes keys that are added later
 		allowed = allowed && (may.Below || !command.Dir || !command.HasTTL)
-	case kernel.OpUpdate: // the kernel decides, because the key may become a directory in the meantime
+	case kernel.OpUpdate: // defer the check to the kernel: the key may become a directory in the meantime
 		command.Recursive = may.Below
 	}
 	mayRead = a.MayRead(roles, command.Path).Self
@@ -222,8 +222,8 @@ func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, 
 	return nil, false, ErrBusy
 }
 
-// authorizeWatch returns the check that a watch must pass now and after each change of users and roles. It is nil while
-// authentication is off, because the caller is then unknown.
+// authorizeWatch returns the check that a watch must pass now and after each change of users and roles. The check is
+// nil while authentication is disabled, because the caller has not been identified.
 func (m *Member) authorizeWatch(a *kernel.Access, c Caller, query Query) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
 	if !a.Enabled {
 		return nil, false, nil
@@ -240,12 +240,12 @@ func (m *Member) authorizeWatch(a *kernel.Access, c Caller, query Query) (_ func
 	}, hidesKey, nil
 }
 
-// ResumeWatch continues a watch that another member has authorized and served up to q.Since, while this member is still
-// catching up. before is the result of Access from before that member was called.
+// ResumeWatch continues a watch that another member authorized and served up to q.Since while this member was catching
+// up. before is the value of [Member.Access] at the time the request was proxied.
 func (m *Member) ResumeWatch(q WatchQuery, dirOnly bool, before *kernel.Access) (*watch.Watcher, error) {
 	w, err := m.replica.WatchUnchecked(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, nil)
 	if now := m.replica.Access(); err == nil && now != before && now.Enabled {
-		w.Close() // it missed a change of permissions, which may be newer than the other member's check
+		w.Close() // the permissions may have changed after the other member checked them
 	}
 	return w, err
 }

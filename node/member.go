@@ -83,16 +83,16 @@ func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identit
 // Status returns the member's role, leader and log position.
 func (m *Member) Status() Status { return m.replica.Status() }
 
-// WaitReady waits until the member has caught up after its start, and reports whether it did so within the timeout.
+// WaitReady waits until the member has caught up after startup, and reports whether it did so within the timeout.
 func (m *Member) WaitReady(timeout time.Duration) bool { return m.replica.WaitReady(timeout) }
 
-// Stopped is closed when the member begins to stop.
+// Stopped returns a channel that is closed when the member begins to shut down.
 func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
 
 // AwaitProgress returns once each of the member's main loops has responded. It blocks while one of them hangs.
 func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 
-// FreshHealth is like [Node.Health], but has the leader contact every member first.
+// FreshHealth is like [Node.Health], but the leader contacts every member first.
 func (m *Member) FreshHealth() health.Report { return m.replica.Health().FreshReport() }
 
 // CheckHealth returns nil if the member can serve a linearizable read within ProbeTimeout, and its state has not diverged.
@@ -112,17 +112,17 @@ func (m *Member) CheckHealth() error {
 // Metrics returns the counters of the member's log, queues and peers.
 func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
 
-// StoreStats returns the numbers of key operations that the member has applied since it started, and of open watches.
+// StoreStats returns the counts of key operations applied since startup, and the number of open watches.
 func (m *Member) StoreStats() (_ kernel.Stats, watchers int) {
 	return m.replica.StoreStats(), m.replica.Watchers()
 }
 
-// TransportStats returns the traffic of the Raft protocol, in total and for each follower of this member.
+// TransportStats returns Raft traffic statistics, in total and per follower.
 func (m *Member) TransportStats() (raftrpc.Stats, []raftrpc.PeerStats) {
 	return m.replica.TransportStats(), m.replica.PeerStats()
 }
 
-// RaftStats returns the statistics of hashicorp/raft, by the names that Consul uses.
+// RaftStats returns the statistics of hashicorp/raft, keyed as in Consul.
 func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
 
 // StateHash hashes the stored data, and returns the log index of that state. Its cost grows with the size of the store.
@@ -148,8 +148,8 @@ type CatchUp interface {
 	AllowProxiedResponse(ctx context.Context) error
 }
 
-// CatchUp returns the member's support for proxying.
+// CatchUp returns the interface used to proxy requests while the member catches up.
 func (m *Member) CatchUp() CatchUp { return m.replica }
 
-// Vouchers returns the tokens by which a member proves to another that it has authenticated a user by certificate.
+// Vouchers returns the issuer of the tokens that prove to another member that a user was authenticated by certificate.
 func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/cluster"
 )
 
-// Errors of membership changes.
+// Errors returned by membership changes.
 var (
 	ErrNoMember   = errors.New("no such member")
 	ErrRemoved    = errors.New("the member was permanently removed")
@@ -21,21 +21,22 @@ var (
 // has been set up. The result must not be modified.
 func (m *Member) Members() (members []kernel.Member, version string) { return m.replica.Members() }
 
-// Servers returns the members in the latest Raft configuration, and those of them that vote.
+// Servers returns all members in the latest Raft configuration, and the voters among them.
 func (m *Member) Servers() (all, voters []Server) { return m.replica.Servers(), m.replica.Voters() }
 
 // Votes reports whether this member is a voter.
 func (m *Member) Votes() bool { return m.replica.Roster().IsVoter() }
 
-// Contact returns when this member, as the leader, last heard from another one.
+// Contact returns the leader's last contact with the given member. It is meaningful only on the leader.
 func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(id) }
 
-// TransferLeadership makes this member, which must be the leader, hand over to a voter. With ID 0 it chooses the voter.
+// TransferLeadership transfers leadership from this member to the given voter. If id is 0, a voter is chosen
+// automatically.
 func (m *Member) TransferLeadership(id uint64) error { return m.replica.TransferLeadership(id) }
 
 // AddMember adds a learner with a new ID. The leader promotes it once it has started and caught up.
 func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string) (kernel.Member, error) {
-	if _, err := m.Linearizable(ctx); err != nil { // fails without an unknown outcome if there is no quorum
+	if _, err := m.Linearizable(ctx); err != nil { // without a quorum, fail early instead of returning ErrUnknown
 		return kernel.Member{}, err
 	}
 	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs}
@@ -65,12 +66,13 @@ func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command 
 	}
 	err := m.propose(ctx, c, command)
 	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeKeyNotFound {
-		return ErrRemoved // by a concurrent request
+		return ErrRemoved // removed by a concurrent request
 	}
 	return err
 }
 
-// CheckPromoted returns nil if a member votes. Otherwise the error is ErrNotStarted, ErrLagging, ErrNoMember or ErrRemoved.
+// CheckPromoted returns nil if a member is a voter. Otherwise it returns ErrNotStarted, ErrLagging, ErrNoMember or
+// ErrRemoved.
 func (m *Member) CheckPromoted(ctx context.Context, id uint64) error {
 	found, err := m.findMember(ctx, id)
 	switch {

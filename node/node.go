@@ -20,8 +20,8 @@ import (
 
 // Config configures a node. Only the required fields of cluster.Config must be set.
 type Config struct {
-	// Config identifies the node and determines how it finds its cluster. If its Fatal is nil, an error that stops the
-	// member closes [Node.Done] instead.
+	// Config identifies the node and determines how it finds its cluster. If Config.Fatal is nil, a fatal error closes
+	// [Node.Done] instead.
 	cluster.Config
 	// Revision is the commit from which the program was built.
 	Revision string
@@ -31,7 +31,7 @@ type Config struct {
 	Backups backup.Locations
 	// MaxRestoreBytes limits the uncompressed size of the data in a restore. Zero means no limit.
 	MaxRestoreBytes uint64
-	// Schedule configures scheduled snapshots. There are none if its Location is empty.
+	// Schedule configures scheduled snapshots. An empty Location disables them.
 	Schedule schedule.Config
 	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].
 	Checks bootstrap.Config
@@ -47,14 +47,14 @@ const (
 	Joined                        // a member of a cluster
 )
 
-// Node is one process of a cluster. Its methods are safe for concurrent use. Methods that describe or change the node's
-// place in the cluster must not be called while it is [Starting], unless their documentation says otherwise.
+// Node is one process of a cluster. Its methods are safe for concurrent use. Unless documented otherwise, methods that
+// query or change cluster membership must not be called while the node is [Starting].
 type Node struct {
 	cfg       Config
 	passwords *auth.Checker
 	agent     *cluster.Agent
 	bootstrap *bootstrap.Bootstrap // nil on a client agent
-	started   atomic.Bool          // publishes agent and bootstrap
+	started   atomic.Bool          // set once agent and bootstrap are initialized
 	member    atomic.Pointer[Member]
 	joined    chan struct{}
 
@@ -77,8 +77,8 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// Start loads the data directory, opens the peer port and starts to look for the cluster. It does not wait for a leader,
-// and ctx only limits the start itself. After an error the node cannot be used, and need not be closed.
+// Start loads the data directory, opens the peer port and starts cluster discovery. It does not wait for a leader, and
+// ctx applies only to startup. After an error the node cannot be used, and need not be closed.
 func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
 	cfg.Log, cfg.Replica.Warnings = n.cfg.Log.Module("cluster"), n.Warnings
@@ -129,7 +129,7 @@ func (n *Node) setMember(joined *cluster.Member) {
 	n.cfg.Secrets.SetReplica(m.replica)
 	n.member.Store(m)
 	close(n.joined)
-	// These workers may be blocked in a backup location, so Close does not wait for them.
+	// Close does not wait for these workers, because they may be blocked on backup storage.
 	go m.runRestoreJobs(n.ctx)
 	go n.cfg.Secrets.CheckAtStart(n.cfg.Log.Warnf)
 	if m.schedule != nil {
@@ -137,8 +137,8 @@ func (n *Node) setMember(joined *cluster.Member) {
 	}
 }
 
-// Close stops the node and closes its files. A member remains a member of its cluster: see [Node.Leave].
-// Later calls do nothing.
+// Close stops the node and closes its files. It does not remove the member from the cluster; see [Node.Leave].
+// Subsequent calls do nothing.
 func (n *Node) Close() error {
 	n.cancel()
 	n.workers.Wait()
@@ -149,10 +149,11 @@ func (n *Node) Close() error {
 	return n.agent.Close()
 }
 
-// Done is closed when the node should be closed: it has left its cluster, was removed from it, or has failed.
+// Done returns a channel that is closed when the node has left its cluster, was removed, or has failed. The caller
+// should then call Close.
 func (n *Node) Done() <-chan struct{} { return n.done.Done() }
 
-// Err returns why Done is closed. It returns nil if the node has left its cluster or is still running.
+// Err returns the error that closed Done. It returns nil if the node left its cluster or is still running.
 func (n *Node) Err() error {
 	if err := context.Cause(n.done); err != context.Canceled { //nolint:errorlint // a failure may wrap it
 		return err
@@ -160,7 +161,7 @@ func (n *Node) Err() error {
 	return nil
 }
 
-// State returns the current state.
+// State returns the current stage of the node's life cycle.
 func (n *Node) State() State {
 	switch {
 	case !n.started.Load():
@@ -176,7 +177,7 @@ func (n *Node) State() State {
 // Member returns the node's member, or nil if it has none yet. It may be called in any state.
 func (n *Node) Member() *Member { return n.member.Load() }
 
-// Joined is closed once Member returns a member. It is never closed on a client agent.
+// Joined returns a channel that is closed once [Node.Member] is non-nil. It is never closed on a client agent.
 func (n *Node) Joined() <-chan struct{} { return n.joined }
 
 // Bootstrap returns the state machine that creates, joins or recovers a cluster on request. It returns nil while the

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/watch"
 )
 
-// Outcome is what a caller can conclude about the effect of an operation.
+// Outcome classifies the effect of an operation on the store.
 type Outcome uint8
 
 const (
@@ -41,7 +41,7 @@ func OutcomeOf(err error) Outcome {
 // errors below as its cause, so check [OutcomeOf] first.
 var ErrUnknown = replica.ErrUnknown
 
-// Temporary errors. Another attempt, or another member, may succeed.
+// Temporary errors. The operation may succeed if it is retried, possibly on another member.
 var (
 	ErrNoLeader        = replica.ErrNoLeader      // the cluster has no leader
 	ErrBusy            = replica.ErrBusy          // a queue is full
@@ -53,8 +53,8 @@ var (
 
 var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTooManyWatchers, ErrTimeout}
 
-// Temporary returns the temporary error for which an operation was rejected, without the details that err adds. It
-// returns nil if err has another cause, or if the outcome is unknown.
+// Temporary returns the temporary sentinel error that err wraps. It returns nil if there is none, or if the outcome is
+// unknown.
 func Temporary(err error) error {
 	if i := slices.IndexFunc(temporary, func(e error) bool { return errors.Is(err, e) }); i >= 0 && OutcomeOf(err) == Rejected {
 		return temporary[i]
@@ -62,12 +62,12 @@ func Temporary(err error) error {
 	return nil
 }
 
-// Errors of authorization. Operations may also return [holdfast/node/auth.ErrBusy].
+// Authorization errors. Operations may also return [holdfast/node/auth.ErrBusy].
 var (
 	// ErrForbidden means that the caller lacks a permission.
 	ErrForbidden = replica.ErrForbidden
 	// ErrUnauthenticated is an ErrForbidden for a caller whose credentials are missing or wrong.
 	ErrUnauthenticated = fmt.Errorf("%w", ErrForbidden)
-	// ErrAccessUnknown means that this node cannot tell which permissions are in effect, and so denies the request.
+	// ErrAccessUnknown means that the request was denied because this node cannot determine the current permissions.
 	ErrAccessUnknown = errors.New("cannot check permissions")
 )

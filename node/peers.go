@@ -8,7 +8,7 @@ import (
 	"holdfast/transport"
 )
 
-// Self describes this node as other nodes see it.
+// Self returns the description of this node that is advertised to other nodes.
 func (n *Node) Self() cluster.Node { return n.agent.Self() }
 
 // Nodes lists all known servers and client agents, including this node.
@@ -24,8 +24,8 @@ func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
 	return n.agent.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
 }
 
-// Leave removes this node from its cluster and closes Done. Done is also closed after an error, which explains why the
-// node is still a member, so the caller must have been authorized before.
+// Leave removes this node from its cluster and closes Done. An error explains why the node is still a member. Done is
+// closed even then, so the caller must be authorized beforehand.
 func (n *Node) Leave(ctx context.Context, c Caller) error { return n.agent.Leave(n.as(ctx, c)) }
 
 // ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears from
@@ -34,13 +34,13 @@ func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool
 	return n.agent.ForceLeave(n.as(ctx, c), name, prune)
 }
 
-// Upstream tells a client agent where to send requests. Its methods are safe for concurrent use.
+// Upstream describes the members to which a client agent proxies requests. Its methods are safe for concurrent use.
 type Upstream interface {
-	// ServerURLs returns the client URLs of the reachable members, those with a leader first.
+	// ServerURLs returns the client URLs of the reachable members, preferring members that have a leader.
 	ServerURLs() []string
 	// ServerRuns reports whether the member with a client URL is still alive.
 	ServerRuns(url string) bool
-	// FoundCluster identifies the cluster of those members.
+	// FoundCluster returns the identity of the upstream cluster.
 	FoundCluster() transport.ClusterIdentity
 	// ClusterRequiresAuth reports whether authentication was enabled when a member last responded.
 	ClusterRequiresAuth() bool

@@ -19,7 +19,7 @@ func (m *Member) DeleteSecret(ctx context.Context, c Caller, name string) error 
 	return m.node.cfg.Secrets.Delete(m.node.as(ctx, c), name)
 }
 
-// RotateSecrets encrypts all stored secrets with a new key, and returns their number.
+// RotateSecrets re-encrypts all stored secrets with a new key, and returns the number of secrets.
 func (m *Member) RotateSecrets(ctx context.Context, c Caller) (int, error) {
 	return m.node.cfg.Secrets.Rotate(m.node.as(ctx, c))
 }

@@ -24,7 +24,7 @@ const (
 	minFreeBytes = 512 << 20
 )
 
-// Errors of snapshots and restores. Nothing was changed.
+// Errors returned by snapshots and restores. They leave the store unchanged.
 var (
 	ErrTooManySnapshots = fmt.Errorf("%d snapshot downloads are already in progress", MaxSnapshots)
 	ErrRestoring        = errors.New("this member is already restoring another archive")
@@ -32,7 +32,7 @@ var (
 	ErrNoSpace          = errors.New("not enough disk space on this member")
 )
 
-// Snapshot is the whole state of a member at one moment, and describes how current that state is.
+// Snapshot is a point-in-time copy of a member's state, with information about its staleness.
 type Snapshot struct {
 	*replica.Backup
 	meta    archive.Meta
@@ -40,8 +40,8 @@ type Snapshot struct {
 	release func()
 }
 
-// Snapshot returns the member's state, which the caller must close. The state includes the log index since: use the
-// AppliedIndex from [Member.Linearizable], or 0 to accept a stale state even if there is no leader.
+// Snapshot returns a snapshot of the member's state, which the caller must close. since is the minimum log index: pass
+// the AppliedIndex from [Member.Linearizable], or 0 to accept stale state even if there is no leader.
 func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	release, ok := m.downloads.acquire()
 	if !ok {
@@ -99,7 +99,7 @@ func (s *snapshotSlots) load() Gauge {
 	return Gauge{Now: s.open, Limit: MaxSnapshots, Refused: s.rejected}
 }
 
-// Restore is a reservation to restore one archive through a member.
+// Restore is an exclusive reservation for restoring one archive on a member.
 type Restore struct {
 	member *Member
 	caller Caller
@@ -117,13 +117,13 @@ func (m *Member) BeginRestore(c Caller) (*Restore, error) {
 // Close releases the reservation.
 func (r *Restore) Close() { r.member.upload.busy.Unlock() }
 
-// Permitted reports whether the caller still has the root role. A slow upload should stop as soon as it does not.
+// Permitted reports whether the caller still has the root role. A slow upload should be aborted once it returns false.
 func (r *Restore) Permitted() bool {
 	return r.member.node.Check(r.member.Access(), r.caller, Root) == nil
 }
 
-// Run replaces the contents of the store with those of an archive. It saves and verifies the whole archive before it
-// changes anything. The error may wrap ErrNoSpace, ErrTooLarge, [archive.ErrDamaged], kernel.ErrNewerVersion or an error of from.
+// Run replaces the contents of the store with an archive. It saves and verifies the whole archive before it changes
+// anything. The error may wrap ErrNoSpace, ErrTooLarge, [archive.ErrDamaged], kernel.ErrNewerVersion or a read error.
 func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	m, began, log := r.member, time.Now(), r.member.node.cfg.Log
 	file, err := m.upload.receive(from)
@@ -160,7 +160,7 @@ func (m *Member) restoreFile(ctx context.Context, file *os.File) (archive.Meta, 
 	})
 }
 
-// bootstrapTarget is the node as package bootstrap uses it.
+// bootstrapTarget adapts a Node to the bootstrap.Node interface.
 type bootstrapTarget struct{ *Node }
 
 // RestoreFile implements bootstrap.Node. It is called once the node is ready, as part of an authorized action.
@@ -182,7 +182,7 @@ type uploadFile struct {
 
 func (u *uploadFile) open(dir string) {
 	u.path = filepath.Join(dir, "restore")
-	_ = os.Remove(u.path) // left by an earlier process; the next upload overwrites it in any case
+	_ = os.Remove(u.path) // best effort: the next upload overwrites a leftover file
 }
 
 // receive writes an upload to the file, and returns the file positioned at its start.
@@ -213,5 +213,5 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 
 func (u *uploadFile) discard(file *os.File) {
 	_ = file.Close()
-	_ = os.Remove(u.path) // otherwise the next upload or the next start removes it
+	_ = os.Remove(u.path) // best effort: the next upload or restart cleans up
 }

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// Types that describe a node, from the packages that implement it.
+// Aliases for the subpackage types that appear in this package's API.
 type (
 	Status          = replica.Status          // a member's view of itself and its leader
 	View            = replica.View            // an immutable state of the store
@@ -27,7 +27,7 @@ type (
 // NewTimeHistogram returns an empty histogram with the buckets that all latency metrics share.
 func NewTimeHistogram() TimeHistogram { return replica.NewTimeHistogram() }
 
-// SlowThreshold is the duration from which an operation is logged as slow.
+// SlowThreshold is the minimum duration for an operation to be logged as slow.
 const SlowThreshold = replica.SlowThreshold
 
 // ProbeTimeout limits the quorum read of a health or readiness check. It is the same as in etcd.
@@ -66,7 +66,7 @@ func (n *Node) CheckReady() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
 	defer cancel()
-	if _, err := m.replica.Linearizable(ctx); err != nil { // a healthy cluster does not imply that reads succeed here
+	if _, err := m.replica.Linearizable(ctx); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
 	return m.replica.Health().CheckVoter(&health)
@@ -80,11 +80,11 @@ func (n *Node) UnavailableReason() string {
 	return n.agent.UnavailableReason()
 }
 
-// Stats are the counters of the operations in this package since the start.
+// Stats holds operation counters since the node started.
 type Stats struct {
 	// ReadsSuccess and ReadsFail count calls of [Member.Get], except those that were denied.
 	ReadsSuccess, ReadsFail uint64
-	// Snapshots counts the open results of [Member.Snapshot], and Passwords the callers that wait for a password check.
+	// Snapshots counts the open snapshots. Passwords counts the callers waiting for a password check.
 	Snapshots, Passwords Gauge
 	// LastBackup and LastSnapshot are the times of the cluster's last table backup and scheduled snapshot, or zero.
 	LastBackup, LastSnapshot time.Time

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// restoreRetryPause is the pause before a table restore is resumed after an error.
+// restoreRetryPause is the delay before a failed table restore is resumed.
 const restoreRetryPause = time.Second
 
 // BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Backups.Create].
@@ -50,7 +50,7 @@ func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestorePr
 
 // runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
 func (m *Member) runRestoreJobs(ctx context.Context) {
-	ctx = replica.Internal(ctx) // a job is authorized when it starts
+	ctx = replica.Internal(ctx) // the job was authorized when it was created
 	var failure string
 	for {
 		var retry <-chan time.Time
@@ -79,7 +79,7 @@ type tableStore struct{ *replica.Replica }
 // ID returns the member ID.
 func (s tableStore) ID() uint64 { return s.Status().ID }
 
-// View returns a linearizable view, if that state permits the caller in ctx to read it.
+// View returns a linearizable view, or ErrForbidden if the caller in ctx is not permitted to read it.
 func (s tableStore) View(ctx context.Context) (*kernel.View, error) {
 	v, err := s.Linearizable(ctx)
 	if err == nil && !replica.Permitted(ctx, v.Access) {

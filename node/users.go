@@ -8,7 +8,8 @@ import (
 	"holdfast/node/auth"
 )
 
-// CurrentAccess returns the users and roles in effect, or ErrAccessUnknown. It confirms them with the leader if it can.
+// CurrentAccess returns the users and roles in effect, or ErrAccessUnknown. It confirms them with the leader if
+// possible.
 func (m *Member) CurrentAccess() (*kernel.Access, error) {
 	if a := m.replica.CurrentAccess(); a != nil {
 		return a, nil
@@ -45,8 +46,8 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 	return nil, nil, ErrBusy
 }
 
-// HashPassword returns the hash of a password for [auth.UserUpdate]. Hashing is slow by design, so callers take turns, and
-// the error is [auth.ErrBusy] if too many are waiting.
+// HashPassword returns the hash of a password for [auth.UserUpdate]. Hashing is slow by design, so calls are queued. It
+// returns [auth.ErrBusy] if the queue is full.
 func (m *Member) HashPassword(c Caller, password string) (string, error) {
 	return m.node.passwords.Hash(password, c.Client)
 }

@@ -12,34 +12,30 @@ import (
 	"holdfast/wal"
 )
 
-// ErrEmpty says that this member has no state: neither its snapshot nor its log contains any command.
+// ErrEmpty is returned if neither this member's snapshot nor its log contains any command.
 var ErrEmpty = errors.New("this member has no data yet")
 
-// Backup is a member's whole state at one moment, to be saved outside of the cluster: a
-// [kernel.Snapshot], and how current it is.
+// Backup is a point-in-time [kernel.Snapshot] of a member for external storage, with information about its staleness.
 type Backup struct {
 	*kernel.Snapshot
-	// Term is the raft term of the last command in it.
+	// Term is the raft term of the last command in the snapshot.
 	Term uint64
-	// Committed is the last log index that this member knows to be committed, if the state includes
-	// later entries. Otherwise it is 0.
+	// Committed is the last index known to be committed if the snapshot includes later entries, and 0 otherwise.
 	Committed kernel.LogIndex
-	// KnownLeader reports whether this member knew a leader. LastContact is the time since it last heard
-	// from one: zero on the leader, and the time since the start if it never has.
+	// KnownLeader reports whether this member had a leader. LastContact is the time since the last contact with a
+	// leader, or since startup if there was none. It is zero on the leader.
 	KnownLeader bool
 	LastContact time.Duration
 }
 
-// Backup returns the state of this member. since is the oldest log index that the caller accepts: the
-// Applied of a View from Linearizable, or 0 for any. Writes are blocked only while the event history is
-// copied.
+// Backup returns the state of this member. since is the minimum acceptable log index: the AppliedIndex
+// of a View from Linearizable, or 0 for any. Writes are blocked only while the event history is copied.
 //
-// Without a leader, and with since 0, the state includes all entries of the log. Nobody can tell this
-// member which of the last ones are committed. Some may have been acknowledged, so a backup without them
-// could lack what clients rely on.
+// If there is no leader and since is 0, the state includes every log entry. The member cannot determine
+// which of the last entries are committed, and omitting them could lose acknowledged writes.
 //
-// Errors: ErrEmpty, ErrStopped, the error of an entry that could not be read, and ErrNotReady if the state
-// is older than since, as it may be for a moment while raft is restarted.
+// Backup returns ErrEmpty, ErrStopped, an error from reading the log, or ErrNotReady if the state is
+// older than since, which can happen briefly while raft restarts.
 func (r *Replica) Backup(since kernel.LogIndex) (*Backup, error) {
 	select {
 	case <-r.stop:
@@ -54,7 +50,7 @@ func (r *Replica) Backup(since kernel.LogIndex) (*Backup, error) {
 	}
 	if since == 0 && !hasLeader() {
 		b, err := r.backupLog()
-		// A leader may have replaced entries while they were read.
+		// Discard the result if a leader may have overwritten entries during the read.
 		if !hasLeader() && rf.LastContact().Equal(heard) && rf.CurrentTerm() == inTerm {
 			return b, err
 		}
@@ -62,7 +58,7 @@ func (r *Replica) Backup(since kernel.LogIndex) (*Backup, error) {
 	return r.backupApplied(since, hasLeader())
 }
 
-// newBackup returns a backup without a state.
+// newBackup returns a Backup with only its metadata set.
 func (r *Replica) newBackup(knownLeader bool) *Backup {
 	b := &Backup{KnownLeader: knownLeader, LastContact: lastContact(r.currentRaft().Raft), Term: r.state.lastCommandTerm.Load()}
 	if b.LastContact < 0 {
@@ -71,7 +67,7 @@ func (r *Replica) newBackup(knownLeader bool) *Backup {
 	return b
 }
 
-// backupApplied returns what this member has applied.
+// backupApplied returns a backup of the applied state.
 func (r *Replica) backupApplied(since kernel.LogIndex, knownLeader bool) (*Backup, error) {
 	b := r.newBackup(knownLeader)
 	s := r.state
@@ -91,7 +87,7 @@ func (r *Replica) backupApplied(since kernel.LogIndex, knownLeader bool) (*Backu
 	return b, nil
 }
 
-// backupLog returns the state with all entries of the log.
+// backupLog returns a backup that includes every log entry, committed or not.
 func (r *Replica) backupLog() (*Backup, error) {
 	b := r.newBackup(false)
 	s := r.state
@@ -121,8 +117,8 @@ func (r *Replica) backupLog() (*Backup, error) {
 	return b, nil
 }
 
-// applyLog applies all entries of a log that k lacks, whether or not they are committed. It calls visit for
-// each. It returns the term of the last entry with commands, or 0 if there was none.
+// applyLog applies the remaining log entries to k, committed or not, and calls visit for each. It returns the term of
+// the last command entry, or 0 if there was none.
 func applyLog(k *kernel.State, log *wal.Log, visit func(*raft.Log) error) (term uint64, err error) {
 	for {
 		var l raft.Log
@@ -145,11 +141,11 @@ func applyLog(k *kernel.State, log *wal.Log, visit func(*raft.Log) error) (term 
 	}
 }
 
-// Task is recurring work whose last success is recorded in the replicated state, as a label of the cluster. So the
-// record survives restarts and leader changes.
+// Task identifies a recurring job. Its last success is stored as a cluster label, which survives restarts and leader
+// changes.
 type Task string
 
-// The tasks.
+// Tasks whose last success is recorded.
 const (
 	TableBackup       Task = "last-backup"
 	ScheduledSnapshot Task = "last-snapshot"
@@ -157,11 +153,11 @@ const (
 
 // LastSuccess returns when a task last succeeded on any member, or the zero time.
 func (r *Replica) LastSuccess(task Task) time.Time {
-	at, _ := time.Parse(time.RFC3339Nano, r.Applied().Label(0, string(task))) // the zero time if there is no label
+	at, _ := time.Parse(time.RFC3339Nano, r.Applied().Label(0, string(task))) // a missing label yields the zero time
 	return at
 }
 
-// RecordSuccess records that a task succeeded at the given time. The errors are those of Propose.
+// RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
 func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
 	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
 	result, err := r.Propose(Internal(ctx), label)

@@ -10,56 +10,56 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// proposal is a command to be proposed.
+// proposal is an encoded command and its completion callback.
 type proposal struct {
 	command []byte
-	decoded *kernel.KeyCommand // only of conditional commands
+	decoded *kernel.KeyCommand // set only for conditional commands
 	// done receives the result or the error. It is called exactly once and must not block.
 	done func(ProposeResult, error)
 }
 
-// batcherEnv is what a batcher needs from its replica.
+// batcherEnv holds the dependencies of a batcher.
 type batcherEnv struct {
 	state          *state
 	counters       *counters
 	requestTimeout time.Duration
 	stop           <-chan struct{} // closed when the replica stops
-	// soleVoterIndex returns a read index at once if this member is the leader and the only
-	// voter. readIndex asks the other voters.
+	// soleVoterIndex returns a read index immediately if this member is the leader and the only voter. readIndex
+	// contacts the other voters.
 	soleVoterIndex func() (kernel.LogIndex, bool)
 	readIndex      func(context.Context) (kernel.LogIndex, error)
-	// notifyCommitted tells the followers that an entry is committed.
+	// notifyCommitted sends a commit notice to the followers.
 	notifyCommitted func(index kernel.LogIndex, term uint64)
 	notifyReached   func(Probe)
 }
 
-// batcher combines waiting commands into raft entries. To seal a batch is to encode its commands as
-// one entry. Later commands go into the next one. Each entry costs every member one sync of its
-// log, so larger batches are cheaper:
+// batcher combines waiting commands into raft entries. Sealing a batch encodes its commands as one
+// entry; later commands go into the next batch. Each entry costs one log sync on every member, so
+// larger batches are more efficient:
 //
-//   - A batch is sealed when this member's log has nothing left to sync. raft accepts no entry
-//     during a sync, so a batch sealed earlier would only be smaller.
-//   - While another entry is inflight, a batch of fewer than minOverlapCommands commands waits
-//     after that entry's sync for as long as the sync took, or until the entry is applied.
-//   - At most maxInflight entries are inflight.
+//   - A batch is sealed only when the local log has no sync in progress. raft accepts no entries
+//     during a sync, so sealing earlier would only produce a smaller batch.
+//   - While another entry is in flight, a batch of fewer than minOverlapCommands commands is delayed
+//     by the duration of that entry's sync, or until the entry is applied.
+//   - At most maxInflight entries are in flight.
 type batcher struct {
 	batcherEnv
 
 	mu         sync.Mutex
 	queue      []proposal
-	bytes      int              // of all waiting commands, conditional ones included
+	bytes      int              // total size of waiting commands, including conditional commands
 	leadership *leadership      // nil while this member is not the leader
-	inflight   []*inflightEntry // given to raft and not yet applied, in log order
-	syncing    bool             // the last inflight entry is not yet synced to this member's log
-	overlapAt  time.Time        // from when on a small batch may be sealed while an entry is inflight
-	expiring   bool             // an expire command is queued or inflight
+	inflight   []*inflightEntry // submitted to raft but not yet applied, in log order
+	syncing    bool             // the last in-flight entry is not yet synced to the local log
+	overlapAt  time.Time        // earliest time to seal a small batch while an entry is in flight
+	expiring   bool             // an expire command is queued or in flight
 	closed     bool
 	wake       chan struct{}
 	notifier   commitNotifier
 
 	conditions conditions
 
-	proposed chan *inflightEntry // entries given to raft, in log order
+	proposed chan *inflightEntry // entries submitted to raft, in log order
 }
 
 func newBatcher(env batcherEnv) *batcher {
@@ -85,8 +85,7 @@ func (b *batcher) submit(p proposal) error {
 		}
 		return err
 	}
-	// The batcher is woken only if it can do something now. Otherwise the event that it waits
-	// for will wake it.
+	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it.
 	wake := false
 	if conditional {
 		p.decoded = decoded
@@ -105,11 +104,11 @@ func (b *batcher) submit(p proposal) error {
 	return nil
 }
 
-// Commands and frames of up to smallBytes may fill a queue to twice its limit in bytes. So a client that writes large
-// values does not block locks, reads and expiry.
+// Commands and frames of up to smallBytes may fill a queue to twice its byte limit, so that large writes cannot starve
+// locks, reads and key expiry.
 const smallBytes = 1 << 10
 
-// countedBytes returns how much of a queue counts against its limit when an item is added: see smallBytes.
+// countedBytes returns the queue size to compare with the limit when adding an item; see smallBytes.
 func countedBytes(queued, item int) int {
 	if item <= smallBytes {
 		return queued / 2
@@ -117,7 +116,7 @@ func countedBytes(queued, item int) int {
 	return queued
 }
 
-// checkOpen returns an error if proposals are not accepted now. mu is held.
+// checkOpen returns an error if the batcher is not accepting proposals. The caller must hold mu.
 func (b *batcher) checkOpen() error {
 	switch {
 	case b.closed:
@@ -128,7 +127,7 @@ func (b *batcher) checkOpen() error {
 	return nil
 }
 
-// waiting counts the commands that are in no entry yet. mu is held.
+// waiting returns the number of commands not yet sealed into an entry. The caller must hold mu.
 func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
 // onSynced is called after each sync of this member's log.
@@ -142,8 +141,8 @@ func (b *batcher) onSynced() {
 	wait.Signal(b.wake)
 }
 
-// setLeadership sets the leadership under which batches are sealed. With nil, all waiting
-// commands fail: none of them was proposed.
+// setLeadership sets the leadership under which batches are sealed. If l is nil, all waiting commands fail with
+// ErrNoLeader.
 func (b *batcher) setLeadership(l *leadership) {
 	b.mu.Lock()
 	rejected := b.replaceLeadership(l)
@@ -152,7 +151,7 @@ func (b *batcher) setLeadership(l *leadership) {
 	wait.Signal(b.wake)
 }
 
-// endLeadership ends a leadership, unless another has replaced it.
+// endLeadership clears the current leadership if it is still l.
 func (b *batcher) endLeadership(l *leadership) {
 	b.mu.Lock()
 	var rejected []proposal
@@ -171,21 +170,20 @@ func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
 	return rejected
 }
 
-// hasInflight reports whether an entry is inflight.
 func (b *batcher) hasInflight() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.inflight) > 0
 }
 
-// isLeading reports whether a leadership is set.
+// isLeading reports whether the batcher is acting as the leader.
 func (b *batcher) isLeading() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.leadership != nil
 }
 
-// session returns the clock session that this leader has opened last, and none without leadership.
+// session returns the leader's current clock session, or the zero value on a follower.
 func (b *batcher) session() kernel.ClockSession {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -206,8 +204,8 @@ func (b *batcher) close() {
 	wait.Signal(b.wake)
 }
 
-// takeAll empties the queue. Commands whose condition is being evaluated are not in it and
-// stay counted. mu is held.
+// takeAll empties the queue. Commands whose conditions are being evaluated are unaffected and remain counted. The
+// caller must hold mu.
 func (b *batcher) takeAll() []proposal {
 	all := append(b.queue, b.conditions.takeAll()...)
 	b.queue = nil
@@ -217,14 +215,14 @@ func (b *batcher) takeAll() []proposal {
 	return all
 }
 
-// failAll ends proposals with an error. Nothing was proposed.
+// failAll fails proposals that were never submitted to raft.
 func failAll(list []proposal, err error) {
 	for _, p := range list {
 		p.done(ProposeResult{}, err)
 	}
 }
 
-// expire proposes an expire command, unless one is queued or inflight.
+// expire proposes an expire command, unless one is already queued or in flight.
 func (b *batcher) expire() {
 	b.mu.Lock()
 	if b.expiring || b.leadership == nil || b.closed {
@@ -236,8 +234,8 @@ func (b *batcher) expire() {
 	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) { b.onExpireDone(err == nil) })
 }
 
-// onExpireDone is called when an expire command is done. One command removes a limited number of
-// keys. If more are due, the next command follows at once.
+// onExpireDone is called when an expire command completes. Each command removes a limited number of keys, so it
+// proposes another immediately if more are due.
 func (b *batcher) onExpireDone(applied bool) {
 	b.mu.Lock()
 	b.expiring = false

@@ -14,7 +14,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// inflightEntry is an entry that was given to raft and is not yet applied.
+// inflightEntry is an entry that has been submitted to raft but not yet applied.
 type inflightEntry struct {
 	raft      logAppender
 	data      []byte
@@ -23,18 +23,18 @@ type inflightEntry struct {
 	sealedAt  time.Time
 }
 
-// run seals batches and gives them to raft, until the replica stops.
+// run seals batches and submits them to raft until the replica stops.
 func (b *batcher) run() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(b.awaitOutcomes)
 	wg.Go(b.confirmRejections)
 	defer close(b.proposed)
-	overlap := time.NewTimer(time.Hour) // until overlapAt
+	overlap := time.NewTimer(time.Hour) // fires at overlapAt
 	defer overlap.Stop()
 	for {
 		b.evaluateConditions()
-		// Goroutines that can run now may add commands to this batch.
+		// Yield so that runnable goroutines can add commands to this batch.
 		runtime.Gosched()
 		l, batch, delay := b.nextBatch()
 		if l != nil {
@@ -53,19 +53,19 @@ func (b *batcher) run() {
 	}
 }
 
-// raftIsFree reports whether raft can take an entry now. mu is held.
+// raftIsFree reports whether raft can accept an entry now. The caller must hold mu.
 func (b *batcher) raftIsFree() bool {
 	return b.leadership != nil && !b.syncing && len(b.inflight) < maxInflight
 }
 
-// worthSealing reports whether raft is free, and no entry is inflight or the batch is large enough
-// to be sealed before overlapAt. mu is held.
+// worthSealing reports whether a batch should be sealed before overlapAt: raft is free, and either no entry is in
+// flight or the batch is large. The caller must hold mu.
 func (b *batcher) worthSealing() bool {
 	return b.raftIsFree() && (len(b.inflight) == 0 || len(b.queue) >= minOverlapCommands || b.bytes >= maxBatchBytes)
 }
 
-// overlapDelay returns how long the queued commands have to wait for overlapAt. It is 0 if they may
-// be sealed now, or wait for something else. mu is held.
+// overlapDelay returns the time until overlapAt, or 0 if the queued commands can be sealed now or are blocked for
+// another reason. The caller must hold mu.
 func (b *batcher) overlapDelay() time.Duration {
 	if len(b.queue) == 0 || !b.raftIsFree() || b.worthSealing() {
 		return 0
@@ -73,8 +73,7 @@ func (b *batcher) overlapDelay() time.Duration {
 	return max(0, time.Until(b.overlapAt))
 }
 
-// nextBatch takes a batch from the queue if one may be sealed now. Otherwise the leadership is nil,
-// and delay is the overlapDelay.
+// nextBatch dequeues a batch if one can be sealed now. Otherwise it returns a nil leadership and the overlapDelay.
 func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -92,16 +91,15 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 	batch = b.queue[:n:n]
 	b.queue = b.queue[n:]
 	if len(b.queue) == 0 {
-		b.queue = make([]proposal, 0, n) // the next batch is probably as large
+		b.queue = make([]proposal, 0, n) // the next batch is likely to be of similar size
 	}
 	b.bytes -= bytes
 	b.syncing = true
 	return b.leadership, batch, 0
 }
 
-// propose seals a batch and gives it to raft. The entry carries the time since the session was
-// opened. It is read here, after the last command has joined, so that a time to live never
-// starts before its command was submitted.
+// propose seals a batch and submits it to raft. The entry records the time since the session was opened. The clock is
+// read after the last command is added, so that a TTL never starts before its command was submitted.
 func (b *batcher) propose(l *leadership, batch []proposal) {
 	commands := make([][]byte, len(batch))
 	size := kernel.EntryOverheadBytes
@@ -120,15 +118,15 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 	b.inflight = append(b.inflight, e)
 	b.conditions.addInflight(batch)
 	b.mu.Unlock()
-	// raft's main loop takes the entry as soon as it is idle. The timeout is only for a main
-	// loop that hangs because its log hangs.
+	// raft's main loop accepts the entry as soon as it is idle. The timeout matters only if the loop is blocked on a
+	// hung disk.
 	e.future = l.raft.ApplyLog(raft.Log{Data: e.data}, b.requestTimeout)
 	b.proposed <- e
 }
 
-// entryApplied answers the proposals of an applied entry, if this member proposed it. It does not
-// wait for raft's future, which is done three goroutines later. It finds the entry by the address
-// of its data, which a leader's raft passes on without a copy.
+// entryApplied completes the proposals of an applied entry, if this member proposed it. This avoids the three goroutine
+// handoffs of raft's future. The entry is identified by its data pointer, because raft does not copy data on the
+// leader.
 func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
 	b.mu.Lock()
 	e := b.removeInflight(func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] })
@@ -147,8 +145,8 @@ func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
 	}
 }
 
-// removeInflight removes the entry that matches from the list and returns it, or nil if none
-// matches. The caller that gets the entry calls done for its proposals. mu is held.
+// removeInflight removes and returns the matching entry, or returns nil. The caller must hold mu, and is responsible
+// for completing the entry's proposals.
 func (b *batcher) removeInflight(matches func(*inflightEntry) bool) *inflightEntry {
 	i := slices.IndexFunc(b.inflight, matches)
 	if i < 0 {
@@ -160,15 +158,15 @@ func (b *batcher) removeInflight(matches func(*inflightEntry) bool) *inflightEnt
 	return e
 }
 
-// awaitOutcomes waits until raft is done with each entry, in log order. The proposals of an
-// applied entry have been answered by then. All others failed.
+// awaitOutcomes waits for the future of each entry in log order, and fails the proposals that entryApplied has not
+// completed.
 func (b *batcher) awaitOutcomes() {
 	for e := range b.proposed {
 		err := e.raft.await(e.future)
 		b.mu.Lock()
 		failed := b.removeInflight(func(other *inflightEntry) bool { return other == e })
 		if failed != nil {
-			// raft may have refused the entry. Then the log never syncs it.
+			// If raft rejected the entry, the log will never sync it.
 			b.syncing = false
 		}
 		b.mu.Unlock()
@@ -190,8 +188,8 @@ func (b *batcher) awaitOutcomes() {
 	}
 }
 
-// outcome translates raft's error for a proposed entry. The first three errors say that raft
-// has not taken the entry. After every other error the outcome is unknown.
+// outcome translates the error from a raft proposal. The first three errors guarantee that the entry was not appended.
+// After any other error the outcome is unknown.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):

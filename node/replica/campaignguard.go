@@ -13,16 +13,15 @@ import (
 	"holdfast/transport/peer"
 )
 
-// A member that comes back with an old copy of its directory lacks entries that it has
-// acknowledged. Together with a member that was down when those were written, it can form a
-// majority that never saw them and elects a leader without them.
+// A member restarted from an old copy of its data directory is missing entries that it has
+// acknowledged. Together with a member that was down when they were written, it can form a majority
+// and elect a leader without those entries.
 //
-// The running members know which entries are committed. So when a member starts, it and the others
-// tell each other the last entry that they know to be committed. A member whose own log ends before
-// that does not stand for election. In a cluster that has lost nothing such a candidate could not
-// win anyway (Leader Completeness), so no election fails because of this.
+// To prevent this, a starting member exchanges the last known committed position with the running
+// members, and a member whose log ends before that position does not campaign. If no data was lost,
+// such a candidate could not win anyway (Leader Completeness), so the check never blocks an election.
 //
-// If all members that have the entries are down, nobody can tell.
+// The loss cannot be detected if all members that have the entries are down.
 
 // campaignGuard keeps a member from campaigning while its log lacks entries that others report as committed.
 type campaignGuard struct {
@@ -61,7 +60,7 @@ func (c *campaignGuard) exchange(ctx context.Context) {
 	defer cancel()
 	others := members.Addrs(members.ServersOf(members.Latest(c.raft.Load())), c.cfg.ID)
 	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.lastCommitted()) {
-		if reply.Err == nil { // a member that is down calls when it starts
+		if reply.Err == nil { // a member that is down repeats the exchange when it starts
 			c.note(reply.Value)
 		}
 	}
@@ -74,15 +73,14 @@ func (c *campaignGuard) serveLastCommitted(_ context.Context, _ peer.Caller, the
 	return c.lastCommitted(), nil
 }
 
-// lastCommitted returns the last entry that this member knows to be committed, from its own log or
-// from others.
+// lastCommitted returns the last position known to be committed, from the local log or from peer reports.
 func (c *campaignGuard) lastCommitted() members.LogPosition {
 	var known members.LogPosition
 	known.Index, known.Term = c.stores.appliedSnapshotEnd()
 	staged, err := c.stores.log.GetCommitIndex()
 	index := max(staged, c.raft.commitIndex())
 	var e raft.Log
-	if err == nil && index > known.Index && c.stores.log.GetLog(index, &e) == nil { // else the snapshot's end is used
+	if err == nil && index > known.Index && c.stores.log.GetLog(index, &e) == nil { // otherwise fall back to the end of the snapshot
 		known = members.LogPosition{Index: index, Term: e.Term}
 	}
 	if at := c.get(); known.Before(at) {
@@ -93,15 +91,15 @@ func (c *campaignGuard) lastCommitted() members.LogPosition {
 
 var errMissingCommitted = errors.New("this member's log is missing committed entries")
 
-// checkCampaign is called before this member asks for votes, with the end of its log. It returns an error if
-// committed entries are missing there.
+// checkCampaign is called with the last log position before this member requests votes. It returns an error if the log
+// is missing committed entries.
 func (c *campaignGuard) checkCampaign(index, term uint64) error {
 	at := c.get()
 	if !(members.LogPosition{Index: index, Term: term}).Before(at) {
 		return nil
 	}
 	if c.guard.checkAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {
-		return nil // the other members will refuse the vote, and both sides log the reason
+		return nil // the other members will deny the vote, and both sides log the reason
 	}
 	c.cfg.Log.WarnRecurring("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
 		errMissingCommitted, index, at.Index))

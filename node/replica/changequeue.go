@@ -58,13 +58,13 @@ func (c *changeQueue) close() {
 	}
 }
 
-// run makes membership changes while this member is the leader, until ctx is done. On a follower it calls onFollower
+// run executes membership changes while this member is the leader, until ctx is done. On a follower it calls onFollower
 // with the number of consecutive ticks without a leader, and stops if that returns false.
 func (c *changeQueue) run(ctx context.Context, onFollower func(leaderless int) bool) {
 	defer c.close()
 	tick := time.NewTicker(time.Hour)
 	defer tick.Stop()
-	settled := false // there was nothing to do at the last tick
+	settled := false // whether the last tick found nothing to do
 	for leaderless := 0; ; {
 		tick.Reset(c.reconciler.Interval(settled))
 		select {
@@ -91,7 +91,7 @@ func (c *changeQueue) run(ctx context.Context, onFollower func(leaderless int) b
 	}
 }
 
-// execute makes or rejects one membership change.
+// execute checks one membership change, and proposes or rejects it.
 func (c *changeQueue) execute(p proposal) {
 	decoded, err := kernel.DecodeCommand(p.command)
 	change, ok := decoded.(kernel.MemberChange)
@@ -99,7 +99,8 @@ func (c *changeQueue) execute(p proposal) {
 		p.done(ProposeResult{}, errors.Join(ErrUnreadable, err))
 		return
 	}
-	// A member is usually moved as soon as its update succeeds. Until the configuration has followed, its vote may be needed.
+	// Delay the response to an update until the configuration has changed: the operator will move the member next, and
+	// until then its vote may be needed.
 	_, moves := change.(*kernel.UpdateMember)
 	applied := make(chan proposalOutcome, 1)
 	var rejection *kernel.Error

@@ -11,25 +11,22 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Freshness says how current a member's knowledge of its cluster is. The values are sent to other
-// members.
+// Freshness describes how up to date a member's view of its cluster is. The values are part of the peer protocol.
 type Freshness string
 
 const (
-	// Empty: the log contains only the first configuration. The member has never heard from a
-	// leader.
+	// Empty means that the log contains only the initial configuration: no leader has contacted the member.
 	Empty Freshness = "empty"
-	// Behind: the member has entries that it has not applied, and knows no leader that could tell
-	// which of them are committed.
+	// Behind means that the member has unapplied entries, and no leader has confirmed which are committed.
 	Behind Freshness = "behind"
-	// UpToDate: the member has applied everything that was committed when it was asked.
+	// UpToDate means that the member has applied everything that was committed at the time of the query.
 	UpToDate Freshness = "current"
 )
 
 // ClusterInfo is a member's description of its cluster, for new members.
 type ClusterInfo struct {
 	ClusterID uint64
-	// Lineage is the cluster's. It is zero if the member that answers has none.
+	// Lineage is the cluster's lineage, or zero if the responding member has not learned it yet.
 	Lineage   kernel.Lineage
 	Freshness Freshness
 	Members   []kernel.Member
@@ -50,9 +47,8 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	return t, nil
 }
 
-// appliedAll waits until this member has applied what was committed when it was called. A follower that is
-// a little behind may not know yet that a member was removed, and would tell a new one at the same address
-// the old id.
+// appliedAll waits until this member has applied everything committed before the call. Otherwise a lagging follower
+// could miss a removal, and give the removed ID to a new member at the same address.
 func (r *Replica) appliedAll() bool {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.ElectionTimeout)
 	defer cancel()

@@ -11,13 +11,13 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// commitNotices lets a follower apply a committed entry early. Usually it learns of a commit with
-// the next AppendEntries request, which on an idle cluster comes 50 to 100 ms later. But the answer
-// to a forwarded request contains the index of a committed entry already, and the leader sends
-// commit notices (see [commitNotifier]).
+// commitNotices lets a follower apply a committed entry early. A follower normally learns of a commit
+// from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster. However, the
+// response to a forwarded request already contains the index of a committed entry, and the leader
+// also sends commit notices (see [commitNotifier]).
 //
-// A notice is given to raft as an empty AppendEntries request of the same term that ends at that
-// entry. raft itself checks that its log has the entry in that term, and then commits up to there.
+// A notice is passed to raft as an empty AppendEntries request that ends at that entry. raft verifies
+// that its log contains the entry with that term, and then advances the commit index.
 type commitNotices struct {
 	cfg       *Config
 	state     *state
@@ -25,14 +25,14 @@ type commitNotices struct {
 	transport *raftrpc.Transport
 
 	mu         sync.Mutex
-	index      kernel.LogIndex // the highest index that a notice has named
-	term       uint64          // of the entry there
+	index      kernel.LogIndex // highest index received in a notice
+	term       uint64          // term of the entry at index
 	lastSynced uint64          // the last durable entry of this member's log
 	delivered  kernel.LogIndex
 	wake       chan struct{}
 }
 
-// add notes that an entry is committed.
+// add records that an entry is committed.
 func (c *commitNotices) add(index kernel.LogIndex, term uint64) {
 	c.mu.Lock()
 	if index > c.index {
@@ -42,7 +42,7 @@ func (c *commitNotices) add(index kernel.LogIndex, term uint64) {
 	wait.Signal(c.wake)
 }
 
-// onSynced notes the last entry of this member's log that is durable.
+// onSynced records the index of the last durable entry in the local log.
 func (c *commitNotices) onSynced(last uint64) {
 	c.mu.Lock()
 	c.lastSynced = last
@@ -53,10 +53,10 @@ func (c *commitNotices) onSynced(last uint64) {
 	}
 }
 
-// due reports whether there is a notice that raft can use now. mu is held.
+// due reports whether a notice is ready for delivery to raft. The caller must hold mu.
 func (c *commitNotices) due() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
 
-// run gives notices to raft until the replica stops.
+// run delivers notices to raft until the replica stops.
 func (c *commitNotices) run() {
 	for {
 		select {
@@ -78,8 +78,8 @@ func (c *commitNotices) run() {
 
 func (c *commitNotices) deliver(index kernel.LogIndex, term uint64) {
 	rf := c.raft.Load()
-	// The term is read before the leader. raft forgets the leader before it enters a new term, so the
-	// leader is that of this term or of a later one.
+	// Read the term before the leader. raft clears the leader before it enters a new term, so the leader belongs to
+	// this term or a later one.
 	current := rf.CurrentTerm()
 	addr, id := rf.LeaderWithID()
 	if id == "" || members.MemberID(id) == c.cfg.ID || current != term || rf.CurrentTerm() != term {
@@ -93,7 +93,7 @@ func (c *commitNotices) deliver(index kernel.LogIndex, term uint64) {
 		LeaderCommitIndex: uint64(index),
 	})
 	if err != nil {
-		// The leader's next AppendEntries request will bring the commit index.
+		// Not fatal: the leader's next AppendEntries request carries the commit index.
 		c.cfg.Log.Warnf("commit notice: %v", err)
 	}
 }

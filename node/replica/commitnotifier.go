@@ -2,20 +2,20 @@ package replica
 
 import "time"
 
-// commitNotifier decides when a leader tells its followers how far the log is committed. raft tells
-// them with its next AppendEntries, which on an idle cluster comes 50 to 100 ms later.
-// [commitNotices] is the follower's side.
+// commitNotifier decides when a leader sends commit notices. Without them, followers learn the commit
+// index from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster.
+// [commitNotices] implements the follower side.
 //
-// Followers are not told while other entries are inflight or queued: the AppendEntries of the next
-// entry contains the commit index, too. Otherwise they are told at once, unless a client seems to
-// write in a loop. That is assumed if the entry was sealed within quickWrite after the previous one
-// was applied. Then the leader first waits notifyDelay for a further write.
+// No notice is sent while other entries are in flight or queued, because their AppendEntries requests
+// carry the commit index. Otherwise the notice is sent immediately, unless the entry was sealed within
+// quickWrite of the previous entry being applied. That suggests a client writing in a loop, so the
+// leader first waits notifyDelay for another write.
 //
-// quickWrite was measured: of the clients that write again as soon as they have their answer, half
-// do so within 0.2 ms, and nine of ten within 0.4 ms. A client that reads from another member in
+// quickWrite is based on measurements: back-to-back writes follow the previous response within 0.2 ms
+// at the median, and within 0.4 ms at the 90th percentile. A client that reads from another member in
 // between takes longer.
 type commitNotifier struct {
-	pending   bool // a change that clients can see was applied since followers were last told
+	pending   bool // a client-visible change was applied since the last notice
 	last      *appliedEntry
 	appliedAt time.Time // when last was applied
 	timer     *time.Timer
@@ -26,8 +26,8 @@ const (
 	notifyDelay = 2 * time.Millisecond
 )
 
-// noteApplied notes an entry that the leader has applied. It reports whether followers are to be
-// told now. more says that other entries will follow.
+// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. more indicates
+// that further entries are pending.
 func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more bool) (notify bool) {
 	sincePrevious := e.sealedAt.Sub(n.appliedAt)
 	n.pending = n.pending || done.changed
@@ -43,7 +43,7 @@ func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more 
 	return true
 }
 
-// notifyLate tells followers about the last entry if there was no other after it.
+// notifyLate sends a delayed commit notice, unless further entries are pending.
 func (b *batcher) notifyLate() {
 	b.mu.Lock()
 	notify := b.notifier.pending && len(b.queue)+len(b.inflight) == 0

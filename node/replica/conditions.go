@@ -11,32 +11,30 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// conditions finds conditional commands that fail, before they are written to the log. When sixteen
-// clients swap one key, fifteen of them fail. Through the log each failure would wait for a sync
-// that stores nothing else.
+// conditions rejects failing conditional commands before they are written to the log. If 16 clients
+// compare-and-swap the same key, 15 of them fail, and each failure would otherwise wait for a log
+// sync.
 //
-// A conditional command (see [kernel.DecodeConditional]) takes these steps:
+// A conditional command (see [kernel.DecodeConditional]) is processed as follows:
 //
-//  1. While an inflight entry contains another conditional command on the same key, it waits: that
-//     one decides first.
-//  2. It is evaluated against the applied state. If it would succeed, it joins the queue like any
-//     other command, and the state machine checks the condition again.
-//  3. If it would fail, its refusal has to be as recent as a linearizable read. The batcher gets a
-//     read index, waits until that is applied, and evaluates the command again.
+//  1. It waits while another conditional command on the same key is in flight.
+//  2. It is evaluated against the applied state. If it would succeed, it is queued like any other
+//     command, and the state machine checks the condition again.
+//  3. If it would fail, the rejection must be linearizable. The batcher obtains a read index, waits
+//     until that index is applied, and evaluates the command again.
 //
-// So the log orders everything that changes the state, and no refusal comes from an older state
-// than one that a client has seen.
+// Thus every state change is ordered by the log, and no rejection is based on stale state.
 //
-// conditions is a part of the batcher and is guarded by the batcher's lock.
+// conditions is guarded by the batcher's lock.
 type conditions struct {
 	waiting         []proposal            // not yet evaluated
-	blocked         map[string][]proposal // wait for an inflight entry, by key
+	blocked         map[string][]proposal // commands waiting for an in-flight entry, keyed by path
 	blockedCount    int
-	inflight        map[string]int // conditional commands in inflight entries, by key
-	unconfirmed     []proposal     // fail by the applied state, which must be confirmed with a read index
+	inflight        map[string]int // number of in-flight conditional commands per path
+	unconfirmed     []proposal     // failed against the applied state; awaiting a read index
 	wakeUnconfirmed chan struct{}  // signals that unconfirmed is not empty
 
-	// Used by evaluateConditions only, to save allocations.
+	// Scratch buffers for evaluateConditions, reused to avoid allocations.
 	ready, succeeding, failing []proposal
 }
 
@@ -58,7 +56,7 @@ func (c *conditions) takeAll() []proposal {
 	return all
 }
 
-// addInflight counts the conditional commands of an entry that is now inflight.
+// addInflight counts the conditional commands of a newly proposed entry.
 func (c *conditions) addInflight(batch []proposal) {
 	for i := range batch {
 		if k := batch[i].decoded; k != nil {
@@ -67,8 +65,8 @@ func (c *conditions) addInflight(batch []proposal) {
 	}
 }
 
-// removeInflight is called when the outcome of an entry is known. Commands that waited for it
-// are evaluated next.
+// removeInflight is called once the outcome of an entry is known. It unblocks the commands that were waiting for the
+// entry.
 func (c *conditions) removeInflight(batch []proposal) {
 	for i := range batch {
 		k := batch[i].decoded
@@ -87,8 +85,8 @@ func (c *conditions) removeInflight(batch []proposal) {
 	}
 }
 
-// sortWaiting moves waiting commands, in their order, to ready, or to blocked if an inflight
-// entry has a conditional command on the same key.
+// sortWaiting moves each waiting command to ready, or to blocked if a conditional command on the same key is in flight.
+// It preserves their order.
 func (c *conditions) sortWaiting() {
 	for _, p := range c.waiting {
 		if path := p.decoded.Path; c.inflight[path] > 0 {
@@ -102,8 +100,8 @@ func (c *conditions) sortWaiting() {
 	c.waiting = c.waiting[:0]
 }
 
-// evaluateConditions evaluates the conditional commands that are not blocked. Those that would
-// succeed join the queue. The others go to confirmOrReject.
+// evaluateConditions evaluates the unblocked conditional commands. It queues the commands that would succeed, and
+// passes the rest to confirmOrReject.
 func (b *batcher) evaluateConditions() {
 	c := &b.conditions
 	b.mu.Lock()
@@ -125,7 +123,7 @@ func (b *batcher) evaluateConditions() {
 	c.ready, c.succeeding, c.failing = c.ready[:0], c.succeeding[:0], c.failing[:0]
 }
 
-// evaluate compares the ready commands with the applied state.
+// evaluate checks the conditions of the ready commands against the applied state.
 func (s *state) evaluate(c *conditions) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,8 +136,8 @@ func (s *state) evaluate(c *conditions) {
 	}
 }
 
-// confirmOrReject refuses commands at once if this member is the only voter. Otherwise they wait in
-// unconfirmed for a read index.
+// confirmOrReject rejects commands immediately if this member is the only voter. Otherwise it queues them in
+// unconfirmed to wait for a read index.
 func (b *batcher) confirmOrReject(list []proposal) {
 	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
 		b.reject(list, index)
@@ -149,8 +147,8 @@ func (b *batcher) confirmOrReject(list []proposal) {
 	wait.Signal(b.conditions.wakeUnconfirmed)
 }
 
-// appendTo adds commands, which are counted already, to one of the batcher's lists. If the batcher
-// does not accept commands now, they are abandoned.
+// appendTo adds commands that are already counted in b.bytes to one of the batcher's lists. It fails them if the
+// batcher is not accepting proposals.
 func (b *batcher) appendTo(to *[]proposal, list []proposal) {
 	if len(list) == 0 {
 		return
@@ -166,13 +164,13 @@ func (b *batcher) appendTo(to *[]proposal, list []proposal) {
 	}
 }
 
-// abandon ends commands with an error. They are counted, and in none of the lists.
+// abandon fails commands that are counted in b.bytes but are not in any list.
 func (b *batcher) abandon(list []proposal, err error) {
 	b.uncount(list)
 	failAll(list, err)
 }
 
-// uncount subtracts commands from the bytes that wait.
+// uncount subtracts the size of the commands from b.bytes.
 func (b *batcher) uncount(list []proposal) {
 	b.mu.Lock()
 	for _, p := range list {
@@ -181,12 +179,12 @@ func (b *batcher) uncount(list []proposal) {
 	b.mu.Unlock()
 }
 
-// rejectionsPerLock is how many refusals are made under one lock of the state, and kept in memory
-// together. Each of them may contain two values.
+// rejectionsPerLock limits the rejections built per acquisition of the state lock. It also bounds memory use, since
+// each rejection can contain two values.
 const rejectionsPerLock = 16
 
-// refuse answers commands with the error of their condition, once the state has applied their read
-// index. Those that would succeed by now join the queue.
+// reject completes commands with their condition errors, once their read index has been applied. Commands that would
+// now succeed are queued instead.
 func (b *batcher) reject(list []proposal, index kernel.LogIndex) {
 	for some := range slices.Chunk(list, rejectionsPerLock) {
 		b.rejectChunk(some, index)
@@ -198,9 +196,8 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 	results := make([]ProposeResult, len(list))
 	s.mu.Lock()
 	if s.lastEntryTerm == 0 || s.kernel.AppliedIndex() < index {
-		// A snapshot was installed, so this member is no longer the leader. The answer must contain
-		// the index and term of a committed entry, since a follower uses them as a commit notice.
-		// After a restore the term is not known.
+		// A snapshot was installed, so this member is no longer the leader. The response must contain the index and
+		// term of a committed entry, which followers use as a commit notice, but the term is unknown after a restore.
 		s.mu.Unlock()
 		b.abandon(list, ErrNoLeader)
 		return
@@ -215,7 +212,7 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 	s.mu.Unlock()
 	var succeeding []proposal
 	for i, p := range list {
-		if results[i].Err == nil { // the state has changed: now it would succeed
+		if results[i].Err == nil { // the state has changed, and the condition now holds
 			succeeding = append(succeeding, p)
 			continue
 		}
@@ -229,8 +226,7 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 	}
 }
 
-// confirmRejections gets one read index for all unconfirmed commands at a time, until the replica
-// stops.
+// confirmRejections obtains a shared read index for each group of unconfirmed commands, until the replica stops.
 func (b *batcher) confirmRejections() {
 	for {
 		select {
@@ -254,8 +250,8 @@ func (b *batcher) confirmRejections() {
 	}
 }
 
-// appliedReadIndex gets a read index and waits until it is applied. ErrNoLeader says that
-// another member may be the leader.
+// appliedReadIndex obtains a read index and waits until it is applied. It returns ErrNoLeader if leadership cannot be
+// confirmed.
 func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), b.requestTimeout)
 	defer cancel()
@@ -264,14 +260,13 @@ func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
 		err = b.state.waitApplied(ctx, index)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return 0, fmt.Errorf("%w (%w)", ErrNoLeader, err) // nothing was done
+		return 0, fmt.Errorf("%w (%w)", ErrNoLeader, err) // the command had no effect
 	}
 	return index, err
 }
 
-// countRejection counts a command that the leader refused without an entry. Every member counts
-// the commands that it applies, and clients expect to find a refused command in the statistics
-// of the member that they asked.
+// countRejection counts a forwarded command that the leader rejected without logging it. Clients expect the failure to
+// appear in the statistics of the member that they contacted.
 func (s *state) countRejection(command []byte, rejected *kernel.Error) {
 	c, ok := kernel.DecodeConditional(command)
 	if !ok {

@@ -12,76 +12,74 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Defaults of [Config].
+// Default values for [Config].
 const (
-	// DefaultElectionTimeout is how long a follower waits for its leader.
+	// DefaultElectionTimeout is how long a follower waits without leader contact before it campaigns.
 	DefaultElectionTimeout = 500 * time.Millisecond
-	// DefaultHeartbeatInterval is the longest time between two messages of an idle leader to a follower.
+	// DefaultHeartbeatInterval is the maximum interval between messages from an idle leader to a follower.
 	DefaultHeartbeatInterval = 100 * time.Millisecond
 	// DefaultTick is how often a leader expires keys.
 	DefaultTick = 500 * time.Millisecond
-	// DefaultSnapshotBytes is how much log is written before the next snapshot. If the last
-	// snapshot was larger than this, the limit grows with it: see snapshotDue.
+	// DefaultSnapshotBytes is the log growth that triggers a snapshot. The threshold increases if the last snapshot was
+	// larger; see snapshotDue.
 	DefaultSnapshotBytes = 64 << 20
-	// DefaultTrailingBytes is how many bytes of log older than the newest snapshot are kept, so
-	// that a follower that was down for a moment does not need the snapshot.
+	// DefaultTrailingBytes is how much of the log is retained before the newest snapshot, so that a follower can catch
+	// up after a brief outage without a snapshot.
 	DefaultTrailingBytes = 32 << 20
-	// DefaultSnapshotEntries is etcd's --snapshot-count. It grows after a large snapshot like
-	// DefaultSnapshotBytes.
+	// DefaultSnapshotEntries matches etcd's --snapshot-count. Like DefaultSnapshotBytes, it scales with the snapshot
+	// size.
 	DefaultSnapshotEntries = 100_000
-	// DefaultSnapshotCheck is how often these two limits are checked.
+	// DefaultSnapshotCheck is how often the snapshot thresholds are checked.
 	DefaultSnapshotCheck = time.Second
 )
 
 // Server is a server of the raft configuration.
 type Server = members.Server
 
-// Config configures a replica. A field is required unless its comment names a default.
+// Config configures a replica. Fields are required unless a default is documented.
 type Config struct {
-	// ID is this member's, ClusterID its cluster's. Name is only displayed.
+	// ID and ClusterID identify this member and its cluster. Name is used only for display.
 	ID, ClusterID uint64
 	Name          string
 	// Dir is an existing directory for the log, the stable store and the snapshots.
 	Dir string
-	// Network connects to the peers. Mux is this member's peer port. Its identity says to which cluster the
-	// member belongs. The caller closes it after the replica.
+	// Network is used to dial peers. Mux is this member's peer port, and carries its cluster identity. The caller must
+	// close Mux after the replica.
 	Network transport.Network
 	Mux     *transport.Mux
 	// Addr is the host:port at which peers reach this member.
 	Addr string
-	// Voters is the first configuration. It is written if the log is empty. Without voters an empty member
-	// waits until a leader sends it a configuration.
+	// Voters is the initial configuration, which is written if the log is empty. If Voters is empty, a new member waits
+	// for a leader to send it a configuration.
 	Voters []Server
-	// Peers are addresses of other members, for a member whose log names none yet.
+	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
 
-	// ElectionTimeout, HeartbeatInterval and Tick have the defaults above. The interval is at most a fifth of
-	// the timeout.
+	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
+	// of the timeout.
 	ElectionTimeout, HeartbeatInterval, Tick time.Duration
-	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck have
-	// defaults above.
+	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck default to the constants above.
 	SnapshotBytes, TrailingBytes uint64
 	SnapshotEntries              uint64
 	SnapshotCheck                time.Duration
-	// SegmentBytes is the size of a log segment; default: the log's own.
+	// SegmentBytes is the size of a log segment. Zero selects the default of package wal.
 	SegmentBytes int
 
-	// SaveLineage stores the cluster's lineage for the identity of the Mux after the next start. It is called
-	// when the lineage is committed, before any later entry is applied. An error stops the member. Default:
-	// nothing is stored.
+	// SaveLineage persists the cluster's lineage for use in the Mux identity after a restart. It is called when the
+	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.
 	SaveLineage func(kernel.Lineage) error
-	// HadLog lists the members that have had a log of this lineage, as SaveHadLog stored them last. Without
-	// a log they get no part in elections and in the log of others (see checkPeerLog). SaveHadLog is called
-	// when there are others, before any later entry is applied. Default: nothing is stored.
+	// HadLog lists the members that have had a log in this lineage, as last passed to SaveHadLog. If they return
+	// without a log, they are excluded from elections and replication (see checkPeerLog). SaveHadLog is called when the
+	// list changes, before any later entry is applied. Default: no-op.
 	HadLog     []uint64
 	SaveHadLog func([]uint64) error
-	// Fatal is called once if this member must stop: its log failed, or it cannot read an entry. It should
-	// end the process. Apart from that it is called once with ErrRemoved, after which an orderly stop will do.
+	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
+	// process. It is also called once with ErrRemoved, in which case a graceful shutdown is sufficient.
 	Fatal func(error)
 	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
 	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
 	Warnings func() []string
-	// Observer is told what this member does. Default: none.
+	// Observer is notified of this member's activity. Default: none.
 	Observer Observer
 	// Log receives the log lines of raft and of this package. Default: discarded.
 	Log *logs.Logger
@@ -121,28 +119,28 @@ func (c *Config) RequestTimeout() time.Duration {
 	return baseRequestTimeout + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
 }
 
-// Limits of the batcher.
+// Batcher limits.
 const (
 	maxQueuedCommands = 65536
 	maxQueuedBytes    = 64 << 20
-	maxInflight       = 2 // entries
-	// maxBatchBytes keeps an entry well below the size of one message.
+	maxInflight       = 2 // in entries
+	// maxBatchBytes keeps an entry well below the maximum message size.
 	maxBatchBytes = 1 << 20
 
-	// A batch of minOverlapCommands is sealed while another entry is inflight. The number was
-	// measured with three members and 8, 16, 64 and 256 writing clients (docs/performance.md).
-	// Smaller batches wait, but no longer than maxOverlapDelay.
+	// A batch of at least minOverlapCommands is sealed even while another entry is in flight. The value was tuned with
+	// three members and 8, 16, 64 and 256 writers (docs/performance.md). Smaller batches wait for at most
+	// maxOverlapDelay.
 	minOverlapCommands = 64
 	maxOverlapDelay    = 5 * time.Millisecond
 )
 
-// keptSnapshots is how many snapshots stay on disk: the newest, and one in case that is damaged.
+// keptSnapshots is the number of snapshots retained: the newest, and a fallback in case it is corrupt.
 const keptSnapshots = 2
 
-// keptHashes is how many history hashes a member remembers.
+// keptHashes is the number of recent history hashes retained.
 const keptHashes = 4096
 
-// A batch with one more command fits into an entry. A negative difference would not compile.
+// Compile-time check that a full batch plus one command fits in an entry.
 const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandBytes)
 
 // peers returns the client for RPCs to other members.

@@ -12,11 +12,11 @@ import (
 	"holdfast/kernel"
 )
 
-// forwarderEnv is what a forwarder needs from its replica.
+// forwarderEnv holds the dependencies of a forwarder.
 type forwarderEnv struct {
-	// leader returns the address of the leader, "" if there is none or it is this member.
+	// leader returns the address of the leader, or "" if there is none or it is this member.
 	leader func() (addr string)
-	// dial opens a connection for requests between members to the peer port of a member.
+	// dial opens a forwarding connection to a member's peer port.
 	dial        func(ctx context.Context, addr string) (net.Conn, error)
 	dialTimeout time.Duration
 	// onCommitted is called for entries that the leader has committed.
@@ -33,21 +33,21 @@ type forwarder struct {
 	forwarderEnv
 
 	mu      sync.Mutex
-	addr    string // of the leader that conn or dialing goes to
+	addr    string // leader address used by conn or dialing
 	conn    *peerConn
 	dialing *pendingDial
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-// pendingDial is a connection that is being opened. All requests that need it wait for it.
+// pendingDial is a dial in progress, shared by all requests that need the connection.
 type pendingDial struct {
 	done chan struct{}
 	conn *peerConn
 	err  error
 }
 
-// maxLeaderRequests limits the requests on one connection that wait for an answer.
+// maxLeaderRequests limits the outstanding requests on one connection.
 const maxLeaderRequests = 65536
 
 func newForwarder(env forwarderEnv) *forwarder { return &forwarder{forwarderEnv: env} }
@@ -67,8 +67,8 @@ func (f *forwarder) close() {
 	}
 }
 
-// setLeader breaks the connection to a former leader, which may never answer. With an empty address
-// no leader is known, and the connection is kept: the former leader may still be the leader.
+// setLeader closes the connection to a former leader, which may never respond. If addr is empty, the connection is
+// kept, because the same leader may still be in charge.
 func (f *forwarder) setLeader(addr string) {
 	f.mu.Lock()
 	c := f.conn
@@ -84,16 +84,14 @@ func (f *forwarder) setLeader(addr string) {
 
 var errLeaderChanged = errors.New("the leader changed")
 
-// keepConnected opens a connection to the leader unless there is one. The leader uses it to
-// tell this member what it has committed.
+// keepConnected ensures that there is a connection to the leader, which the leader uses to send commit notices.
 func (f *forwarder) keepConnected() {
 	if addr := f.leader(); addr != "" {
-		_, _, _ = f.connection(addr) // after an error the next call tries again
+		_, _, _ = f.connection(addr) // the next call retries after an error
 	}
 }
 
-// connect returns the connection to the leader and opens it if necessary. After an error
-// nothing was sent.
+// connect returns the connection to the leader, dialing if necessary. An error guarantees that nothing was sent.
 func (f *forwarder) connect(ctx context.Context) (*peerConn, error) {
 	addr := f.leader()
 	if addr == "" {
@@ -135,7 +133,7 @@ func (f *forwarder) connection(addr string) (*peerConn, *pendingDial, error) {
 	return nil, d, nil
 }
 
-// open opens a connection within the dial timeout.
+// open dials addr and completes d.
 func (f *forwarder) open(addr string, d *pendingDial) {
 	defer f.wg.Done()
 	ctx, cancel := context.WithTimeout(context.Background(), f.dialTimeout)
@@ -146,7 +144,7 @@ func (f *forwarder) open(addr string, d *pendingDial) {
 	case err != nil:
 		d.err = fmt.Errorf("%w (dial leader %s: %w)", ErrNoLeader, addr, err)
 	case f.dialing != d:
-		_ = nc.Close() // the leader has changed meanwhile
+		_ = nc.Close() // the leader changed during the dial
 		d.err = fmt.Errorf("%w (%w)", ErrNoLeader, errLeaderChanged)
 	default:
 		d.conn = newPeerConn(nc, f.counters, f.onCommitted)
@@ -159,8 +157,7 @@ func (f *forwarder) open(addr string, d *pendingDial) {
 	close(d.done)
 }
 
-// propose sends a command to the leader. It returns the answer once this member has applied
-// the command, too.
+// propose forwards a command to the leader, and returns the result once the command is also applied locally.
 func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult, error) {
 	c, err := f.connect(ctx)
 	if err != nil {
@@ -183,7 +180,7 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 		return ProposeResult{}, fmt.Errorf("%w (cannot decode the leader's response)", ErrUnknown)
 	}
 	f.onCommitted(result.LogIndex, result.Term)
-	// A removed member never applies the command. It answers no more reads, so it can confirm the command.
+	// A removed member never applies the command, but can safely acknowledge it because it no longer serves reads.
 	if err := f.state.waitApplied(ctx, result.LogIndex); err != nil && !errors.Is(err, ErrRemoved) {
 		// The command is committed, but this member has not applied it in time.
 		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, err)
@@ -194,7 +191,7 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 	return result, nil
 }
 
-// readIndex asks the leader for a read index.
+// readIndex requests a read index from the leader.
 func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	c, err := f.connect(ctx)
 	if err != nil {
@@ -205,7 +202,7 @@ func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 		err = got.rejection()
 	}
 	if errors.Is(err, ErrUnknown) {
-		// A read changes nothing, so it may be repeated.
+		// Reads have no side effects, so they are safe to retry.
 		return 0, fmt.Errorf("%w (%v)", ErrNoLeader, err)
 	}
 	if err != nil {
@@ -220,7 +217,7 @@ func (f *forwarder) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return index, nil
 }
 
-// refusal returns the error that the frame stands for, nil if it is an answer.
+// rejection returns the error encoded in the frame, or nil if it is not an error frame.
 func (f frame) rejection() error {
 	switch f.kind {
 	case frameRejected:
@@ -235,8 +232,7 @@ func (f frame) rejection() error {
 	return nil
 }
 
-// load returns the number of requests that wait for an answer, and the number of bytes that are not
-// yet sent.
+// load returns the number of outstanding requests and the number of unsent bytes.
 func (f *forwarder) load() (waiting, unsent uint64) {
 	f.mu.Lock()
 	c := f.conn
@@ -249,18 +245,17 @@ func (f *forwarder) load() (waiting, unsent uint64) {
 	return uint64(len(c.waiting)), c.out.unsentBytes()
 }
 
-// peerConn is a connection on which this member sends requests to another one, mostly to the
-// leader.
+// peerConn is the client side of a forwarding connection to the leader.
 type peerConn struct {
 	nc          net.Conn
 	counters    *counters
-	onCommitted func(kernel.LogIndex, uint64) // is called with what the other side has committed
+	onCommitted func(kernel.LogIndex, uint64) // called for each commit notice
 	out         *frameWriter
 	readerDone  chan struct{}
 
 	mu      sync.Mutex
 	lastID  uint64
-	waiting map[uint64]chan frame // by request id
+	waiting map[uint64]chan frame // keyed by request ID
 	broken  error
 }
 
@@ -277,7 +272,7 @@ func (c *peerConn) alive() bool {
 	return c.broken == nil
 }
 
-// fail breaks the connection. Every request that waits on it ends with ErrUnknown.
+// fail closes the connection and fails all outstanding requests with ErrUnknown.
 func (c *peerConn) fail(err error) {
 	c.mu.Lock()
 	if c.broken == nil {
@@ -286,7 +281,7 @@ func (c *peerConn) fail(err error) {
 	waiting := c.waiting
 	c.waiting = map[uint64]chan frame{}
 	c.mu.Unlock()
-	// Close can only fail if the connection is broken already.
+	// Close fails only if the connection is already broken.
 	_ = c.nc.Close()
 	c.out.close()
 	for _, ch := range waiting {
@@ -294,8 +289,8 @@ func (c *peerConn) fail(err error) {
 	}
 }
 
-// request sends a request and waits for the answer. After ErrNoLeader and ErrBusy it was not sent.
-// Every other error is ErrUnknown.
+// request sends a request and waits for the response. ErrNoLeader and ErrBusy mean that it was not sent. All other
+// errors wrap ErrUnknown.
 func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, error) {
 	ch := make(chan frame, 1)
 	c.mu.Lock()
@@ -313,7 +308,7 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	id := c.lastID
 	c.waiting[id] = ch
 	c.mu.Unlock()
-	if !c.out.tryWrite(frame{kind, id, body}) { // to break the connection would leave the outcome of all others unknown
+	if !c.out.tryWrite(frame{kind, id, body}) { // keep the connection: closing it would fail all outstanding requests with ErrUnknown
 		c.forget(id)
 		c.counters.forwardBytesRejected.Add(1)
 		return frame{}, ErrBusy

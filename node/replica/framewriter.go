@@ -9,12 +9,11 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// frameWriter sends frames from many goroutines. Frames that are queued during a write are sent
-// together, in the next write.
+// frameWriter sends frames from multiple goroutines. Frames queued during a write are coalesced into the next write.
 type frameWriter struct {
 	nc       net.Conn
 	onError  func(error)
-	notified atomic.Uint64 // log index of the last answer: the other side knows that it is committed
+	notified atomic.Uint64 // highest committed index sent to the peer in a response
 
 	mu     sync.Mutex
 	buf    []byte
@@ -25,7 +24,7 @@ type frameWriter struct {
 const (
 	// maxUnsentBytes limits the bytes that are queued on one connection.
 	maxUnsentBytes = 64 << 20
-	// writeTimeout is how long the peer may stop reading.
+	// writeTimeout limits how long a write to the peer may block.
 	writeTimeout = 10 * time.Second
 )
 
@@ -43,7 +42,7 @@ func (w *frameWriter) write(f frame) {
 	}
 }
 
-// tryWrite queues a frame, and reports whether there was room for it.
+// tryWrite queues a frame. It returns false if the queue is full.
 func (w *frameWriter) tryWrite(f frame) bool {
 	w.mu.Lock()
 	full := countedBytes(len(w.buf), len(f.body)) > maxUnsentBytes
@@ -55,7 +54,6 @@ func (w *frameWriter) tryWrite(f frame) bool {
 	return !full
 }
 
-// unsentBytes returns the number of queued bytes.
 func (w *frameWriter) unsentBytes() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"holdfast/node/watch"
 )
 
-// fsm is the kernel as raft's state machine. It gets configuration entries, too, so that the
-// kernel's log index reaches the commit index on an idle cluster.
+// fsm adapts the kernel to raft's state machine interface. It also receives configuration entries, so that the applied
+// index reaches the commit index on an idle cluster.
 type fsm struct {
 	cfg      *Config
 	state    *state
@@ -29,8 +29,8 @@ type fsm struct {
 	// onJob is called when the restore job may have changed, and onRestore after an archive has replaced the store.
 	onJob     func(*kernel.RestoreJob)
 	onRestore func()
-	// restoringOwnSnapshot is set while raft starts with a snapshot on disk: the next one to be
-	// restored is this member's own. All others come from a leader.
+	// restoringOwnSnapshot is set while raft starts from a local snapshot. All other restored snapshots come from a
+	// leader.
 	restoringOwnSnapshot *atomic.Bool
 }
 
@@ -41,12 +41,11 @@ type appliedEntry struct {
 	results []kernel.Result
 	index   kernel.LogIndex
 	term    uint64
-	changed bool // clients can see a change
+	changed bool // whether the entry produced events
 }
 
-// ApplyBatch applies committed entries under one lock, and publishes their events in order. An
-// entry that cannot be read stops the member. Nothing is applied after it: otherwise a snapshot
-// could make the gap permanent.
+// ApplyBatch applies committed entries and publishes their events in order. An entry that cannot be decoded stops the
+// member. No later entry is applied, because a snapshot could make the gap permanent.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for done := 0; done < len(logs); {
@@ -55,9 +54,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return out
 }
 
-// apply applies entries up to the first that replaces nodes without events, or users and roles, and returns
-// their number. After the former all watchers end, as after an installed snapshot; after the latter those that
-// have lost their right.
+// apply applies entries and returns how many it consumed. It stops after an archive restore, which terminates all
+// watches, and after a change of users or roles, which terminates the watches that lost their permission.
 func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	s := f.state
 	began := time.Since(s.start)
@@ -141,8 +139,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	return len(logs)
 }
 
-// aroundSwap divides events into those up to a swap and those after it. Commands after the swap may be in the
-// same entry, and watches from before it must not get their events.
+// aroundSwap splits events at a swap. The same entry can contain commands after the swap, whose events must not reach
+// watches that started before it.
 func aroundSwap(events []*kernel.Event, swapped *kernel.Swapped) (before, after []*kernel.Event) {
 	i := slices.IndexFunc(events, func(e *kernel.Event) bool { return e.Index > swapped.Index })
 	if i < 0 {
@@ -151,7 +149,7 @@ func aroundSwap(events []*kernel.Event, swapped *kernel.Swapped) (before, after 
 	return events[:i:i], events[i:]
 }
 
-// Apply applies one entry.
+// Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // Snapshot copies the state in O(1). raft persists the copy while further entries are applied.
@@ -179,8 +177,8 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 
 func (fsmSnapshot) Release() {}
 
-// Restore replaces the state. Waiting watchers would miss the events in between. So they end without
-// an error, and their clients resume from the event history in the snapshot.
+// Restore replaces the state with a snapshot. Existing watchers would miss events, so they are terminated without an
+// error, and their clients resume from the snapshot's event history.
 func (f *fsm) Restore(source io.ReadCloser) error {
 	k, err := kernel.Restore(source)
 	if err != nil {
@@ -193,8 +191,8 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	s := f.state
 	s.mu.Lock()
 	s.kernel, s.lastEntryTerm = k, 0
-	s.configuration.Store(nil) // that of the snapshot is read when it is needed
-	// The snapshot does not contain the term of its last entry. That of its clock session is no later.
+	s.configuration.Store(nil) // loaded lazily from the snapshot
+	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
 	s.publishApplied(k.ClockSession().Term)
 	deadlines := hasDeadlines(k)
 	if o := f.cfg.Observer; o != nil {

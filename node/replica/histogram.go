@@ -9,26 +9,25 @@ import (
 type Histogram struct {
 	// Bounds are the inclusive upper bounds of the buckets, in ascending order.
 	Bounds []uint64
-	// Counts are the numbers of values per bucket, not cumulative. There is one more than there are bounds,
-	// for the values above all of them.
+	// Counts holds the non-cumulative count of each bucket. An extra final element counts the values above the last
+	// bound.
 	Counts []uint64
 	// Sum is the sum of all values.
 	Sum uint64
 }
 
-// histogram counts values by size. To observe a value costs a search among at most maxBounds numbers and two
-// additions. It never allocates and never blocks.
+// histogram counts values in buckets. An observation costs a linear search and two atomic additions, and never
+// allocates or blocks.
 type histogram struct {
 	bounds []uint64
 	counts [maxBounds + 1]atomic.Uint64
 	sum    atomic.Uint64
 }
 
-// maxBounds limits the number of bounds.
 const maxBounds = 16
 
-// Bounds for times in nanoseconds, numbers of commands, and bytes. Times range from a fast disk to one that
-// is about to fail.
+// Bucket bounds for durations in nanoseconds, command counts, and sizes in bytes. The durations range from a fast disk
+// to a failing disk.
 var (
 	timeBounds = durations(
 		30*time.Microsecond, 100*time.Microsecond, 300*time.Microsecond, time.Millisecond, 2*time.Millisecond, 4*time.Millisecond,
@@ -54,11 +53,10 @@ func (h *histogram) observe(v uint64) {
 	h.sum.Add(v)
 }
 
-// observeDuration observes a duration. A negative one counts as 0.
+// observeDuration records a duration. Negative durations count as 0.
 func (h *histogram) observeDuration(d time.Duration) { h.observe(uint64(max(d, 0))) }
 
-// read returns what was observed so far. A value that is observed meanwhile may be in the counts and not yet
-// in the sum.
+// read returns the current histogram. A concurrent observation may be included in the counts but not in the sum.
 func (h *histogram) read() Histogram {
 	s := Histogram{Bounds: h.bounds, Counts: make([]uint64, len(h.bounds)+1), Sum: h.sum.Load()}
 	for i := range s.Counts {
@@ -67,14 +65,14 @@ func (h *histogram) read() Histogram {
 	return s
 }
 
-// TimeHistogram counts durations. Its methods may be called from any goroutine.
+// TimeHistogram is a histogram of durations. It is safe for concurrent use.
 type TimeHistogram struct{ h *histogram }
 
 // NewTimeHistogram returns an empty histogram with buckets from 30 µs to 10 s.
 func NewTimeHistogram() TimeHistogram { return TimeHistogram{&histogram{bounds: timeBounds}} }
 
-// Observe counts a duration.
+// Observe records a duration. Negative durations count as 0.
 func (t TimeHistogram) Observe(d time.Duration) { t.h.observeDuration(d) }
 
-// Read returns the durations so far, in nanoseconds.
+// Read returns the current histogram, in nanoseconds.
 func (t TimeHistogram) Read() Histogram { return t.h.read() }

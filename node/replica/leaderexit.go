@@ -25,12 +25,12 @@ type exitDetector struct {
 	raft     *raftHandle
 	roster   *members.Roster
 	stores   *stores
-	wg       *sync.WaitGroup // of the replica
+	wg       *sync.WaitGroup // the replica's wait group
 	checking atomic.Bool
 }
 
-// candidateDelay is how long each voter waits for the one before it, in the order of their ids. It is
-// long enough to win an election.
+// candidateDelay is the interval between successive voters starting an election. It is long enough for an election to
+// complete.
 func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
 
 // onPeerDisconnect is called when a connection on which peer sent AppendEntries has ended, whichever
@@ -47,22 +47,21 @@ func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTim
 // that hangs or is cut off, voters wait as usual: its connections do not end.
 func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 	rf := d.raft.Load()
-	if rf == nil { // raft is being started
+	if rf == nil { // raft is still starting
 		return
 	}
 	if _, leader := rf.LeaderWithID(); leader != peer || !d.checking.CompareAndSwap(false, true) {
 		return
 	}
-	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // Close waits for the transport first, and so for this call
+	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
 }
 
-// replaceExitedLeader finds out whether the leader's process has exited. If so, the other voters
-// become candidates one after the other, in the order of their ids, until one has won. This
-// function waits for this member's place in that order. A voter before it may have lost because its
-// log is behind. Then there is still no leader, and this member becomes a candidate.
+// replaceExitedLeader checks whether the leader's process has exited. If so, it waits for this member's turn and starts
+// an election, unless there is a new leader by then. The remaining voters campaign in ID order until one wins; an
+// earlier voter can lose because its log is behind.
 func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
 	defer d.checking.Store(false)
-	// A candidate that has this member's vote must not be disturbed.
+	// Do not disrupt a candidate that this member votes for in the meantime.
 	voted := d.stores.lastVoteTerm()
 	noNewLeader := func() bool {
 		_, id := rf.LeaderWithID()
@@ -96,8 +95,8 @@ func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (pl
 	return place, place >= 0
 }
 
-// hasExited reports whether the leader's host is up, but refuses connections to its address. It
-// checks for candidateDelay. No answer at all proves nothing.
+// hasExited reports whether the leader's address refuses connections. It retries for up to candidateDelay. A timeout is
+// inconclusive, and returns false.
 func (d *exitDetector) hasExited(addr string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), d.candidateDelay())
 	defer cancel()
@@ -106,7 +105,7 @@ func (d *exitDetector) hasExited(addr string) bool {
 		if err != nil {
 			return transport.IsRefused(err)
 		}
-		_ = c.Close() // it only showed that the leader listens
+		_ = c.Close() // the leader is still listening
 		if !wait.Sleep(d.ctx, pause) || ctx.Err() != nil {
 			return false
 		}

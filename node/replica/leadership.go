@@ -10,8 +10,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// leadership is this member's time as the leader of one term, with the clock session that
-// it opened.
+// leadership represents this member's tenure as the leader of one term, and its clock session.
 type leadership struct {
 	raft     logAppender
 	session  kernel.ClockSession
@@ -20,28 +19,27 @@ type leadership struct {
 
 // logAppender appends entries to the log of a leader.
 type logAppender interface {
-	// ApplyLog gives raft an entry. It returns as soon as raft has queued it, with an error
-	// in the future if that took longer than the timeout. A timeout of 0 stands for none.
+	// ApplyLog submits an entry to raft, and returns once it is queued. The future fails if queuing exceeds the
+	// timeout. Zero means no timeout.
 	ApplyLog(entry raft.Log, timeout time.Duration) raft.ApplyFuture
 	// await waits until the future is done, or raft has stopped.
 	await(raft.Future) error
 }
 
-// sessionManager runs the duties of a leader: clock sessions, key expiry and the supervision of restores.
+// sessionManager performs the leader's background work: clock sessions, key expiry and restore supervision.
 type sessionManager struct {
 	cfg      *Config
 	state    *state
 	batcher  *batcher
 	restores *restoreSupervisor
 	ended    chan struct{}  // signals that another clock session must be opened
-	opening  sync.WaitGroup // waits for opening entries
+	opening  sync.WaitGroup // goroutines waiting for a session's opening entry
 }
 
-// reopen makes a leader open another clock session. It has no effect on other members.
+// reopen makes a leader open a new clock session. It has no effect on a follower.
 func (m *sessionManager) reopen() { wait.Signal(m.ended) }
 
-// run opens a clock session whenever this member becomes the leader, and expires keys
-// while it is.
+// run opens a clock session whenever this member becomes the leader, and expires keys while it remains the leader.
 func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	defer m.opening.Wait()
 	tick := time.NewTicker(m.cfg.Tick)
@@ -58,8 +56,8 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 				m.batcher.setLeadership(nil)
 			}
 		case <-m.ended:
-			// A second opening of the same session would only make cluster time late. The session in the state may be that
-			// of an earlier leader: it is not replaced if a restore came before the opening of this one.
+			// Reopening the same session would only delay cluster time. Compare with the batcher's session, because the
+			// state still has an earlier leader's session if a restore preceded this leader's opening entry.
 			if rf.State() == raft.Leader && m.batcher.session() != m.nextSession(rf) {
 				m.openSession(rf)
 			}
@@ -79,32 +77,32 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	}
 }
 
-// nextSession returns the clock session that a leader has to open now.
+// nextSession returns the clock session that the leader should open.
 func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
 	return kernel.ClockSession{Term: rf.CurrentTerm(), ArchiveRestores: m.state.clockSession().ArchiveRestores}
 }
 
-// openSession proposes the entry that opens a clock session. Batches can be proposed as soon as
-// raft has taken it: they come after it in the log.
+// openSession proposes the entry that opens a clock session. Batches can be proposed as soon as raft accepts the entry,
+// because they follow it in the log.
 func (m *sessionManager) openSession(rf *raftInstance) {
 	l := &leadership{raft: rf, session: m.nextSession(rf)}
 	l.sealedAt = time.Now()
-	if rf.LastIndex() > rf.CommitIndex()+1 { // raft's own first entry of the term is one
+	if rf.LastIndex() > rf.CommitIndex()+1 { // +1 for the no-op entry that raft appends in each term
 		m.cfg.notifyReached(ProbeUncommittedTail)
 	}
 	entry := kernel.AppendOpening(nil, l.session, l.sealedAt.UnixNano())
-	// No timeout: raft's main loop takes the entry in any role.
+	// No timeout is needed, because raft's main loop receives the entry in any role.
 	f := rf.ApplyLog(raft.Log{Data: entry}, 0)
 	m.batcher.setLeadership(l)
 	m.opening.Go(func() {
 		err := rf.await(f)
 		if err == nil {
-			// This member may have lost and regained the leadership between reading the term
-			// and the append. Then the session names the wrong term.
+			// If leadership was lost and regained between reading the term and the append, the session has the wrong
+			// term.
 			done, ok := f.Response().(*appliedEntry)
 			if ok && done.term == l.session.Term {
 				if m.state.clockSession() != l.session {
-					m.reopen() // a restore was applied between reading its count and the append
+					m.reopen() // a restore was applied between nextSession and the append
 				}
 				return
 			}

@@ -9,26 +9,25 @@ import (
 	"holdfast/node/members"
 )
 
-// leaderTracker records the changes of the cluster's leader.
+// leaderTracker tracks leader changes.
 type leaderTracker struct {
 	self     uint64
 	raft     *raftHandle
 	counters *counters
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at every change
-	since   time.Time     // when the current leader was first seen, or the last one lost
-	last    leaderTerm    // the last leader that was seen
+	changed chan struct{} // closed and replaced on every leader change
+	since   time.Time     // time of the last leader change
+	last    leaderTerm    // most recently observed leader
 }
 
-// leaderTerm is a leader and its term.
 type leaderTerm struct {
 	id   raft.ServerID
 	term uint64
 }
 
-// isNew reports whether a leader differs from the last one seen, and remembers it. After a restart
-// of raft the same leader is found again.
+// isNew records a leader and reports whether it differs from the previous leader. A restarted raft instance reports the
+// same leader again.
 func (l *leaderTracker) isNew(seen leaderTerm) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,21 +38,21 @@ func (l *leaderTracker) isNew(seen leaderTerm) bool {
 	return true
 }
 
-// nextChange returns a channel that is closed at the next change of leader.
+// nextChange returns a channel that is closed on the next leader change.
 func (l *leaderTracker) nextChange() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changed
 }
 
-// lastChange returns when this member last found or lost a leader, zero if it never had one.
+// lastChange returns the time of the last leader change, or the zero time if there has never been a leader.
 func (l *leaderTracker) lastChange() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.since
 }
 
-// noteChange wakes everybody who waits for a change of leader.
+// noteChange wakes all goroutines waiting for a leader change.
 func (l *leaderTracker) noteChange() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +70,7 @@ func (l *leaderTracker) otherLeader() string {
 	return string(addr)
 }
 
-// track notes changes of leader, and keeps this member connected to the leader.
+// track records leader changes and maintains the connection to the leader.
 func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f *forwarder) {
 	check := time.NewTicker(time.Second)
 	defer check.Stop()

@@ -12,19 +12,17 @@ import (
 	"holdfast/wal"
 )
 
-// logStore is the log as raft uses it. It adds to [wal.Log] what raft needs beyond storage:
+// logStore wraps [wal.Log] for raft, and adds the following behavior:
 //
-//   - It reports when raft has emptied the log after installing a snapshot. raft keeps its old last
-//     index in memory. If that is after the snapshot, or at its last index in another term, raft
-//     refuses every entry until it is restarted (hashicorp/raft#697).
-//   - It returns the term of the newest snapshot's last entry when the log no longer has that
-//     entry. To check the previous entry of an AppendEntries request, raft looks it up in the log,
-//     unless it is raft's own last entry. A member whose log begins right after its snapshot, with
-//     entries that were never committed, would refuse every request of a leader that has no later
-//     snapshot to send.
-//   - It reports an entry that is still to be applied and cannot be read. raft panics when it gets
-//     there.
-//   - It never deletes a committed entry, whatever raft asks for: see DeleteRange.
+//   - It reports when raft empties the log after a snapshot install. raft keeps its old last index
+//     in memory. If that index is beyond the snapshot, or equal with a different term, raft rejects
+//     every entry until it is restarted (hashicorp/raft#697).
+//   - It returns the term of the newest snapshot's last entry even after compaction. raft looks up
+//     the previous entry of an AppendEntries request in the log, unless it is raft's own last
+//     entry. A member whose log starts right after its snapshot with uncommitted entries would
+//     otherwise reject every request from a leader that has no newer snapshot to send.
+//   - It reports an unreadable entry that has not been applied yet, which would make raft panic.
+//   - It never deletes a committed entry; see DeleteRange.
 type logStore struct {
 	*wal.Log
 	emptied            func()
@@ -36,16 +34,15 @@ type logStore struct {
 	pending            *pendingStore
 	observer           Observer          // may be nil
 	raft               func() *raft.Raft // returns nil while raft is being created
-	used               *[]raft.Server    // the last configuration that the observer was told of here
+	used               *[]raft.Server    // last configuration reported to the observer
 }
 
-// GetLog returns an entry. If it is the last entry of the newest snapshot, and the log no longer has it,
-// GetLog returns an entry of type raftrpc.TermOnly with its index and term.
+// GetLog reads an entry. If index is the last index of the newest snapshot and has been compacted, GetLog
+// returns a placeholder of type raftrpc.TermOnly with the index and term.
 //
-// raft never applies such an entry, since the state machine contains it. A leader may read one when a
-// snapshot removes the entry just before it is sent. The transport refuses to send it. Then raft looks for
-// the entry before it, does not find that, and sends the snapshot. There is no entry before the first, so
-// GetLog makes no such entry for index 1.
+// raft never applies a placeholder, since the state machine already includes it. A leader can read one if
+// the entry is compacted just before it is sent. The transport then rejects it, and raft, failing to find
+// the preceding entry, sends the snapshot. Index 1 has no preceding entry, so it never gets a placeholder.
 func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	err := s.Log.GetLog(index, e)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
@@ -54,17 +51,17 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 			return nil
 		}
 	}
-	// An applied entry is read for other members, which can get a snapshot instead. Without an entry that
-	// is not yet applied a follower cannot go on. A leader still has it in memory, but its disk is broken,
-	// too. A poisoned or closed log was reported before.
+	// Failing to read an applied entry is harmless, because followers can receive a snapshot instead. An unapplied
+	// entry is fatal: a follower cannot proceed, and a leader has a faulty disk. A failed or closed log has already
+	// been reported.
 	if err != nil && index > s.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
 		s.unreadable(fmt.Errorf("read committed log entry: %w", err))
 	}
 	return err
 }
 
-// StoreLogs stores the commit index with the entries, so that it is known after a restart. raft has an
-// option for this. But with it NewRaft applies those entries, and blocks for ever if there are many.
+// StoreLogs persists the commit index with the entries, so that it survives a restart. raft's own option for this is
+// not used, because it makes NewRaft apply those entries and deadlock if there are many.
 func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)
@@ -79,7 +76,7 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// report tells the observer of entries that are about to be stored.
+// report notifies the observer of entries that are about to be stored.
 func (s logStore) report(logs []*raft.Log) {
 	if s.observer == nil {
 		return
@@ -106,19 +103,19 @@ func (s logStore) report(logs []*raft.Log) {
 	}
 }
 
-// StoreLog is StoreLogs for one entry.
+// StoreLog implements raft.LogStore.
 func (s logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
-// ErrCommitted says that raft tried to delete committed entries that are in no snapshot.
+// ErrCommitted means that raft tried to delete committed entries that no snapshot covers.
 var ErrCommitted = errors.New("committed entries must not be deleted")
 
-// DeleteRange deletes entries, except committed ones that are in no snapshot.
+// DeleteRange deletes entries, but never committed entries that no snapshot covers.
 //
-// After it has installed a snapshot, raft empties the log. Then committed entries after the snapshot stay,
-// because this member has acknowledged them. raft also deletes the end of the log if the leader has other
-// entries there. The leader of this cluster has all committed entries (Leader Completeness). So if
-// committed entries are to be deleted, the leader belongs to another cluster or has lost entries.
-// DeleteRange returns an error, and raft refuses the leader's request.
+// raft empties the log after a snapshot install. Committed entries after the snapshot are kept, because
+// this member has acknowledged them. raft also truncates a suffix that conflicts with the leader's log.
+// A legitimate leader has every committed entry (Leader Completeness), so truncating committed entries
+// means that the leader belongs to another cluster or has lost data. DeleteRange then returns an error,
+// and raft rejects the leader's request.
 func (s logStore) DeleteRange(lo, hi uint64) error {
 	known, err := s.GetCommitIndex()
 	if err != nil {

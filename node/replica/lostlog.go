@@ -13,23 +13,22 @@ import (
 	"holdfast/transport"
 )
 
-// hadLog knows which members have had a log in this cluster.
+// hadLog tracks which members have ever had a log in this cluster.
 //
-// A member with an empty disk asks the others at its start whether it has run before. If none of them
-// answers, it takes part in making a new cluster. Until that has a lineage, nothing but this list
-// distinguishes the member from a new one of this cluster. With its vote an old member could lead again,
-// and with its disk commit entries that the real disk lacks when it is back.
+// A member that starts with an empty disk queries its peers to find out whether it has run before. If none
+// responds, it starts to bootstrap a new cluster. Until it has a lineage, only this list distinguishes it from
+// a genuinely new member. Its vote could elect a stale leader, and its acknowledgments could commit entries
+// that are missing once the original disk returns.
 type hadLog struct {
 	members atomic.Pointer[[]uint64]
-	table   []kernel.Member // the last one that noteMembers has seen
+	table   []kernel.Member // last member table seen by noteMembers
 }
 
-// noteMembers remembers which members have had a log, also for the next start. A member publishes its
-// client URLs, and that through its own log. While a log is read again, the table lacks members that
-// the list has already.
+// noteMembers persists the IDs of the members that have had a log, as shown by their published client URLs. Only
+// removed members are dropped, because the table is incomplete during log replay.
 func (g *peerGuard) noteMembers(k *kernel.State) error {
 	h, table := &g.hadLog, k.Members()
-	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // changes copy the table
+	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // the table is copy-on-write
 		return nil
 	}
 	h.table = table
@@ -50,7 +49,7 @@ func (g *peerGuard) noteMembers(k *kernel.State) error {
 	return nil
 }
 
-// checkPeerLog returns an error if the member at addr, which has sent its identity, has lost its log.
+// checkPeerLog returns an error if the identity sent by the member at addr shows that it has lost its log.
 func (g *peerGuard) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
 	none := kernel.Lineage{}
 	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {

@@ -17,22 +17,22 @@ import (
 	"holdfast/wal"
 )
 
-// Outcome classifies the end of a client's proposal.
+// Outcome classifies the result of a client's proposal.
 type Outcome int
 
-// The outcomes. Only after OutcomeApplied and OutcomeUnknown may something have been done.
+// Proposal outcomes. Only OutcomeApplied and OutcomeUnknown can have changed the state.
 const (
-	// OutcomeApplied: it was applied. A refusal by the state machine counts as an answer.
+	// OutcomeApplied means that the state machine returned a result, which may be a rejection.
 	OutcomeApplied Outcome = iota
-	// OutcomeUnknown: ErrUnknown.
+	// OutcomeUnknown corresponds to ErrUnknown.
 	OutcomeUnknown
-	// OutcomeBusy: ErrBusy.
+	// OutcomeBusy corresponds to ErrBusy.
 	OutcomeBusy
-	// OutcomeNoLeader: ErrNoLeader, after all tries.
+	// OutcomeNoLeader corresponds to ErrNoLeader after all retries.
 	OutcomeNoLeader
-	// OutcomeNotReady: ErrNotReady or ErrStopped.
+	// OutcomeNotReady corresponds to ErrNotReady and ErrStopped.
 	OutcomeNotReady
-	// OutcomeUnreadable: ErrUnreadable, or another error.
+	// OutcomeUnreadable corresponds to ErrUnreadable and all other errors.
 	OutcomeUnreadable
 	// Outcomes is the number of outcomes.
 	Outcomes = iota
@@ -62,86 +62,81 @@ func outcomeOf(err error) Outcome {
 
 // Gauge is the fill level of a queue or a table.
 type Gauge struct {
-	// Now is the current size, Limit the largest.
+	// Now is the current size, and Limit is the maximum.
 	Now, Limit uint64
-	// Refused counts what was rejected because it was full.
+	// Refused counts the items rejected because the limit was reached.
 	Refused uint64
 }
 
-// Metrics are a member's counters and measurements. Counters and histograms start when the member
-// is opened. Neither a restart of raft nor a restore resets them.
+// Metrics holds a member's counters and gauges. Counters and histograms are cumulative since Open, and are not reset by
+// a raft restart or a restore.
 type Metrics struct {
 	Status
 	// LastLogIndex is raft's last index, in the log or in a snapshot. SnapshotIndex is the last index in the newest
 	// intact snapshot.
 	LastLogIndex, SnapshotIndex uint64
-	// LastContact is the time since this member heard from its leader. It is zero on the leader, and negative if it
-	// has never heard from one.
+	// LastContact is the time since the last contact with the leader. It is zero on the leader, and negative if there
+	// has been no contact.
 	LastContact time.Duration
 	// LeaderChanges counts the new leaders, and new terms of the same leader, that this member has seen.
 	LeaderChanges uint64
-	// SnapshotsTaken counts the snapshots of this member's own state, SnapshotsInstalled those that
-	// a leader has sent. RaftRestarts counts how often raft was restarted after an install.
+	// SnapshotsTaken counts local snapshots, and SnapshotsInstalled counts snapshots received from a leader.
+	// RaftRestarts counts raft restarts after an install.
 	SnapshotsTaken, SnapshotsInstalled, RaftRestarts uint64
 
 	// Proposals counts the proposals of this member's clients by outcome.
 	Proposals [Outcomes]uint64
-	// QueuedCommands and QueuedBytes wait for an entry, on a leader. Commands that were refused because of either
-	// limit are counted in QueuedCommands.
+	// QueuedCommands and QueuedBytes measure the leader's proposal queue. Rejections due to either limit are counted in
+	// QueuedCommands.
 	QueuedCommands, QueuedBytes Gauge
-	// RejectedUnlogged counts the conditional commands that this member refused,
-	// as a leader, without an entry.
+	// RejectedUnlogged counts the conditional commands that this member, as the leader, rejected without logging them.
 	RejectedUnlogged uint64
-	// InflightEntries were given to raft and are not yet applied.
+	// InflightEntries counts the entries submitted to raft but not yet applied.
 	InflightEntries Gauge
 	// BatchCommands and BatchBytes are the sizes of the entries that this member proposed as a
 	// leader. CommitTime is the time from sealing an entry until it was applied here, in
 	// nanoseconds.
 	BatchCommands, BatchBytes, CommitTime Histogram
-	// ApplyTime is the duration of each call of the state machine, SyncTime that of each sync of the log, in
-	// nanoseconds.
+	// ApplyTime and SyncTime are the durations of state machine calls and log syncs, in nanoseconds.
 	ApplyTime, SyncTime Histogram
 
-	// ReadRounds counts the successful read rounds, ReadRoundsFailed the others. WaitingReads wait
-	// for the next round.
+	// ReadRounds and ReadRoundsFailed count successful and failed read rounds. WaitingReads counts the reads queued for
+	// the next round.
 	ReadRounds, ReadRoundsFailed uint64
 	WaitingReads                 Gauge
-	// ApplyWaiters wait until this member has applied a log index. Each belongs to one client request. There is no
-	// other limit.
+	// ApplyWaiters counts the client requests waiting for a log index to be applied. It has no limit of its own.
 	ApplyWaiters uint64
 
-	// Forwards were sent to the leader and are not yet answered. ForwardUnsent are the bytes that
-	// are queued for the leader. ForwardsSent counts all forwarded requests.
+	// Forwards counts the forwarded requests awaiting a response, and ForwardUnsent the bytes queued for the leader.
+	// ForwardsSent is the total number of forwarded requests.
 	Forwards, ForwardUnsent Gauge
 	ForwardsSent            uint64
-	// ForwardConns are the connections from other members. ResponseUnsent are the queued bytes of
-	// answers on the connection that has most.
+	// ForwardConns counts the connections from other members. ResponseUnsent is the largest per-connection response
+	// backlog, in bytes.
 	ForwardConns, ResponseUnsent Gauge
 
-	// Watchers are the waiting watchers. WatchersLagged counts how often one had to read the event
-	// history, because WatchQueueLimit events were queued for it, or because too many bytes of
-	// events were produced since its oldest queued one. OldestQueuedDistance is the number of bytes
-	// that were produced for all watchers since the oldest queued event. Newer queued
-	// events together are no larger than that.
+	// Watchers counts the waiting watchers. WatchersLagged counts how often a watcher fell back to the event history,
+	// because its queue reached WatchQueueLimit or its oldest queued event became too old. OldestQueuedDistance is the
+	// number of event bytes produced since the oldest queued event, which is an upper bound on the size of all queued
+	// events.
 	Watchers             Gauge
 	WatchersLagged       uint64
 	WatchQueueLimit      uint64
 	OldestQueuedDistance Gauge
-	// EventQueue are the events that wait for the hub. None is refused: when the queue is full, the apply loop waits.
+	// EventQueue counts the events waiting for dispatch. Events are never dropped: a full queue blocks the apply loop.
 	EventQueue Gauge
 
 	Store kernel.Sizes
 	Log   wal.Stats
-	// LogSinceSnapshot is the length of the log after the newest snapshot, in bytes. At Limit the
-	// next one is taken.
+	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
 	LogSinceSnapshot Gauge
 	Transport        raftrpc.Stats
 	Peers            transport.MuxStats
-	// Followers describes the replication to each other member. Only a leader has any.
+	// Followers describes replication to each other member. It is set only on the leader.
 	Followers []FollowerMetrics
 }
 
-// counters are the numbers of Metrics that are not kept elsewhere.
+// counters holds the metrics that no other component tracks.
 type counters struct {
 	proposals                                                       [Outcomes]atomic.Uint64
 	queueRejected, readsRejected, forwardsRejected                  atomic.Uint64
@@ -159,7 +154,8 @@ func newCounters() *counters {
 	return m
 }
 
-// Metrics returns the current values. It locks one part after the other, so they are not of exactly one moment.
+// Metrics returns the current metrics. The result is not an atomic snapshot, because each component is locked
+// separately.
 func (r *Replica) Metrics() Metrics {
 	m := r.counters
 	out := Metrics{
@@ -214,7 +210,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	out.EventQueue = Gauge{Now: w.Pending, Limit: w.PendingLimit}
 }
 
-// lastContact returns the time since raft heard from a leader: 0 on the leader, -1 if it never has.
+// lastContact returns the time since the last contact with a leader: 0 on the leader, or -1 if there was none.
 func lastContact(rf *raft.Raft) time.Duration {
 	last := rf.LastContact()
 	switch {
@@ -226,7 +222,8 @@ func lastContact(rf *raft.Raft) time.Duration {
 	return max(time.Since(last), 0)
 }
 
-// SlowThreshold is the duration from which a request, an fsync or a round trip to a follower is logged, as in etcd.
+// SlowThreshold is the minimum duration for a request, fsync or replication round trip to be logged as slow, as in
+// etcd.
 const SlowThreshold = 100 * time.Millisecond
 
 func (r *Replica) observeSync(took time.Duration) {
@@ -254,11 +251,11 @@ func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, too
 type FollowerMetrics struct {
 	ID   uint64
 	Name string // empty until the member has started
-	// Appends counts the AppendEntries requests that it has responded to, without heartbeats. AppendSeconds is their total
+	// Appends counts the completed AppendEntries requests, excluding heartbeats. AppendSeconds is their total
 	// round-trip time.
 	Appends       uint64
 	AppendSeconds float64
-	// LagEntries is the number of the leader's entries that it has not acknowledged.
+	// LagEntries is the number of entries that the follower has not acknowledged.
 	LagEntries uint64
 }
 

@@ -18,7 +18,7 @@ import (
 // ErrOldAddressInUse says that a member answers at the address that another copy of it says it has left.
 var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
 
-// Mover tells the cluster about this member's new address, and handles the announcements of other members.
+// Mover announces this member's new address to the cluster, and handles announcements from other members.
 type Mover struct {
 	cfg       *Config
 	state     *state
@@ -35,8 +35,8 @@ type moveRequest struct {
 
 var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Name: "move", Errors: map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped}}
 
-// Announce tells the leader that this member has new peer URLs. The leader cannot reach it at its old address, so
-// this member sends the request to all others. The error is the leader's, if it responds.
+// Announce notifies the leader of this member's new peer URLs. The leader cannot reach this member and so may be
+// unknown to it, which is why the request goes to all members. Announce prefers the leader's error to others.
 func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 	if m.changes.batcher.isLeading() {
 		return moveOutcome(m.propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
@@ -57,8 +57,9 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 	return err
 }
 
-// serveMove proposes the move of another member, which must have this cluster's lineage. If the member still responds to
-// this leader at its old address, one of the two is a copy of the other's directory, and both could vote in one term.
+// serveMove proposes an address change for another member of the same lineage. It fails if the member still responds at
+// its old address: one process is then running from a copy of the other's directory, and both could vote in the same
+// term.
 func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) (none struct{}, err error) {
 	if from.Identity.Lineage != m.cfg.Mux.Identity().Lineage {
 		return none, transport.ErrForeign
@@ -79,9 +80,9 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 	return none, moveOutcome(m.changes.propose(ctx, command, m.cfg.RequestTimeout()))
 }
 
-// reclaimAddress tells the cluster where this member is, if that has it elsewhere. No leader can reach it
-// then. This happens when a copy of its directory was started while the member was cut off. The leader
-// refuses as long as the copy answers.
+// reclaimAddress announces this member's address if the cluster has registered a different address, where the leader
+// cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
+// change while the copy is running.
 func (m *Mover) reclaimAddress(ctx context.Context) {
 	for _, addr := range m.addresses.Others() {
 		ctx, cancel := context.WithTimeout(ctx, m.cfg.ElectionTimeout)

@@ -13,68 +13,66 @@ import (
 	"holdfast/wal"
 )
 
-// Observer is told what a member does, for tests, traces and audits. Its methods are called by the goroutine that
-// does it. They must return quickly and must not call the replica.
+// Observer receives notifications of a member's activity, for tests, traces and audits. Its methods are called
+// synchronously. They must return quickly and must not call back into the replica.
 type Observer interface {
-	// Applied reports an entry of commands, in the order of the log. The events
-	// belong to the kernel and must not be changed.
+	// Applied is called for each command entry, in log order. The events must not be modified.
 	Applied(AppliedState)
-	// Role reports raft's role and term when raft starts, and after each change of either.
+	// Role is called with raft's role and term at startup, and whenever either changes.
 	Role(state string, term uint64)
-	// Voted reports a vote when it is durable. candidate is a peer address. After a start it reports the vote
-	// that was read from disk, with readBack.
+	// Voted is called once a vote is durable. candidate is a peer address. At startup it is called with readBack set
+	// for the vote found on disk.
 	Voted(term uint64, candidate string, readBack bool)
-	// Storing reports entries of one term, with all indices from first to last, that the log is about to
-	// store.
+	// Storing is called before the log stores the entries from first to last, which all have the given term.
 	Storing(first, last, term uint64)
-	// Configured reports a configuration of raft.
+	// Configured is called when a raft configuration reaches a [ConfigurationStage].
 	Configured(ConfigurationState)
-	// Reached reports that the situation that a probe names has occurred.
+	// Reached is called when a probe fires.
 	Reached(Probe)
 }
 
-// ConfigurationStage says what happens to a configuration of raft.
+// ConfigurationStage is a stage in the life cycle of a raft configuration.
 type ConfigurationStage string
 
 const (
-	// ConfigurationStored: the log is about to store it. From then on raft uses it.
+	// ConfigurationStored means that the configuration is about to be appended to the log, at which point it takes
+	// effect.
 	ConfigurationStored ConfigurationStage = "stored"
-	// ConfigurationApplied: it is committed, and this member has applied it.
+	// ConfigurationApplied means that the configuration is committed and applied on this member.
 	ConfigurationApplied ConfigurationStage = "applied"
-	// ConfigurationUsed: raft uses it. This is reported with each role. It is also reported before raft
-	// stores entries, if it is another one than before: an entry that was deleted may have had the last one.
+	// ConfigurationUsed means that the configuration is in effect. It is reported with each role change, and before an
+	// append if log truncation has reverted the configuration.
 	ConfigurationUsed ConfigurationStage = "used"
 )
 
-// ConfigurationState is a configuration of raft and what happens to it.
+// ConfigurationState is a raft configuration and its stage.
 type ConfigurationState struct {
 	Stage       ConfigurationStage
-	Index, Term uint64 // of its entry; 0 with ConfigurationUsed
+	Index, Term uint64 // position of the configuration entry; 0 for ConfigurationUsed
 	Servers     []raft.Server
 }
 
 // AppliedState describes the kernel's state after it has applied an entry or restored a snapshot.
 type AppliedState struct {
 	Index      kernel.LogIndex
-	Term       uint64 // the entry's raft term; after a restore that of the clock session
+	Term       uint64 // term of the entry, or of the clock session after a restore
 	Hash       uint64 // history hash
 	StoreIndex kernel.StoreIndex
 	Now        kernel.Time // cluster time
 	Session    kernel.ClockSession
-	// Restored reports that the state came from a snapshot, at the start or by an install. Then there are no
-	// events.
+	// Restored reports whether the state was loaded from a snapshot, in which case Events is empty.
 	Restored bool
 	Events   []*kernel.Event
 	// Entry is the encoded entry, and Results has the result of each of its commands.
 	Entry   []byte
 	Results []kernel.Result
-	// Swapped describes the restore from an archive that the entry has completed, nil if there was none.
+	// Swapped describes the archive restore that the entry completed, or is nil.
 	Swapped *kernel.Swapped
-	// Members is the table of members. It is another slice after each change of it.
+	// Members is the member table. Each change allocates a new slice.
 	Members []kernel.Member
-	// Access says who may do what. It is another pointer after each change.
+	// Access holds the users and roles. Each change allocates a new value.
 	Access *kernel.Access
-	// Quota is the quota in bytes, 0 without one.
+	// Quota is the storage quota in bytes, or 0 if unset.
 	Quota int64
 	// State is the state itself. It is valid only during the call, and must not be modified.
 	State *kernel.State
@@ -88,8 +86,8 @@ func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) Appli
 	}
 }
 
-// observeRole reports raft's role and its changes. The filter function runs on raft's own goroutine, so the term
-// belongs to the role.
+// observeRole reports raft's role changes to o. The filter runs on raft's goroutine, so the term is consistent with the
+// role.
 func observeRole(rf *raft.Raft, o Observer) {
 	if o == nil {
 		return
@@ -108,18 +106,18 @@ func observeRole(rf *raft.Raft, o Observer) {
 	}))
 }
 
-// stableStore is the stable store as raft uses it. It reports terms and votes to the observer, and stops the member
-// when a write fails. Otherwise the member would go on without storing its votes, and raft would panic at the next
+// stableStore wraps the stable store for raft. It reports terms and votes to the observer, and stops the member if a
+// write fails. Otherwise the member would keep running without persisting its votes, and raft would panic in the next
 // term.
 type stableStore struct {
 	*wal.Stable
 	fatal    func(error)
 	observer Observer
-	torn     bool              // an incomplete record was found at the start
+	torn     bool              // a torn record was found at startup
 	raft     func() *raft.Raft // returns nil while raft is being created
 }
 
-// stopOnFailure stops the member if err says that a write has failed. It returns err.
+// stopOnFailure stops the member if err is a write failure. It returns err unchanged.
 func (s stableStore) stopOnFailure(err error) error {
 	if errors.Is(err, wal.ErrFailed) {
 		s.fatal(fmt.Errorf("term and vote: %w", err))
@@ -133,7 +131,7 @@ var (
 	keyVoteCand = []byte("LastVoteCand")
 )
 
-// SetUint64 implements raft.StableStore. There is no other notification of a candidate's new term.
+// SetUint64 implements raft.StableStore. It is the only way to observe a candidate's new term.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.stopOnFailure(s.Stable.SetUint64(key, value))
 	if err != nil || s.observer == nil || string(key) != string(keyTerm) {
@@ -145,7 +143,7 @@ func (s stableStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// Set implements raft.StableStore. raft writes the term of a vote first and the candidate second. Then the vote is
+// Set implements raft.StableStore. raft writes a vote's term before its candidate, so this write makes the vote
 // durable.
 func (s stableStore) Set(key, value []byte) error {
 	err := s.stopOnFailure(s.Stable.Set(key, value))
@@ -163,7 +161,7 @@ func (s stableStore) Set(key, value []byte) error {
 	return nil
 }
 
-// readBack reports the vote on disk, if there is one.
+// readBack reports the persisted vote, if any, to the observer.
 func (s stableStore) readBack() error {
 	if s.observer == nil {
 		return nil

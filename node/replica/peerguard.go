@@ -25,7 +25,7 @@ type peerGuard struct {
 	hadLog    hadLog
 }
 
-// adoptCluster stores what this member has to know of its cluster before it can read its log.
+// adoptCluster persists the cluster metadata that this member needs at startup, before it reads its log.
 func (g *peerGuard) adoptCluster(k *kernel.State) error {
 	if err := g.AdoptLineage(k.Lineage()); err != nil {
 		return err
@@ -33,9 +33,9 @@ func (g *peerGuard) adoptCluster(k *kernel.State) error {
 	return g.noteMembers(k)
 }
 
-// AdoptLineage stores a committed lineage in raft/id and for new connections. The replica calls it before it applies
-// any entry after the one that sets the lineage. From then on this member rejects members of other lineages, also
-// after a restart. The zero lineage has no effect, and one that differs from the stored lineage is an error.
+// AdoptLineage saves a committed lineage in raft/id and uses it for new connections. The replica calls it before it
+// applies any later entry. From then on this member rejects peers of other lineages, even after a restart. A zero
+// lineage is ignored, and a lineage that differs from the saved value is an error.
 func (g *peerGuard) AdoptLineage(l kernel.Lineage) error {
 	self := g.cfg.Mux.Identity()
 	switch {
@@ -50,7 +50,7 @@ func (g *peerGuard) AdoptLineage(l kernel.Lineage) error {
 	}
 	self.Lineage = l
 	g.cfg.Mux.SetIdentity(self)
-	g.roster.Transport.DropIdle() // their preambles said that this member has no lineage
+	g.roster.Transport.DropIdle() // idle connections were opened without a lineage
 	return nil
 }
 
@@ -77,13 +77,12 @@ func (g *peerGuard) isMember(c net.Conn) bool {
 	return g.cfg.Mux.Peer(c).Cluster == g.cfg.Mux.Identity().Cluster
 }
 
-// logRejectedPeer logs that a peer was refused.
 func (g *peerGuard) logRejectedPeer(peer net.Addr, cause error) {
 	logForeign(g.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
 }
 
-// admit refuses raft's requests from members of other clusters. It also refuses to vote for a copy of a
-// member's directory that runs at another address: the copy and the member could both vote in one term.
+// admit rejects raft requests from members of other clusters. It also rejects vote requests from a copy of a member's
+// data directory at another address, because the copy and the original could both vote in the same term.
 func (g *peerGuard) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
 	if err := g.cfg.Mux.Check(c); err != nil {
 		g.logRejectedPeer(c.RemoteAddr(), err)
@@ -99,10 +98,10 @@ func (g *peerGuard) admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader
 	return err
 }
 
-// checkAddress returns an error if raft reaches the member at another address.
+// checkAddress returns an error if addr is not the address that raft uses for the member.
 func (g *peerGuard) checkAddress(id raft.ServerID, addr raft.ServerAddress) error {
 	rf := g.raft.Load()
-	if rf == nil { // raft is being started
+	if rf == nil { // raft is still starting
 		return nil
 	}
 	for _, s := range members.Latest(rf) {
@@ -115,9 +114,8 @@ func (g *peerGuard) checkAddress(id raft.ServerID, addr raft.ServerAddress) erro
 
 var errOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/members.md")
 
-// logForeign logs a problem between this member and a member of another cluster. Nothing is logged about
-// members without a lineage, which is the cluster's random id: while a cluster is being created, some
-// members know it a moment before others.
+// logForeign logs an error involving a member of another cluster. It ignores peers without a lineage (the cluster's
+// random ID), because the members of a new cluster learn the lineage at slightly different times.
 func logForeign(log *logs.Logger, what string, cause error) {
 	if errors.Is(cause, transport.ErrNoLineage) {
 		return
@@ -129,7 +127,7 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	log.Warnf("%s: %v%s", what, cause, advice)
 }
 
-// hostOf returns the address of a connection without the port, which is another one at each attempt.
+// hostOf returns a peer's address without the ephemeral port.
 func hostOf(peer net.Addr) string {
 	host, _, err := net.SplitHostPort(peer.String())
 	if err != nil {

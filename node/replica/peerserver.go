@@ -11,7 +11,7 @@ import (
 	"holdfast/kernel"
 )
 
-// peerServerEnv is what a peerServer needs from its replica.
+// peerServerEnv holds the dependencies of a peerServer.
 type peerServerEnv struct {
 	submit          func(proposal) error
 	readIndex       func(context.Context) (kernel.LogIndex, error)
@@ -34,7 +34,7 @@ type peerServer struct {
 	wg     sync.WaitGroup
 }
 
-// maxPeerConns limits the number of connections.
+// maxPeerConns limits the number of forwarding connections that a member accepts.
 const maxPeerConns = 4 * kernel.MaxMembers
 
 func newPeerServer(env peerServerEnv, ln net.Listener) *peerServer {
@@ -66,7 +66,7 @@ func (s *peerServer) accept() {
 	}
 }
 
-// writer returns the writer for answers on nc. A member that stops reading them is disconnected.
+// writer returns the response writer for nc. A peer that stops reading responses is disconnected.
 func (s *peerServer) writer(nc net.Conn) *frameWriter {
 	var once sync.Once
 	return newFrameWriter(nc, func(err error) {
@@ -77,7 +77,7 @@ func (s *peerServer) writer(nc net.Conn) *frameWriter {
 	})
 }
 
-// load returns the number of connections, and the unsent bytes on the connection that has most.
+// load returns the number of connections and the largest per-connection backlog in bytes.
 func (s *peerServer) load() (conns, unsent uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +130,7 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 	}
 }
 
-// notifyCommitted tells the connected members that an entry is committed, unless an answer has
-// told them already.
+// notifyCommitted sends a commit notice to each connected member that has not already received the index in a response.
 func (s *peerServer) notifyCommitted(index kernel.LogIndex, term uint64) {
 	f := frame{kind: frameCommitNotice, body: appendIndex(nil, index, term)}
 	s.mu.Lock()
@@ -144,7 +143,7 @@ func (s *peerServer) notifyCommitted(index kernel.LogIndex, term uint64) {
 }
 
 func (s *peerServer) handlePropose(w *frameWriter, f frame) {
-	// The command is checked first: in the log an unreadable command would stop every member.
+	// Validate the command first: a malformed command in the log would stop every member.
 	if _, err := kernel.DecodeCommand(f.body); err != nil {
 		w.write(frame{frameUnreadable, f.id, []byte(err.Error())})
 		return

@@ -9,9 +9,9 @@ import (
 	"holdfast/kernel"
 )
 
-// A follower forwards requests to the leader in frames, which cost much less than the RPCs of package peer.
-// A frame has a length (4 bytes, of what follows), a kind (1), a
-// request number (8) and a body. Requests are pipelined. Answers come in any order.
+// A follower forwards requests to the leader in frames, which are much cheaper than the RPCs of package peer. A frame
+// consists of the remaining length (4 bytes), a kind (1 byte), a request ID (8 bytes) and a body. Requests are
+// pipelined, and responses may arrive in any order.
 const (
 	frameHeadBytes = 4 + 1 + 8
 	maxFrameBytes  = kernel.MaxCommandBytes + 2*(kernel.MaxPathBytes+kernel.MaxValueBytes) + 1024
@@ -21,13 +21,13 @@ const (
 	framePropose      = 1 // body: a command
 	frameReadIndex    = 2 // no body
 	frameResult       = 16
-	frameRejected     = 17 // body: why; nothing was done
-	frameUnknown      = 18 // body: why; the outcome is unknown
-	frameBusy         = 19 // body: why; nothing was done, and an immediate retry would fail, too
+	frameRejected     = 17 // body: error message; the request had no effect
+	frameUnknown      = 18 // body: error message; the outcome is unknown
+	frameBusy         = 19 // body: error message; no effect, and an immediate retry would also fail
 	frameIndex        = 20
-	frameUnreadable   = 22 // body: why; nothing was done
-	frameUnlogged     = 23 // body: an answer, a refusal without an entry
-	frameCommitNotice = 25 // sent without a request; body: like frameIndex, a committed entry
+	frameUnreadable   = 22 // body: error message; the request had no effect
+	frameUnlogged     = 23 // body: the result of a command rejected without being logged
+	frameCommitNotice = 25 // unsolicited; body: index and term of a committed entry
 )
 
 var errFrame = errors.New("bad frame")
@@ -45,8 +45,8 @@ func appendFrame(dst []byte, f frame) []byte {
 	return append(dst, f.body...)
 }
 
-// readFrame reads a frame into new memory. It allocates as data arrives, so a large length alone costs
-// nothing.
+// readFrame reads a frame into a new buffer. The buffer grows as data arrives, so a bogus length cannot force a large
+// allocation.
 func readFrame(r io.Reader) (frame, error) {
 	var head [frameHeadBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -12,15 +12,15 @@ import (
 // maxAccessRetries bounds how often a command is authorized again because users or roles changed concurrently.
 const maxAccessRetries = 16
 
-// CurrentAccess returns the users and roles that are in effect, or nil if this member cannot tell. It may block for
-// three election timeouts. The result is shared: do not modify it.
+// CurrentAccess returns the users and roles in effect, or nil if they are unknown. It may block for three election
+// timeouts. The result must not be modified.
 //
-// It confirms them with the leader. If that fails, it returns the latest ones on this member, so that an operator can
-// inspect and save a cluster that has lost its quorum. These are never older than before a restart. They are unknown
+// It tries to confirm them with the leader, and falls back to the latest local values so that an operator can inspect
+// and back up a cluster that has lost its quorum. The local values never regress across a restart. They are unknown
 // while the member is catching up with a leader, and if it has never caught up since it joined.
 func (r *Replica) CurrentAccess() *kernel.Access {
 	hasLeader := func() bool { return r.Status().LeaderID != 0 }
-	// A member that has just started may be about to hear from a leader.
+	// Shortly after startup, allow time for a leader to make contact.
 	if wait := 2*r.cfg.ElectionTimeout - time.Since(r.opened); !r.Ready() && (wait > 0 || hasLeader()) {
 		r.WaitReady(max(wait, r.cfg.ElectionTimeout))
 	}
@@ -38,9 +38,9 @@ func (r *Replica) CurrentAccess() *kernel.Access {
 	return r.lastKnownAccess()
 }
 
-// lastKnownAccess returns the users and roles in this member's state and log, or nil if that may be only the beginning
-// of the cluster's history. A member publishes its client URLs after it has joined, so a state that includes them also
-// includes every change of permissions from before.
+// lastKnownAccess returns the users and roles according to the local state and log, or nil if these predate the
+// member's join. A member publishes its client URLs after joining, so a state that includes them also includes all
+// earlier permission changes.
 func (r *Replica) lastKnownAccess() *kernel.Access {
 	var a *kernel.Access
 	var members []kernel.Member
@@ -75,20 +75,20 @@ func WithPermission(ctx context.Context, allowed func(*kernel.Access) bool) cont
 	return context.WithValue(ctx, callerKey{}, caller{allowed: allowed})
 }
 
-// Internal returns a context for operations that the cluster performs by itself, which need no permission.
+// Internal returns a context for internal cluster operations, which bypass authorization.
 func Internal(ctx context.Context) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller{internal: true})
 }
 
-// Permitted reports whether a permits the caller in ctx to manage the cluster. A context from neither [WithPermission]
-// nor [Internal] is a guest's, and is permitted only while authentication is off.
+// Permitted reports whether a allows the caller in ctx to manage the cluster. A context not derived from
+// [WithPermission] or [Internal] represents a guest, which is permitted only while authentication is disabled.
 func Permitted(ctx context.Context, a *kernel.Access) bool {
 	c := callerOf(ctx)
 	return c.internal || !a.Enabled || c.allowed != nil && c.allowed(a)
 }
 
-// encodeAs encodes a command. For a privileged one, it first checks the caller's permission and sets the access
-// revision that grants it. The applied state may be stale: the state machine then rejects the revision.
+// encodeAs encodes a command. If the command is privileged, it first checks the caller's permission and records the
+// access revision. If the applied state was stale, the state machine rejects that revision.
 func (s *state) encodeAs(ctx context.Context, c kernel.Command) ([]byte, error) {
 	if p, ok := c.(kernel.Privileged); ok {
 		switch a := s.Access(); {

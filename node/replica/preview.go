@@ -11,8 +11,8 @@ import (
 	"holdfast/node/members"
 )
 
-// logPreview caches the members, the version, the users and the roles that the cluster has according to the whole log,
-// applied or not.
+// logPreview caches the members, cluster version, users and roles as of the end of the log, including unapplied
+// entries.
 type logPreview struct {
 	stores *stores
 	logger *logs.Logger
@@ -23,7 +23,7 @@ type logPreview struct {
 	complete bool // result covers the whole log
 }
 
-// get returns the result of read, which it caches for the same end.
+// get returns the result of read, cached until end changes.
 func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -34,8 +34,8 @@ func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.L
 	return p.result, p.complete
 }
 
-// read reads the entries after the applied ones up to an index. It stops where a leader has replaced them in the
-// meantime. If the log after the snapshot is longer than maxBytes, it returns only the snapshot's state.
+// read scans the unapplied entries up to index end, stopping early if the log has been truncated. If the unapplied log
+// exceeds maxBytes, it returns only the applied state.
 func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
 	p.stores.state.mu.Lock()
 	preview, next := p.stores.state.kernel.LogPreview(), uint64(p.stores.state.kernel.AppliedIndex())+1

@@ -1,38 +1,36 @@
 package replica
 
-// Probe names a rare situation that simulated runs should reach, such as a restart of raft. A
-// simulation that never reaches a probe has not tested that situation. FoundationDB calls this a
-// code probe. It has nothing to do with health checks.
+// Probe identifies a rare condition that simulations should exercise, such as a raft restart. It corresponds to a code
+// probe in FoundationDB, and is unrelated to health checks.
 type Probe string
 
-// The probes of a member.
+// Probes reported by a replica.
 const (
-	// ProbeDeposedWithWrites: a leader lost its leadership while entries were inflight. Their outcome is unknown.
+	// ProbeDeposedWithWrites fires when a leader is deposed with entries in flight, whose outcome is then unknown.
 	ProbeDeposedWithWrites Probe = "deposed leader with writes in flight"
-	// ProbeReadAcrossElection: the term in which a read round began was over when the round ended.
+	// ProbeReadAcrossElection fires when leadership is lost during a read round.
 	ProbeReadAcrossElection Probe = "read round across an election"
-	// ProbeRaftRestart: after an install raft expected entries that no longer exist, and was
-	// restarted.
+	// ProbeRaftRestart fires when raft is restarted because a snapshot install removed entries that it still
+	// references.
 	ProbeRaftRestart Probe = "raft restart after a snapshot install"
-	// ProbeVoteAfterTornRecord: a member has voted that had found an incomplete record of term and vote at its start.
+	// ProbeVoteAfterTornRecord fires when a member votes after finding a torn stable store record at startup.
 	ProbeVoteAfterTornRecord Probe = "vote after a torn stable record"
-	// ProbeNoWatermark: the log was opened with entries, but it was not known which of them were
-	// durable.
+	// ProbeNoWatermark fires when a non-empty log is opened without a record of which entries are durable.
 	ProbeNoWatermark Probe = "log opened without a sync watermark"
-	// ProbeForwardBroken: the connection broke after a write was forwarded and before its answer came.
+	// ProbeForwardBroken fires when the connection breaks while a forwarded write awaits its response.
 	ProbeForwardBroken Probe = "forwarded write whose connection broke"
-	// ProbeUncommittedTail: a leader opened its clock session after entries that were not yet committed.
+	// ProbeUncommittedTail fires when a leader opens its clock session after uncommitted entries.
 	ProbeUncommittedTail Probe = "session opened with an uncommitted tail"
-	// ProbeSnapshotDuringBatch: a snapshot became due by bytes while an entry was inflight.
+	// ProbeSnapshotDuringBatch fires when the size threshold triggers a snapshot while an entry is in flight.
 	ProbeSnapshotDuringBatch Probe = "snapshot due while a batch is in flight"
-	// ProbeSnapshotDuringRestore: a snapshot was taken while the nodes of a restore were staged.
+	// ProbeSnapshotDuringRestore fires when a snapshot is taken while a restore has staged data.
 	ProbeSnapshotDuringRestore Probe = "snapshot in the middle of a restore"
-	// ProbeFeatureLevel: the feature level of a running cluster rose because its last member was upgraded. It is
-	// not among Probes, since members of one build never reach it.
+	// ProbeFeatureLevel fires when upgrading the last member raises the cluster's feature level. Probes omits it,
+	// because it cannot fire if all members run the same build.
 	ProbeFeatureLevel Probe = "feature level raised by an upgrade"
 )
 
-// Probes lists the probes of a member.
+// Probes returns the probes that simulations are expected to reach.
 func Probes() []Probe {
 	return []Probe{
 		ProbeDeposedWithWrites, ProbeReadAcrossElection, ProbeRaftRestart, ProbeVoteAfterTornRecord, ProbeNoWatermark, ProbeForwardBroken,

@@ -14,11 +14,11 @@ import (
 // command.
 type ProposeResult struct {
 	kernel.Result
-	// LogIndex and Term are those of the entry. If the command was refused without an entry, they are
-	// those of the last entry of the state that refused it.
+	// LogIndex and Term identify the entry. If Unlogged is set, they identify the last entry applied before the
+	// rejection.
 	LogIndex kernel.LogIndex
 	Term     uint64
-	// Unlogged reports that the command was refused without an entry.
+	// Unlogged reports whether the command was rejected without being logged.
 	Unlogged bool
 }
 
@@ -53,8 +53,8 @@ func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult,
 	return ProposeResult{}, ErrBusy
 }
 
-// proposeInBackground queues a command of the leader's own without forwarding it. done receives the outcome, also if the
-// command could not be queued, and must not block.
+// proposeInBackground queues an internal command on the leader, without forwarding. done is always called with the
+// outcome, even if queuing fails, and must not block.
 func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult, error)) {
 	command, err := kernel.AppendCommand(nil, c)
 	if err == nil {
@@ -65,13 +65,13 @@ func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult,
 	}
 }
 
-// propose submits a command to this member's batcher or, on a follower, forwards it to the leader. It retries until the
-// request timeout, as long as the command certainly was not proposed.
+// propose submits a command to the local batcher or, on a follower, forwards it to the leader. It retries until the
+// request timeout, but only if the command was definitely not proposed.
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
 	began, timeout := time.Now(), r.cfg.RequestTimeout()
 	result, err := r.changes.propose(ctx, command, timeout)
 	if !errors.Is(err, ErrNoLeader) {
-		return result, err // the leader's path allocates no context
+		return result, err // fast path: avoids allocating a context on the leader
 	}
 	ctx, cancel := context.WithDeadline(ctx, began.Add(timeout))
 	defer cancel()
@@ -103,7 +103,7 @@ func (c *changeQueue) propose(ctx context.Context, command []byte, timeout time.
 // channel and no timer.
 type waiter struct {
 	outcome chan proposalOutcome
-	done    func(ProposeResult, error) // the proposal's done: sends to outcome
+	done    func(ProposeResult, error) // proposal callback that sends to outcome
 	timer   *time.Timer
 }
 
@@ -119,8 +119,8 @@ var waiters = sync.Pool{New: func() any {
 	return w
 }}
 
-// wait returns the outcome, or ErrUnknown after the timeout or the end of ctx. In that case the
-// outcome may still arrive, so the waiter is not reused.
+// wait returns the outcome, or ErrUnknown if the timeout expires or ctx is canceled. In that case the waiter is not
+// reused, because the outcome may still arrive.
 func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult, error) {
 	w.timer.Reset(timeout)
 	select {

@@ -15,8 +15,8 @@ import (
 	"holdfast/wal"
 )
 
-// bootstrap writes the first configuration if the disk is empty. raft stores term 1 before the
-// entry. If an earlier start was interrupted between the two, bootstrap completes it.
+// bootstrap writes the initial configuration if there is no existing state. raft stores term 1 before the entry, so
+// bootstrap also completes an attempt that was interrupted between the two writes.
 func (r *Replica) bootstrap() error {
 	if len(r.cfg.Voters) == 0 {
 		return nil
@@ -46,13 +46,12 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c.HeartbeatTimeout = r.cfg.ElectionTimeout
 	c.ElectionTimeout = r.cfg.ElectionTimeout
 	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout * 9 / 10
-	// An idle follower gets an AppendEntries request after one to two of these. They serve as
-	// heartbeats: package raftrpc suppresses raft's own, which go out every tenth to fifth of
-	// the timeout above.
+	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
+	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
 	c.CommitTimeout = r.cfg.HeartbeatInterval / 2
-	// Entries are batches of up to a MiB: sixteen of them fill a message.
+	// Entries are batches of up to 1 MiB, so 16 entries fill a message.
 	c.MaxAppendEntries = 16
-	// The snapshotter decides when to take snapshots, by bytes.
+	// Disable raft's own snapshot trigger in favor of the snapshotter.
 	c.SnapshotThreshold = math.MaxUint64
 	c.SnapshotInterval = 24 * time.Hour
 	c.NoLegacyTelemetry = true
@@ -67,10 +66,9 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 // startRaft starts a raft instance on the stores, and the goroutines that track its leader and its
 // own leadership.
 func (r *Replica) startRaft() error {
-	// raft's main loop blocks until somebody reads a change of leadership. The session manager does
-	// nothing else.
+	// raft's main loop blocks on sends to notify, so the session manager must receive promptly.
 	notify := make(chan bool, 8)
-	var started atomic.Pointer[raft.Raft] // NewRaft sets the term, too, before it returns
+	var started atomic.Pointer[raft.Raft] // nil while NewRaft runs, which also writes the term
 	stable := stableStore{r.stable, r.fatal, r.cfg.Observer, r.stable.Interrupted(), started.Load}
 	if err := stable.readBack(); err != nil {
 		return err
@@ -89,7 +87,7 @@ func (r *Replica) startRaft() error {
 		case raft.LeaderObservation:
 			return true
 		case raft.RaftState, raft.PeerObservation:
-			r.transport.Recheck() // on raft's own goroutine no change is missed
+			r.transport.Recheck() // called on raft's goroutine, so that no change is missed
 		case raft.ResumedHeartbeatObservation:
 			r.raftLog.peerRecovered(o.Raft, seen.PeerID)
 		}
@@ -100,7 +98,7 @@ func (r *Replica) startRaft() error {
 	r.raft.Store(rf)
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
 	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwarder) })
-	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers that have one refuse a member without
+	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
 		r.transport.AnnounceStart(r.knownPeers(rf))
 	}
 	if err := r.electSoleVoter(rf.Raft); err != nil {
@@ -109,7 +107,8 @@ func (r *Replica) startRaft() error {
 	return nil
 }
 
-// knownPeers returns the servers of the configuration. A new member has none yet, and knows only addresses.
+// knownPeers returns the servers in the configuration, or the configured peer addresses if a new member has no
+// configuration yet.
 func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
 	servers := members.Latest(rf)
 	if len(servers) == 0 {
@@ -120,8 +119,8 @@ func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
 	return servers
 }
 
-// electSoleVoter makes a sole voter stand for election at once, since there can be no other leader.
-// raft checks its heartbeat timer when the timeout is reduced.
+// electSoleVoter makes a sole voter campaign immediately, since there can be no other leader. Lowering the heartbeat
+// timeout causes raft to check its timer.
 func (r *Replica) electSoleVoter(rf *raft.Raft) error {
 	voters := members.Voters(members.Latest(rf))
 	if len(voters) != 1 || voters[0].ID != members.ServerID(r.cfg.ID) {
@@ -163,19 +162,16 @@ func (r *Replica) restartRaftAfterInstalls() {
 	}
 }
 
-// restartRaftIfStuck replaces raft by a new instance on the same stores if it is stuck: see
-// isStuck.
+// restartRaftIfStuck replaces a stuck raft instance (see isStuck) with a new instance on the same stores.
 func (r *Replica) restartRaftIfStuck() error {
 	rf := r.currentRaft()
-	// VerifyLeader serves as a barrier: raft's main loop handles it after the install. Its result
-	// is not used.
+	// Use VerifyLeader as a barrier: raft's main loop handles it only after the install.
 	_ = rf.await(rf.VerifyLeader())
 	if stuck, err := r.isStuck(rf.Raft); err != nil || !stuck {
 		return err
 	}
 	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references", rf.LastIndex())
-	// The new instance restores the snapshot once more. Until this member has caught up again,
-	// local reads would go back in time.
+	// The new instance restores the snapshot again. Stop serving until it has caught up, to keep local reads monotonic.
 	r.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
 	r.serving.Store(false)
 	r.transport.Retire()
@@ -202,18 +198,18 @@ func (r *Replica) restartRaftIfStuck() error {
 // installCheckInterval is how often AwaitProgress looks whether raft takes over a snapshot.
 const installCheckInterval = time.Second
 
-// AwaitProgress returns when this member has shown that it works: its state can be read, and raft's main
-// loop takes requests. If one of them hangs, AwaitProgress does not return before the member has stopped.
+// AwaitProgress is a liveness check. It returns once the state lock can be acquired and raft's main loop
+// handles a request. If either hangs, it blocks until the member stops.
 //
-// While raft takes over a leader's snapshot, it takes no requests, and may do so for minutes. package raftrpc
-// ends that if it makes no progress.
+// raft handles no requests during a snapshot install, which can take minutes, so an install counts as
+// progress. Package raftrpc aborts a stalled install.
 func (r *Replica) AwaitProgress() {
-	r.StoreStats() // needs the lock of the state
+	r.StoreStats() // acquires the state lock
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		rf := r.currentRaft()
-		_ = rf.await(rf.VerifyLeader()) // the result does not matter
+		_ = rf.await(rf.VerifyLeader()) // only completion matters
 	}()
 	tick := time.NewTicker(installCheckInterval)
 	defer tick.Stop()
@@ -229,11 +225,11 @@ func (r *Replica) AwaitProgress() {
 	}
 }
 
-// RaftStats returns raft's own view of its state, under the keys that Consul shows, too.
+// RaftStats returns raft's internal statistics, keyed as in Consul.
 func (r *Replica) RaftStats() map[string]string { return r.currentRaft().Stats() }
 
-// TransferLeadership makes another voter the leader: the one with an id, or, for 0, the one that has most
-// of the log. It returns ErrNoLeader if this member does not lead.
+// TransferLeadership transfers leadership to the given voter or, if id is 0, to the most up-to-date voter. It returns
+// ErrNoLeader if this member is not the leader.
 func (r *Replica) TransferLeadership(id uint64) error {
 	rf := r.currentRaft()
 	if rf.State() != raft.Leader {
@@ -256,5 +252,5 @@ func (r *Replica) TransferLeadership(id uint64) error {
 	return nil
 }
 
-// SetSnapshotEntries changes Config.SnapshotEntries. 0 stands for its default.
+// SetSnapshotEntries changes Config.SnapshotEntries at run time. Zero selects the default.
 func (r *Replica) SetSnapshotEntries(entries uint64) { r.snapshotter.entries.Store(entries) }

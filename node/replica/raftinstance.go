@@ -9,12 +9,11 @@ import (
 	"holdfast/node/members"
 )
 
-// raftInstance is a running raft. restartRaftIfStuck replaces it by another one on the same log,
-// stable store and snapshots.
+// raftInstance is a running raft instance. restartRaftIfStuck may replace it with a new instance on the same stores.
 type raftInstance struct {
 	*raft.Raft
 	stopping chan struct{} // closed before raft is shut down
-	stopped  chan struct{} // closed when it has stopped
+	stopped  chan struct{} // closed when shutdown is complete
 }
 
 // shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.
@@ -25,8 +24,7 @@ func (rf *raftInstance) shutDown() error {
 	return err
 }
 
-// isStopped reports whether shutDown was called. On Close this is the case if a restart of raft was
-// interrupted.
+// isStopped reports whether shutDown was called. Close checks this because a raft restart may have been interrupted.
 func (rf *raftInstance) isStopped() bool {
 	select {
 	case <-rf.stopping:
@@ -36,11 +34,11 @@ func (rf *raftInstance) isStopped() bool {
 	}
 }
 
-// await waits for a future. If raft stops between committing an entry and applying it, it forgets
-// the entry's future. Then await returns ErrRaftShutdown, and the outcome is unknown.
+// await waits for a future. If raft stops between committing an entry and applying it, the future never completes.
+// await then returns ErrRaftShutdown, and the outcome is unknown.
 func (rf *raftInstance) await(f raft.Future) error {
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }() // blocks for ever only if raft has forgotten the future
+	go func() { done <- f.Error() }() // leaks only if raft never completes the future
 	select {
 	case err := <-done:
 		return err
@@ -54,7 +52,7 @@ func (rf *raftInstance) await(f raft.Future) error {
 	}
 }
 
-// raftHandle holds the current raft instance. It is nil while the first one starts.
+// raftHandle holds the current raft instance, which is nil during startup.
 type raftHandle struct{ atomic.Pointer[raftInstance] }
 
 func (h *raftHandle) term() uint64 {
@@ -77,8 +75,7 @@ func (h *raftHandle) forRoster() members.Raft {
 	return members.Raft{Raft: rf.Raft, Await: rf.await}
 }
 
-// replicates reports whether this member is the leader of term, and the peer at addr belongs to its
-// cluster. Then raft replicates the log to the peer.
+// replicates reports whether this member is the leader of term and the peer at addr is in its configuration.
 func (h *raftHandle) replicates(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
 	rf := h.Load()
 	if rf == nil || rf.State() != raft.Leader || rf.CurrentTerm() != term {

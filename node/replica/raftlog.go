@@ -12,10 +12,10 @@ import (
 	"holdfast/node/members"
 )
 
-// raftLog is what raft logs to. Much of what raft calls a warning is normal: elections, and members that
-// catch up. That is logged only when somebody debugs raft.
+// raftLog adapts raft's logging. Many of raft's warnings describe normal events, such as elections and followers
+// catching up, and are demoted to the debug level.
 type raftLog struct {
-	hclog.Logger // for the level debug
+	hclog.Logger // receives debug messages
 	log          *logs.Logger
 }
 
@@ -36,7 +36,7 @@ func (l raftLog) Warn(text string, args ...any) {
 	}
 }
 
-// Error implements hclog.Logger. All attempts to reach a member belong to one fault.
+// Error implements hclog.Logger. Repeated failures to reach a peer are logged as a single recurring problem.
 func (l raftLog) Error(text string, args ...any) {
 	var detail strings.Builder
 	var cause any
@@ -47,7 +47,7 @@ func (l raftLog) Error(text string, args ...any) {
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
 	if err, ok := cause.(error); ok && (errors.Is(err, errMissingCommitted) || errors.Is(err, raft.ErrNotLeader)) {
-		return // this member did not send the request: checkCampaign has logged why, or it was deposed
+		return // the request was never sent: checkCampaign logged the reason, or the leader was deposed
 	}
 	if addr, found := unreachablePeer(text, args); found {
 		l.log.InfoRecurring(unreachableText(addr), cause)
@@ -56,7 +56,7 @@ func (l raftLog) Error(text string, args ...any) {
 	l.log.WarnRecurring(text, strings.TrimPrefix(detail.String(), " "))
 }
 
-// unreachablePeer returns the address of the member that does not answer, if a line says that.
+// unreachablePeer returns the peer's address if a raft log message reports an unreachable peer.
 func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bool) {
 	switch text {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries", "failed to make requestVote RPC":
@@ -72,12 +72,12 @@ func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bo
 	return "", false
 }
 
-// unreachableText is the fault of a member that does not answer.
+// unreachableText returns the log message for an unreachable peer.
 func unreachableText(addr raft.ServerAddress) string {
 	return fmt.Sprintf("peer %s is unreachable", addr)
 }
 
-// peerRecovered logs that an unreachable member responds again.
+// peerRecovered logs that a peer is reachable again.
 func (l raftLog) peerRecovered(rf *raft.Raft, id raft.ServerID) {
 	for _, s := range members.Latest(rf) {
 		if s.ID == id {

@@ -13,14 +13,14 @@ import (
 	"holdfast/node/watch"
 )
 
-// View is the kernel's state at one moment, with this member's raft term at that moment.
+// View is a point-in-time view of the kernel's state, with this member's raft term at that time.
 type View struct {
 	*kernel.View
 	Term uint64
 }
 
-// Local returns the applied state. It may be older than the leader's, but it never goes back in time. Only the first
-// call after requests were proxied to other members contacts the leader.
+// Local returns the applied state. It may be stale, but successive reads are monotonic. It contacts the leader only on
+// the first call after requests were proxied to other members.
 func (r *Replica) Local() (View, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return View{}, err
@@ -36,7 +36,7 @@ func (r *Replica) checkLocalRead() error {
 	return r.catchUpWithProxied()
 }
 
-// localView returns what this member has applied, whether or not it serves clients.
+// localView returns the applied state, even if this member is not ready.
 func (r *Replica) localView() View {
 	var v View
 	if r.hasTTLs.Load() {
@@ -44,12 +44,12 @@ func (r *Replica) localView() View {
 	} else {
 		v.View = r.state.view()
 	}
-	v.Term = r.currentRaft().CurrentTerm() // after the state, so that it is not older than its last entry
+	v.Term = r.currentRaft().CurrentTerm() // read after the state, so that it is at least the term of the last applied entry
 	return v
 }
 
-// Linearizable returns a state that includes every write that was acknowledged anywhere before the
-// call. Errors: ErrNoLeader, ErrTimeout, ErrNotReady, ErrStopped. A read may always be repeated.
+// Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
+// ErrNoLeader, ErrTimeout, ErrNotReady or ErrStopped, and is always safe to retry.
 func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 	if err := r.checkServing(); err != nil {
 		return View{}, err
@@ -84,8 +84,8 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 	}
 }
 
-// viewAt returns the local view after index was applied. It checks that again, since a restart of
-// raft may restore an older snapshot at any time.
+// viewAt returns a local view that includes index. It rechecks the index because a raft restart can restore an older
+// snapshot at any time.
 func (r *Replica) viewAt(index kernel.LogIndex) (View, error) {
 	if err := r.checkServing(); err != nil {
 		return View{}, err
@@ -97,8 +97,8 @@ func (r *Replica) viewAt(index kernel.LogIndex) (View, error) {
 	return v, nil
 }
 
-// firstReadIndex is the usual case of readIndex: this member is the leader, and the first round
-// succeeds. It needs no context of its own, which saves an allocation.
+// firstReadIndex is the fast path of readIndex, for a leader whose first round succeeds. It avoids allocating a
+// context.
 func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 	if index, ok := r.readIndexer.soleVoterIndex(); ok {
 		return index, true
@@ -106,7 +106,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 	if r.currentRaft().State() != raft.Leader {
 		return 0, false
 	}
-	// The current round may have to end before the next can begin.
+	// Allow time for the current round to finish before the next round starts.
 	index, err := r.readIndexer.joinRound(ctx, 2*r.cfg.ElectionTimeout)
 	return index, err == nil
 }
@@ -119,8 +119,8 @@ func (r *Replica) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return r.forwarder.readIndex(ctx)
 }
 
-// awaitLeader waits for a change of leader, but only for a short time: the change may have come before
-// the caller got the channel.
+// awaitLeader waits briefly for a leader change. The wait is bounded because the change may have happened before the
+// caller obtained the channel.
 func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) error {
 	t := time.NewTimer(r.cfg.ElectionTimeout / 10)
 	defer t.Stop()
@@ -165,8 +165,8 @@ func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
 // Watchers returns the number of waiting watchers.
 func (r *Replica) Watchers() int { return r.hub.Len() }
 
-// AllowProxiedResponse must be called before a client of this member gets another member's answer. After
-// an error the client must not get it, since later answers might be older.
+// AllowProxiedResponse must be called before another member's response is returned to a client. If it fails, the
+// response must be discarded, because later local reads could return older data.
 func (r *Replica) AllowProxiedResponse(ctx context.Context) error {
 	r.proxied.mu.Lock()
 	serving := r.serving.Load()
@@ -181,7 +181,7 @@ func (r *Replica) AllowProxiedResponse(ctx context.Context) error {
 	return err
 }
 
-// catchUpWithProxied makes the local state at least as new as every proxied answer.
+// catchUpWithProxied waits until the local state is at least as new as every proxied response.
 func (r *Replica) catchUpWithProxied() error {
 	n := r.proxied.count.Load()
 	if n == 0 {
@@ -194,8 +194,8 @@ func (r *Replica) catchUpWithProxied() error {
 	return nil
 }
 
-// catchUpAtStart makes this member ready for local reads without waiting for the first client. Later there may be no
-// leader.
+// catchUpAtStart prepares this member for local reads eagerly, because there may be no leader when the first request
+// arrives.
 func (r *Replica) catchUpAtStart() {
 	for !r.WaitReady(r.cfg.ElectionTimeout) || r.catchUpWithProxied() != nil {
 		if !wait.Sleep(r.ctx, r.cfg.Tick) {

@@ -13,7 +13,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// readIndexerEnv is what a readIndexer needs from its replica.
+// readIndexerEnv holds the dependencies of a readIndexer.
 type readIndexerEnv struct {
 	self                            raft.ServerID
 	electionTimeout, requestTimeout time.Duration
@@ -21,16 +21,15 @@ type readIndexerEnv struct {
 	raft                            func() leaderRaft
 	// lastCommandTerm returns the term of the last entry that the kernel has applied.
 	lastCommandTerm func() uint64
-	// lastAppend returns the number of the AppendEntries request that was started last.
-	// heartbeatAfter makes the transport really send the next heartbeat to every follower, as a
-	// request with a higher number than the given one.
+	// lastAppend returns the sequence number of the latest AppendEntries request. heartbeatAfter forces the transport
+	// to send every follower a heartbeat with a higher sequence number.
 	lastAppend     func() uint64
 	heartbeatAfter func(number uint64)
 	counters       *counters
 	notifyReached  func(Probe)
 }
 
-// leaderRaft is what a round needs from raft.
+// leaderRaft is the subset of raft that a read round uses.
 type leaderRaft interface {
 	State() raft.RaftState
 	CurrentTerm() uint64
@@ -39,29 +38,29 @@ type leaderRaft interface {
 	VerifyLeader() raft.Future
 }
 
-// readIndexer determines read indices on the leader (ReadIndex, Raft dissertation, section 6.4).
-// Reads that wait together share a round, which has these steps:
+// readIndexer computes read indices on the leader (ReadIndex, Raft dissertation, section 6.4).
+// Concurrent reads share a round, which has these steps:
 //
-//  1. This member is the leader, and has applied an entry of its own term.
-//  2. The read index is the commit index.
-//  3. A quorum of voters answers an AppendEntries request of this term that was started after the
-//     reads arrived.
-//  4. This member is still the leader, in the same term.
+//  1. Check that this member is the leader, and has applied an entry of its own term.
+//  2. Record the commit index as the read index.
+//  3. Wait for a quorum of voters to acknowledge an AppendEntries request of this term that was
+//     started after the reads arrived.
+//  4. Check that this member is still the leader in the same term.
 //
-// So there was no later leader when the reads arrived, and this leader's commit index includes
-// every write that was acknowledged before. Each read then waits until the read index is applied.
+// This proves that no newer leader existed when the reads arrived, so the read index covers every
+// write acknowledged before then. Each read then waits until the read index is applied.
 //
-// raft's own VerifyLeader is not enough for step 3. It counts answers to heartbeats that were sent
-// before the reads arrived, and a stale read was reproduced with it.
+// raft's VerifyLeader is not sufficient for step 3. It counts responses to heartbeats sent before
+// the reads arrived, which has been shown to allow stale reads.
 type readIndexer struct {
 	readIndexerEnv
 
 	mu      sync.Mutex
-	next    *readRound // has not begun: reads may join it
+	next    *readRound // not started yet; new reads join this round
 	running *readRound
 	wake    chan struct{}
 
-	// hasOthers reports whether the last round had other voters to ask.
+	// hasOthers reports whether the last round needed responses from other voters.
 	hasOthers atomic.Bool
 }
 
@@ -72,11 +71,11 @@ type readRound struct {
 	index kernel.LogIndex // the commit index when the round began
 
 	term      uint64
-	after     uint64 // only AppendEntries with a higher number count
+	after     uint64 // only requests with a higher sequence number count
 	voters    []raft.ServerID
 	responses map[raft.ServerID]bool
-	quorum    int           // how many other voters must answer
-	confirmed chan struct{} // closed when they have
+	quorum    int           // number of responses required from other voters
+	confirmed chan struct{} // closed when the quorum is reached
 }
 
 // maxWaitingReads limits the reads that wait for one round.
@@ -94,7 +93,7 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return ri.joinRound(ctx, ri.requestTimeout)
 }
 
-// timers holds stopped timers, so that a read allocates none.
+// timers pools stopped timers to avoid an allocation per read.
 var timers = sync.Pool{New: func() any {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
@@ -148,8 +147,8 @@ func (ri *readIndexer) waitingReads() uint64 {
 	return uint64(ri.next.reads)
 }
 
-// soleVoterIndex returns a read index without a round if this member is the leader and the only
-// voter. It returns false at once if there were other voters in the last round.
+// soleVoterIndex returns a read index without a round if this member is the leader and the only voter. It returns false
+// immediately if the last round involved other voters.
 func (ri *readIndexer) soleVoterIndex() (kernel.LogIndex, bool) {
 	if ri.hasOthers.Load() {
 		return 0, false
@@ -162,7 +161,7 @@ func (ri *readIndexer) soleVoterIndex() (kernel.LogIndex, bool) {
 	return round.index, true
 }
 
-// run runs one round after the other until the replica stops.
+// run executes rounds sequentially until the replica stops.
 func (ri *readIndexer) run() {
 	for {
 		select {
@@ -190,20 +189,19 @@ func (ri *readIndexer) run() {
 	}
 }
 
-// runRound runs one round, with the steps that are listed at readIndexer. begin takes steps 1 and
-// 2, and checkStillLeader step 4.
+// runRound executes the steps documented on readIndexer.
 func (ri *readIndexer) runRound(round *readRound) error {
 	if err := ri.begin(round); err != nil {
 		return err
 	}
 	ri.hasOthers.Store(round.quorum > 0)
-	// 3. A quorum confirms the term by answering requests that start from now on.
+	// 3. Wait for a quorum to acknowledge requests started after this point.
 	if round.quorum > 0 {
 		ri.mu.Lock()
 		ri.running = round
 		ri.mu.Unlock()
-		// VerifyLeader makes raft send heartbeats now; its result is not used. heartbeatAfter
-		// keeps the transport from suppressing them because of earlier answers.
+		// VerifyLeader is called only to trigger heartbeats. heartbeatAfter prevents the transport from suppressing
+		// them because of recent responses.
 		ri.heartbeatAfter(ri.lastAppend())
 		ri.raft().VerifyLeader()
 		if err := ri.awaitQuorum(round); err != nil {
@@ -216,23 +214,22 @@ func (ri *readIndexer) runRound(round *readRound) error {
 	return ri.checkStillLeader(round)
 }
 
-// begin takes steps 1 and 2, and finds the voters for step 3.
+// begin performs steps 1 and 2, and determines the voters for step 3.
 func (ri *readIndexer) begin(round *readRound) error {
 	rf := ri.raft()
 	round.term = rf.CurrentTerm()
-	// 1. This member is the leader, and the kernel has applied an entry of its term. Before
-	// that the leader may not know the newest commit index.
+	// 1. Require an applied entry of the current term. Until then the leader's commit index may be stale.
 	if rf.State() != raft.Leader || ri.lastCommandTerm() != round.term {
 		return ErrNoLeader
 	}
-	// 2. The answer has to include everything up to the commit index.
+	// 2. The read must reflect everything up to the commit index.
 	round.index = kernel.LogIndex(rf.CommitIndex())
 	round.after = ri.lastAppend()
 	round.setQuorum(rf.GetConfiguration().Configuration(), ri.self)
 	return nil
 }
 
-// checkStillLeader takes step 4: this member is still the leader, in the same term.
+// checkStillLeader performs step 4: it checks that this member is still the leader in the same term.
 func (ri *readIndexer) checkStillLeader(round *readRound) error {
 	rf := ri.raft()
 	if rf.State() != raft.Leader || rf.CurrentTerm() != round.term {
@@ -242,7 +239,7 @@ func (ri *readIndexer) checkStillLeader(round *readRound) error {
 	return nil
 }
 
-// setQuorum finds the other voters, and how many of them must answer.
+// setQuorum records the other voters and the number of responses required.
 func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
 	others := 0
 	selfVotes := 0
@@ -266,15 +263,15 @@ func (ri *readIndexer) awaitQuorum(round *readRound) error {
 	case <-round.confirmed:
 		return nil
 	case <-t.C:
-		// ErrNoLeader lets the readers try again with another round.
+		// ErrNoLeader causes the readers to retry in another round.
 		return ErrNoLeader
 	case <-ri.stop:
 		return ErrStopped
 	}
 }
 
-// onAppendResponse is called for every AppendEntries request that a peer has answered with
-// success and without a higher term. number is the request's.
+// onAppendResponse is called for every successful AppendEntries response without a higher term. number is the request's
+// sequence number.
 func (ri *readIndexer) onAppendResponse(peer raft.ServerID, term, number uint64) {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()

@@ -14,19 +14,18 @@ import (
 	"holdfast/wal"
 )
 
-// StoppedMember is the log, the snapshots and the vote of a member that does not run. It is used when the
-// majority of a cluster is lost, to continue with what this member has.
+// StoppedMember provides offline access to a member's log, snapshots and vote. It is used to recover from
+// that member's data after the cluster has permanently lost its quorum.
 //
-// raft.RecoverCluster is not used: it saves the state as the log leaves it. The state of the new cluster needs
-// another lineage and no other members.
+// raft.RecoverCluster is not used because it saves the state unchanged, whereas the recovered cluster needs
+// a new lineage and a member table without the other members.
 type StoppedMember struct {
-	// State has all entries of the log, whether or not they were committed.
+	// State is the result of applying every log entry, committed or not.
 	State *kernel.State
-	// Committed is the last log index that this member knew to be committed, and LastTerm the term of its
-	// last entry.
+	// Committed is the last index known to be committed. LastTerm is the term of the last log entry.
 	Committed kernel.LogIndex
 	LastTerm  uint64
-	// Servers is the latest configuration in the log, and Voters are those of them that vote. Former are the servers of
+	// Servers is the latest configuration in the log, and Voters is its voting subset. Former lists the servers of
 	// earlier configurations.
 	Servers, Voters, Former []Server
 
@@ -34,17 +33,16 @@ type StoppedMember struct {
 	term   uint64 // the member's current term
 }
 
-// OpenStopped opens the files in dir with the same checks and repairs as [Open], and reads all of them.
-// Lines about repairs go to log.
+// OpenStopped loads the files in dir, with the same checks and repairs as [Open]. Repairs are reported to log.
 func OpenStopped(dir string, log io.Writer) (*StoppedMember, error) {
 	return openStopped(dir, log, (*StoppedMember).read)
 }
 
-// CreateStopped creates the files of a member in the empty directory dir, and gives it the state of another cluster.
-// KeepOnly must follow, which saves that state.
+// CreateStopped creates a member in the empty directory dir, with state taken from another cluster. The caller must
+// call KeepOnly to save that state.
 func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
 	return openStopped(dir, io.Discard, func(m *StoppedMember) error {
-		// A leader in the term of the state's clock session would continue that session instead of opening its own.
+		// Advance the term so that the next leader opens a new clock session instead of continuing the old session.
 		m.State, m.term = state, state.ClockSession().Term+1
 		return m.stores.stable.SetUint64(keyTerm, m.term)
 	})
@@ -88,7 +86,7 @@ func (m *StoppedMember) read() error {
 	return err
 }
 
-// restoreSnapshot sets State to that of the newest snapshot, and returns the configuration there.
+// restoreSnapshot loads the newest snapshot into State and returns its configuration.
 func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 	m.State = kernel.New()
 	list, err := m.stores.snapshots.List()
@@ -107,13 +105,12 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 	return meta.Configuration, nil
 }
 
-// KeepOnly makes this member the only one of a cluster with another lineage. described is used if it is not in the table
-// of members.
+// KeepOnly makes this member the sole member of a cluster with a new lineage. described is added to the member
+// table if the member is missing from it.
 //
-// It writes one snapshot, which contains everything and ends one entry after the log. Until the snapshot is
-// complete, nothing has changed. After that the old log is obsolete, and the next start removes it, as it
-// does when a leader has sent a snapshot. So there is no moment at which a crash does harm, and KeepOnly may
-// be called again.
+// KeepOnly writes a single snapshot whose index is one past the end of the log. Nothing changes until the
+// snapshot is complete. The old log is then obsolete and is removed at the next start, as after a snapshot
+// install. KeepOnly is therefore crash-safe and can be retried.
 func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())
@@ -128,5 +125,5 @@ func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage k
 	return sink.Close()
 }
 
-// Close closes the files.
+// Close closes the member's log.
 func (m *StoppedMember) Close() error { return m.stores.log.Close() }

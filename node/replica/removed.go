@@ -11,17 +11,17 @@ import (
 	"holdfast/transport/peer"
 )
 
-// ErrRemoved says that this member was removed from its cluster.
+// ErrRemoved means that this member was removed from its cluster.
 var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
 
 // errStoppedByRemoval is the error for requests to a member that knows that it was removed.
 var errStoppedByRemoval = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
 
-// A member without a leader asks whether it was removed after two ticks of changeQueue.run, which is an
-// election timeout, and then every leaderlessTicks.
+// A member without a leader checks whether it was removed after two ticks of changeQueue.run (one election timeout),
+// and every leaderlessTicks after that.
 const leaderlessTicks = 8
 
-// removalDetector finds out whether this member was removed, and responds to the same query from others.
+// removalDetector detects that this member was removed, and serves removal queries from other members.
 type removalDetector struct {
 	cfg       *Config
 	roster    *members.Roster
@@ -29,20 +29,19 @@ type removalDetector struct {
 	gate      *servingGate
 }
 
-// stopIfRemoved stops this member if the others have removed it. A removed member may not learn that
-// from the log, since the leader sends it no further entries. So it asks, if it is missing in the
-// table or in the configuration, or has no leader for long. It must not stop before its removal from
-// the configuration is committed: until then its vote may be needed.
+// stopIfRemoved stops this member if it has been removed. The leader stops replicating to a removed member, so the
+// member queries its peers if it is missing from the table or the configuration, or has been without a leader for some
+// time. It must not stop until its removal from the configuration is committed, because its vote may be needed.
 func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) bool {
 	table, _ := d.roster.Table()
 	servers := d.roster.Servers()
 	isSelf := func(s Server) bool { return s.ID == d.cfg.ID }
 	addrs := d.addresses.Others()
-	if len(table) == 0 && d.gate.catchUpTo.Load().Index <= 1 { // a new member
+	if len(table) == 0 && d.gate.catchUpTo.Load().Index <= 1 { // this member is new
 		if len(servers) > 0 {
-			return false // of a new cluster
+			return false // the cluster is still bootstrapping
 		}
-		addrs = d.cfg.Peers // it can be removed before a leader has sent it anything
+		addrs = d.cfg.Peers // a joining member can be removed before it receives any entry
 	}
 	missing := len(table) > 0 && !slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID }) ||
 		len(servers) > 0 && !slices.ContainsFunc(servers, isSelf)
@@ -53,9 +52,9 @@ func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) boo
 	defer cancel()
 	for _, addr := range addrs {
 		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {
-			d.gate.serving.Store(false) // others answer for this member until it has ended
+			d.gate.serving.Store(false) // proxy requests until the process exits
 			close(d.gate.state.removed)
-			// Not by fatal: the process may go on for a while, and a failure in that time must still be reported.
+			// Bypass Replica.fatal, so that a failure during the graceful shutdown is still reported.
 			d.cfg.Fatal(fmt.Errorf("member %x: %w", d.cfg.ID, ErrRemoved))
 			return true
 		}
@@ -63,21 +62,21 @@ func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) boo
 	return false
 }
 
-// Removal says how far the removal of a member has come. The values are sent to other members.
+// Removal is the progress of a member's removal. The values are part of the peer protocol.
 type Removal byte
 
 const (
-	// NotRemoved is also the answer about an id that never was a member's.
+	// NotRemoved is also returned for an ID that never belonged to a member.
 	NotRemoved Removal = 0
-	// Leaving: the table lacks the member, but perhaps not yet raft's configuration.
+	// Leaving means that the member was removed from the table, but may still be in the raft configuration.
 	Leaving Removal = 1
-	// Removed: both lack it.
+	// Removed means that the member is in neither the table nor the raft configuration.
 	Removed Removal = 2
 )
 
 var removalMethod = peer.Method[uint64, Removal]{Service: members.Service, Name: "removal", Access: peer.Servers}
 
-// QueryRemoval queries the member at addr whether the member with an ID was removed from its cluster.
+// QueryRemoval queries the member at addr for the removal status of the given member ID.
 func QueryRemoval(ctx context.Context, client peer.Client, addr string, id uint64) (Removal, error) {
 	return removalMethod.Call(ctx, client, addr, id)
 }

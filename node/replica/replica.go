@@ -20,8 +20,8 @@ import (
 	"holdfast/wal"
 )
 
-// Replica is one member. It connects its parts, each of which has its own state and lock. Its methods may be called
-// from any goroutine.
+// Replica is a raft member. It wires together components that each have their own state and lock. Its methods are safe
+// for concurrent use.
 type Replica struct {
 	*state
 	*stores
@@ -36,7 +36,7 @@ type Replica struct {
 	// pendingStore detects a hung disk on the leader.
 	pendingStore pendingStore
 
-	// The paths of writes, reads and watches.
+	// Write, read and watch paths.
 	changes     *changeQueue
 	batcher     *batcher
 	readIndexer *readIndexer
@@ -45,7 +45,7 @@ type Replica struct {
 	notices     *commitNotices
 	hub         *watch.Hub
 	vouchers    *Vouchers
-	// preview is for Members, which must be fast and skips a long log. fullPreview is for CurrentAccess.
+	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 
 	// Membership and health.
@@ -68,7 +68,7 @@ type Replica struct {
 	raftRestartsDone chan struct{}  // closed when raft will not be restarted again
 	raftTasks        sync.WaitGroup // the goroutines of the current raft instance
 
-	started, opened time.Time       // before and after Open read the disk
+	started, opened time.Time       // when Open was called, and when it finished loading
 	ctx             context.Context //nolint:containedctx // done when the replica stops
 	cancel          context.CancelFunc
 	stopOnce        sync.Once
@@ -76,8 +76,8 @@ type Replica struct {
 	wg              sync.WaitGroup
 }
 
-// Open starts the member. It repairs and reconciles log, snapshots and vote on disk (see package
-// wal). It returns an error for damage that it must not repair.
+// Open starts the member. It repairs and reconciles the log, snapshots and vote on disk (see package wal), and returns
+// an error for corruption that cannot be repaired safely.
 func Open(cfg Config) (*Replica, error) {
 	cfg, err := cfg.complete()
 	if err != nil {
@@ -165,7 +165,7 @@ func (r *Replica) checkMembership(leaderless int) bool {
 	return true
 }
 
-// connectMembership creates the parts that the transport calls.
+// connectMembership creates the components that the transport depends on.
 func (r *Replica) connectMembership() {
 	cfg := &r.cfg
 	r.servingGate = newServingGate(r.state, &r.raft, r.endAtOpen, cfg.Log)
@@ -181,7 +181,7 @@ func (r *Replica) connectMembership() {
 	r.leader = &leaderTracker{self: cfg.ID, raft: &r.raft, counters: r.counters, changed: make(chan struct{})}
 }
 
-// connectBackgroundWork creates the parts that depend on the request paths.
+// connectBackgroundWork creates the components that depend on the request paths.
 func (r *Replica) connectBackgroundWork() {
 	cfg := &r.cfg
 	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.changes, r.Propose}
@@ -226,7 +226,7 @@ func (r *Replica) startTransport() (err error) {
 	return nil
 }
 
-// connectRequestPaths creates the parts that serve writes and reads.
+// connectRequestPaths creates the components that serve writes and reads.
 func (r *Replica) connectRequestPaths() {
 	r.notices = &commitNotices{cfg: &r.cfg, state: r.state, raft: &r.raft, transport: r.transport, wake: make(chan struct{}, 1)}
 	r.vouchers = &Vouchers{ctx: r.ctx, cfg: &r.cfg, roster: r.roster, users: map[string]string{}}
@@ -252,7 +252,7 @@ func (r *Replica) connectRequestPaths() {
 		dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.dial(ctx, addr, transport.ProtoMember)
 		},
-		dialTimeout: r.cfg.ElectionTimeout, // after that there may be another leader
+		dialTimeout: r.cfg.ElectionTimeout, // by then a new leader may have been elected
 		onCommitted: r.notices.add, state: r.state, counters: r.counters, notifyReached: r.cfg.notifyReached,
 	})
 	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
@@ -263,38 +263,38 @@ func (r *Replica) connectRequestPaths() {
 	})
 }
 
-// Health returns the checker of the cluster's health.
+// Health returns the cluster health checker.
 func (r *Replica) Health() *health.Checker { return r.health }
 
 // Roster returns this member's view of the other members. The caller must not modify it.
 func (r *Replica) Roster() *members.Roster { return r.roster }
 
-// Addresses returns the addresses at which this member has found members that moved.
+// Addresses returns the address book, which tracks members that have moved.
 func (r *Replica) Addresses() *members.AddressBook { return r.addresses }
 
-// Mover returns the part that announces a change of this member's address.
+// Mover returns the component that announces changes of this member's address.
 func (r *Replica) Mover() *Mover { return r.mover }
 
-// Vouchers returns the part that identifies the users of proxied requests.
+// Vouchers returns the component that identifies the users of proxied requests.
 func (r *Replica) Vouchers() *Vouchers { return r.vouchers }
 
-// Done is closed when the member begins to stop.
+// Done returns a channel that is closed when the member begins to shut down.
 func (r *Replica) Done() <-chan struct{} { return r.stop }
 
-// Close stops the member. Pending requests get an answer or an error, watches end without an
-// error, and the log and the peer port are closed. The member stays in the cluster.
+// Close stops the member. It completes or fails pending requests, terminates watches without an error, and closes the
+// log and the peer port. The member remains in the cluster.
 func (r *Replica) Close() error {
 	r.stopOnce.Do(func() {
 		r.cancel()
-		// Connections to the peer port must be refused before the first one ends. Then the other
-		// voters see that this member has exited, and need not wait until its files are closed.
+		// Close the listener before any connection. The other voters then detect the exit immediately, instead of
+		// waiting until the files are closed.
 		if err := r.cfg.Mux.Close(); err != nil {
 			r.warnf("%v", err)
 		}
 		r.hub.EndAll(true)
 		r.batcher.close()
 		<-r.raftRestartsDone
-		r.transport.Retire() // ends the requests that raft has not taken yet
+		r.transport.Retire() // fail the requests that raft has not received yet
 		if rf := r.currentRaft(); !rf.isStopped() {
 			if err := rf.shutDown(); err != nil {
 				r.warnf("stop raft: %v", err)
@@ -315,7 +315,7 @@ func (r *Replica) Close() error {
 	return nil
 }
 
-// fatal reports the first failure after which this member must stop.
+// fatal reports an unrecoverable error. Only the first call has an effect.
 func (r *Replica) fatal(err error) {
 	r.fatalOnce.Do(func() {
 		r.cfg.Log.Errorf("fatal: %v", err)
@@ -325,5 +325,5 @@ func (r *Replica) fatal(err error) {
 
 func (r *Replica) warnf(format string, args ...any) { r.cfg.Log.Warnf(format, args...) }
 
-// currentRaft returns the running raft instance, or nil while the first is being started.
+// currentRaft returns the running raft instance, or nil during startup.
 func (r *Replica) currentRaft() *raftInstance { return r.raft.Load() }

@@ -13,26 +13,26 @@ import (
 const (
 	// restoreStepTimeout is how long one command of a restore is tried, through changes of the leader.
 	restoreStepTimeout = time.Minute
-	// restoreRetryPause is the pause between two tries.
+	// restoreRetryPause is the delay between attempts.
 	restoreRetryPause = 100 * time.Millisecond
 	// restoreIdleTimeout is the cluster time for which a restore may make no progress before the leader gives it up: the member
 	// that carries it out tries each step for a shorter time.
 	restoreIdleTimeout = 2 * restoreStepTimeout
 )
 
-// Restore replaces the whole store, or one table, on all members. id names the restore. stage gives the new nodes to the
-// Stager, and says what they replace. Nothing changes for clients before stage has returned, and then all
-// changes at once. Watches end, and their clients have to read the store anew. If the nodes come from another lineage, the store index
-// rises to their [kernel.SuccessorIndex].
+// Restore replaces the whole store, or one table, on all members. id identifies the restore. stage passes the new nodes
+// to the Stager, and returns a Swap that describes what they replace. The change becomes visible atomically after stage
+// returns. Watches are terminated, and their clients must reread the store. If the nodes come from another lineage, the
+// store index advances to their [kernel.SuccessorIndex].
 //
-// The members stay those of the cluster. If another member becomes the leader, the restore goes on. It
-// returns when this member has the new state.
+// Cluster membership is unchanged, and the restore continues across leader changes. Restore returns once this member
+// has applied the new state.
 //
-// Errors: those of Linearizable if there is no quorum at the beginning; those of stage; a [kernel.Error] if the state
-// machine refuses; ErrForbidden unless the caller in ctx is [Permitted] at every step; and ErrUnknown if the outcome of the last command is unknown. After all others the store
-// is as before.
+// It returns an error from Linearizable if there is initially no quorum, an error from stage, a [kernel.Error] if the
+// state machine rejects a step, or ErrForbidden unless the caller in ctx is [Permitted] at every step. These errors
+// leave the store unchanged. ErrUnknown means that the outcome of the last command is unknown.
 func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
-	// Each command is tried through changes of the leader, which takes long if there is none at all.
+	// Fail fast if there is no leader, because the steps below retry for a long time.
 	view, err := r.Linearizable(ctx)
 	if err != nil {
 		return err
@@ -40,14 +40,14 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, c) })
 	w, err := stage(s)
 	if err == nil {
-		if w.Origin != view.Lineage { // this cluster does not know which indices the source has issued
+		if w.Origin != view.Lineage { // the indices issued by the source cluster are unknown
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
 		}
 		err = s.Swap(w)
 	}
 	var rejection *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
-		// The leader would give the restore up, but later. Until then there can be no other one.
+		// Abort now: until the leader times this restore out, it blocks any other restore.
 		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.RequestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
@@ -57,8 +57,8 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	return err
 }
 
-// RestoreStep makes a step of a [kernel.RestoreJob]. Its error is a [kernel.Error] if the state machine refuses
-// the step. After another error it may have been made.
+// RestoreStep proposes a step of a [kernel.RestoreJob]. It returns a [kernel.Error] if the state machine rejects the
+// step. After any other error the step may have been applied.
 func (r *Replica) RestoreStep(ctx context.Context, step kernel.Command) error {
 	return r.proposeStep(ctx, step)
 }
@@ -72,12 +72,11 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 	return err
 }
 
-// proposeStep proposes a command of a restore. It repeats the command until its outcome is known: the state
-// machine applies each step once.
+// proposeStep proposes a restore command, and retries until its outcome is known. Restore steps are idempotent.
 func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTimeout)
 	defer cancel()
-	unknown := false // whether an earlier try may have been carried out
+	unknown := false // whether an earlier attempt may have been applied
 	for {
 		result, err := r.Propose(ctx, c)
 		if err == nil {
@@ -103,9 +102,9 @@ func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
 	}
 }
 
-// stepError returns the error for the result of a step. The state machine knows only the last restore, and the
-// last job. So if an earlier try of a swap, or of the beginning of a job, was carried out, and another one has
-// followed, the next try is refused.
+// stepError returns the error for the result of a step. The state machine records only the latest restore and job, so a
+// retried swap or job start is rejected if an earlier attempt succeeded and another restore followed. The outcome is
+// then unknown.
 func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
 	_, isCommit := c.(*kernel.CommitRestore)
 	_, isJobStep := c.(*kernel.AdvanceJob)
@@ -118,6 +117,6 @@ func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
 	return rejection
 }
 
-// OwnRestoreJob returns a channel that gets a token when this member has become the one that carries out a
-// [kernel.RestoreJob], and after a start if it is.
+// OwnRestoreJob returns a channel that is signaled when a [kernel.RestoreJob] is assigned to this member, and at
+// startup if a job is already assigned.
 func (r *Replica) OwnRestoreJob() <-chan struct{} { return r.restores.ownJob }

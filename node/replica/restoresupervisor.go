@@ -8,8 +8,8 @@ import (
 	"holdfast/node/members"
 )
 
-// takeOverTimeouts is for how many election timeouts the leader waits for a member that restores tables,
-// before it carries the restore on itself.
+// takeOverTimeouts is the number of election timeouts after which the leader takes over a table restore from an
+// unresponsive member.
 const takeOverTimeouts = 10
 
 // restoreSupervisor keeps restores from stalling when the member that runs them fails.
@@ -30,8 +30,8 @@ func (s *restoreSupervisor) onJobChanged(job *kernel.RestoreJob) {
 	wait.Signal(s.ownJob)
 }
 
-// takeOverJob makes this member, the leader, carry on the restore of a member that does not answer. A restore
-// that only that member can carry out waits for it, unless it has left the cluster.
+// takeOverJob reassigns the restore job of an unresponsive member to the leader. A job that can run only on that member
+// is not reassigned unless the member has left the cluster.
 func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 	if !job.Running() || job.Member == s.cfg.ID {
 		return
@@ -67,7 +67,7 @@ func (s *restoreSupervisor) supervise() {
 		return
 	}
 	if time.Duration(idle) < restoreIdleTimeout {
-		s.batcher.expire() // only entries advance cluster time
+		s.batcher.expire() // cluster time advances only when entries are applied
 		return
 	}
 	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {

@@ -10,16 +10,16 @@ import (
 	"holdfast/node/members"
 )
 
-// servingGate decides whether this member serves its clients itself.
+// servingGate decides whether this member serves client requests locally.
 type servingGate struct {
 	state  *state
 	raft   *raftHandle
 	logger *logs.Logger
 
 	serving atomic.Bool // see checkServing
-	retired atomic.Bool // it will not serve again: see StopServing
-	// catchUpTo is the end of the log when this member started or raft was restarted. Clients may have seen the effects
-	// of all entries up to there, so this member serves only after it has applied them again.
+	retired atomic.Bool // set permanently by StopServing
+	// catchUpTo is the end of the log at startup or at the last raft restart. Clients may have observed any entry up to
+	// this position, so the member must reapply them all before it serves requests.
 	catchUpTo atomic.Pointer[members.LogPosition]
 	conflict  atomic.Pointer[logConflict] // set while the log rejects the leader's entries
 	proxied   proxiedResponses
@@ -40,11 +40,11 @@ func (g *servingGate) currentConflict() (since time.Time, err error) {
 	return since, nil
 }
 
-// checkServing returns nil once this member serves clients. It begins to serve when it has applied
-// an entry of the current leader's term, and the log up to catchUpTo. From then on it serves, also
-// without a leader, until raft is restarted, the log has a conflict, or the member is about to leave.
+// checkServing returns nil if this member is serving clients. It starts serving once it has applied
+// the log up to catchUpTo and an entry of the current term. It then keeps serving, even without a
+// leader, until raft restarts, a log conflict occurs, or the member prepares to leave.
 //
-// The cluster must be set up before, too, so that a client's first write gets the same index as in
+// The cluster must also be initialized, so that a client's first write gets the same index as in
 // etcd.
 func (g *servingGate) checkServing() error {
 	select {
@@ -53,7 +53,7 @@ func (g *servingGate) checkServing() error {
 	default:
 	}
 	select {
-	case <-g.state.removed: // it may have confirmed writes that it has not applied, see forwarder.propose
+	case <-g.state.removed: // acknowledged writes may be unapplied; see forwarder.propose
 		return errStoppedByRemoval
 	default:
 	}
@@ -70,36 +70,34 @@ func (g *servingGate) checkServing() error {
 	if _, id := rf.LeaderWithID(); id == "" || !g.caughtUp() {
 		return ErrNotReady
 	}
-	// Setting up a cluster ends with the cluster version.
+	// Setting the cluster version is the last step of initialization.
 	if g.state.lastCommandTerm.Load() != rf.CurrentTerm() || g.state.view().ClusterVersion == "" {
 		return ErrNotReady
 	}
 	g.startServing()
-	if g.conflict.Load() != nil || g.retired.Load() { // set since the check above
+	if g.conflict.Load() != nil || g.retired.Load() { // set concurrently since the checks above
 		g.serving.Store(false)
 		return ErrNotReady
 	}
 	return nil
 }
 
-// caughtUp reports whether this member has applied the log up to catchUpTo. An entry of a later
-// term comes after that one. In the same term the index decides: a replay of the log begins with
-// old entries of that term.
+// caughtUp reports whether this member has applied the log up to catchUpTo. Comparing terms is not enough, because log
+// replay starts with older entries of the same term.
 func (g *servingGate) caughtUp() bool {
 	applied := members.LogPosition{Term: g.state.lastCommandTerm.Load(), Index: g.state.appliedIndex.Load()}
 	return !applied.Before(*g.catchUpTo.Load())
 }
 
-// logConflict is why the log refuses what a leader sends, and since when.
+// logConflict records why, and since when, the log has rejected the leader's entries.
 type logConflict struct {
 	error
 	since time.Time
 }
 
-// noteConflict notes that the log refuses to delete committed entries for a leader or, with nil,
-// that it accepts a leader's entries again. Until then this member does not serve clients: its
-// leader belongs to another cluster, or has lost entries. The member does not stop, or any foreign
-// member could stop it.
+// noteConflict records that the leader tried to delete committed entries, or clears the conflict if err is nil. During
+// a conflict the member does not serve clients, because the leader belongs to another cluster or has lost entries. It
+// keeps running, so that a foreign peer cannot force it to exit.
 func (g *servingGate) noteConflict(err error) {
 	if err == nil {
 		if g.conflict.Load() != nil {
@@ -117,27 +115,27 @@ func (g *servingGate) noteConflict(err error) {
 	g.logger.WarnRecurring("not ready", err)
 }
 
-// proxiedResponses counts the answers that other members have given to clients of this one before it
-// served them itself. What a client reads from a member must never go back in time, so this
-// member's own state must not be older than those answers:
+// proxiedResponses counts the responses that were proxied from other members before this member
+// started serving. Reads from a member must be monotonic, so the local state must be at least as new
+// as those responses:
 //
-//   - An answer that is given before this member serves is counted. The first local read after that
-//     makes a linearizable read first, which is as new as any answer before it. A member that starts
-//     does the same, because it does not know what was answered for it before.
-//   - If an answer arrives after this member has begun to serve, it is given to the client only
-//     after a linearizable read here.
+//   - A response that arrives before the member starts serving is counted. The next local read is
+//     then preceded by a linearizable read. The same happens after a restart, because the previous
+//     process may have proxied requests.
+//   - A response that arrives after the member starts serving is returned to the client only after a
+//     local linearizable read.
 //
-// mu makes sure that each answer is handled in exactly one of the two ways.
+// mu ensures that each response takes exactly one of these paths.
 type proxiedResponses struct {
 	mu      sync.Mutex
-	serving chan struct{} // closed when this member begins to serve; nil if nobody waits for it
-	count   atomic.Uint64 // 0: the local state is as new as all of them
+	serving chan struct{} // closed when this member starts serving; nil if there are no waiters
+	count   atomic.Uint64 // 0 once the local state has caught up with every proxied response
 }
 
-// Ready reports whether this member serves its clients itself.
+// Ready reports whether this member serves client requests locally.
 func (g *servingGate) Ready() bool { return g.serving.Load() || g.checkServing() == nil }
 
-// startServing ends the time in which other members answer for this one.
+// startServing switches from proxying requests to serving them locally.
 func (g *servingGate) startServing() {
 	p := &g.proxied
 	p.mu.Lock()
@@ -149,15 +147,14 @@ func (g *servingGate) startServing() {
 	}
 }
 
-// StopServing lets other members answer the clients of this one, which is about to leave the cluster.
-// Requests that have begun are completed.
+// StopServing switches to proxying client requests, because this member is about to leave the cluster. Requests in
+// progress are completed.
 func (g *servingGate) StopServing() {
 	g.retired.Store(true)
 	g.serving.Store(false)
 }
 
-// WaitReady waits until this member serves its clients itself, but no longer than timeout. It reports
-// whether it does.
+// WaitReady waits up to timeout for this member to become ready, and reports whether it is.
 func (g *servingGate) WaitReady(timeout time.Duration) bool {
 	p := &g.proxied
 	p.mu.Lock()

@@ -18,8 +18,8 @@ type snapshotter struct {
 	entries  atomic.Uint64 // the current value of Config.SnapshotEntries
 }
 
-// run takes a snapshot when the log since the last one exceeds a number of bytes or
-// entries. raft's own threshold counts only entries, and these are batches of very different sizes.
+// run takes a snapshot whenever the log has grown by enough bytes or entries. raft's own threshold is not used because
+// it counts only entries, which vary widely in size.
 func (s *snapshotter) run() {
 	t := time.NewTicker(s.cfg.SnapshotCheck)
 	defer t.Stop()
@@ -33,13 +33,12 @@ func (s *snapshotter) run() {
 	}
 }
 
-// maxLogFactor is how much longer the log after a large snapshot may be than after a small one.
-// Every start reads that log, and it takes space on disk.
+// maxLogFactor caps the growth of the snapshot threshold for large states. A longer log slows down startup and uses
+// disk space.
 const maxLogFactor = 8
 
-// snapshotDue returns the length of the log since the newest snapshot at which the next is due, in
-// bytes and in entries. It grows with the size of the snapshot. Otherwise a large state would be
-// written again after few changes.
+// snapshotDue returns the log growth, in bytes and entries, that triggers the next snapshot. The thresholds scale with
+// the snapshot size, so that a large state is not rewritten after only a few changes.
 func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
 	minimum := s.cfg.SnapshotBytes
 	bytes = max(minimum, min(s.stores.newestSnapshotEnd().size, maxLogFactor*minimum))
@@ -49,7 +48,7 @@ func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
 	return bytes, entries
 }
 
-// snapshotIfDue takes a snapshot if the log after the last one is too long.
+// snapshotIfDue takes a snapshot if the log after index last exceeds a threshold.
 func (s *snapshotter) snapshotIfDue(last uint64) {
 	end, err := s.stores.log.LastIndex()
 	if err != nil || end <= last || s.stores.state.appliedIndex.Load() <= last {

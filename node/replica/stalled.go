@@ -7,24 +7,25 @@ import (
 	"time"
 )
 
-// errStalled says why a leader sends nothing to its followers.
+// errStalled is the reason why a leader with a hung disk stops sending heartbeats.
 var errStalled = errors.New("the leader's disk is not responding; a new leader must be elected")
 
-// pendingStore knows since when raft waits for the disk to store entries.
+// pendingStore tracks how long raft has been waiting for a log write.
 //
-// raft stores the entries of a leader on its main goroutine, and sends heartbeats on others. So a leader whose disk hangs
-// would keep its followers quiet, and the cluster would take no writes until the log gives up (hashicorp/raft#503). Instead
-// such a leader falls silent after an election timeout, and the others elect one whose disk works.
+// A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it
+// would
+// keep suppressing elections, and block all writes until the log times out (hashicorp/raft#503). To prevent this, the
+// leader stops sending heartbeats after an election timeout, so that the followers elect a new leader.
 type pendingStore struct {
 	base  time.Time
-	since atomic.Int64 // nanoseconds from base; 0: nothing is being stored
+	since atomic.Int64 // nanoseconds since base, or 0 if no write is pending
 }
 
 func (p *pendingStore) begin() { p.since.Store(max(int64(time.Since(p.base)), 1)) }
 
 func (p *pendingStore) end() { p.since.Store(0) }
 
-// check returns an error if entries have been waiting for the disk for longer than a limit.
+// check returns an error if a log write has been pending for longer than limit.
 func (p *pendingStore) check(limit time.Duration) error {
 	since := p.since.Load()
 	if since == 0 {

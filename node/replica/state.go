@@ -11,17 +11,17 @@ import (
 	"holdfast/node/members"
 )
 
-// state guards the kernel. Only raft's apply goroutine applies entries. Others hold mu to read the
-// kernel or to count a refused command, or read a view without mu.
+// state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines hold mu to read the kernel or
+// count a rejected command, or read a view without locking.
 type state struct {
 	mu         sync.Mutex
 	kernel     *kernel.State
-	cachedView atomic.Pointer[kernel.View]   // of the current state; nil until it is first needed
-	access     atomic.Pointer[kernel.Access] // that of the kernel; reading it makes no view
+	cachedView atomic.Pointer[kernel.View]   // view of the current state; created lazily
+	access     atomic.Pointer[kernel.Access] // the kernel's users and roles, readable without creating a view
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it
-	// lastEntryTerm is the raft term of the entry at the kernel's log index, whatever its type.
-	// Together they identify a committed entry. It is 0 after a restore, until the next entry.
+	// lastEntryTerm is the term of the last applied entry of any type. It is 0 after a snapshot restore, until the next
+	// entry is applied.
 	lastEntryTerm uint64
 
 	// appliedIndex is the kernel's log index. lastCommandTerm is the term of the last applied entry
@@ -29,10 +29,10 @@ type state struct {
 	appliedIndex, lastCommandTerm atomic.Uint64
 	waiters                       applyWaiters
 	stop                          <-chan struct{} // closed when the replica stops
-	removed                       chan struct{}   // closed when this member gets no further entries, see stopIfRemoved
+	removed                       chan struct{}   // closed once this member has been removed; see stopIfRemoved
 
-	hasTTLs       atomic.Bool                           // some key has a TTL
-	configuration atomic.Pointer[members.Configuration] // the last applied one; nil after a restore
+	hasTTLs       atomic.Bool                           // whether any key has a TTL
+	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
 
 	start     time.Time
 	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start
@@ -44,8 +44,8 @@ func newState(stop <-chan struct{}) *state {
 	return s
 }
 
-// view returns the current state. The first call after a change makes the view, so that writes
-// alone never copy a page.
+// view returns the current state. The view is created lazily, so that a write-only workload never triggers
+// copy-on-write.
 func (s *state) view() *kernel.View {
 	if v := s.cachedView.Load(); v != nil {
 		return v
@@ -60,9 +60,9 @@ func (s *state) view() *kernel.View {
 	return v
 }
 
-// viewWithClock returns the current state. Its clock also counts the time since the last entry, up
-// to one tick: while a key can expire, entries are no further apart. The clock is only for the ttl
-// in answers, which becomes exact to the second. Only the log decides what expires.
+// viewWithClock returns the current state with its clock advanced by the time since the last entry. The adjustment is
+// capped at one tick, the maximum gap between entries while any key has a TTL. It affects only the TTLs in responses;
+// expiry is driven by the log.
 func (s *state) viewWithClock(tick time.Duration) *kernel.View {
 	v := s.view()
 	since := min(time.Since(s.start)-time.Duration(s.changedAt.Load()), tick)
@@ -74,10 +74,9 @@ func (s *state) viewWithClock(tick time.Duration) *kernel.View {
 	return &later
 }
 
-// publishApplied makes applied entries visible to readers, and wakes those that wait for them. term
-// is the raft term of the last entry with commands, or 0 if there was none. lastCommandTerm is
-// stored last, so whoever reads it finds a view that is at least as new. publishApplied returns the
-// time since start. mu is held.
+// publishApplied makes applied entries visible to readers, and wakes the waiters. term is the term of the last command
+// entry, or 0 if there was none. lastCommandTerm is stored last, so that a reader that observes it also gets an
+// up-to-date view. publishApplied returns the time since start. The caller must hold mu.
 func (s *state) publishApplied(term uint64) (at time.Duration) {
 	index := s.kernel.AppliedIndex()
 	at = time.Since(s.start)
@@ -99,7 +98,7 @@ func (s *state) waitApplied(ctx context.Context, index kernel.LogIndex) error {
 	}
 	waiter := s.waiters.add(index)
 	defer s.waiters.remove(waiter)
-	// It may have been applied before the waiter was added.
+	// Recheck in case the index was applied before the waiter was added.
 	if s.appliedIndex.Load() >= uint64(index) {
 		return nil
 	}
@@ -121,7 +120,7 @@ func (s *state) clockSession() kernel.ClockSession {
 	return s.kernel.ClockSession()
 }
 
-// expiryDue reports whether a key has to expire, by the cluster time of the last entry.
+// expiryDue reports whether any key is due to expire at the current cluster time.
 func (s *state) expiryDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +147,7 @@ func (r *hashRing) get(index kernel.LogIndex) (health.HistoryHash, bool) {
 	return h, h.Index == index
 }
 
-// hubStore is the state as a [watch.Store].
+// hubStore adapts state to [watch.Store].
 type hubStore state
 
 func (s *hubStore) Acquire() *kernel.State {

@@ -5,8 +5,7 @@ import (
 	"holdfast/node/health"
 )
 
-// Cluster returns what this member has applied of the cluster's own state, whether or not it serves
-// clients.
+// Cluster returns the applied cluster metadata, even if this member is not ready.
 func (s *state) Cluster() (members []kernel.Member, version string, settings kernel.Settings) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -14,11 +13,11 @@ func (s *state) Cluster() (members []kernel.Member, version string, settings ker
 	return k.Members(), k.ClusterVersion(), k.Settings()
 }
 
-// Applied returns what this member has applied, whether or not it serves clients. After a start it may be
-// older than what the member has served before.
+// Applied returns the applied state, even if this member is not ready. After a restart it may be older than state that
+// the member served earlier.
 func (s *state) Applied() *kernel.View { return s.view() }
 
-// Usage returns the size and the quota of the applied state. Unlike Applied, it does not make later writes copy pages.
+// Usage returns the size and the quota of the applied state. Unlike Applied, it does not trigger copy-on-write.
 func (s *state) Usage() kernel.Usage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,16 +31,15 @@ func (s *state) StoreStats() kernel.Stats {
 	return s.kernel.Stats()
 }
 
-// HistoryHashAt returns the history hash at a log index, if that is among the last 4,096 that this
-// member has applied. Index 0 stands for the latest.
+// HistoryHashAt returns the history hash at one of the last 4,096 applied log indices. Index 0 selects the latest.
 func (s *state) HistoryHashAt(index kernel.LogIndex) (health.HistoryHash, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hashes.get(index)
 }
 
-// StateHash returns a digest of everything that clients can see, and its log index. It reads the
-// whole state, and does not block writes meanwhile.
+// StateHash returns a digest of the client-visible state, and its log index. It reads the whole state without blocking
+// writes.
 func (s *state) StateHash() (string, kernel.LogIndex) {
 	s.mu.Lock()
 	sn := s.kernel.Snapshot()
@@ -49,8 +47,7 @@ func (s *state) StateHash() (string, kernel.LogIndex) {
 	return sn.StateHash(), sn.AppliedIndex()
 }
 
-// FeatureLevel returns the cluster's feature level as this member has applied it. Only operations up to
-// that level may be proposed.
+// FeatureLevel returns the applied cluster feature level. Only operations up to that level may be proposed.
 func (s *state) FeatureLevel() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,9 +57,9 @@ func (s *state) FeatureLevel() int {
 // MemberRemoved reports whether this member has applied the removal of a member.
 func (s *state) MemberRemoved(id uint64) bool { return s.view().MemberRemoved(id) }
 
-// Access returns the users and roles that this member has applied. They may be stale, and are empty on a member that
-// is joining, so they are only good for commands and watches, which are checked again. Use [Replica.CurrentAccess] for
-// any other decision. The result is shared: do not modify it.
+// Access returns the applied users and roles. They may be stale, and are empty on a joining member, so use them only
+// for commands and watches, which are checked again later. Use [Replica.CurrentAccess] for all other decisions. The
+// result must not be modified.
 func (s *state) Access() *kernel.Access { return s.access.Load() }
 
 // table returns the member table, and whether the cluster has been set up.
@@ -71,11 +68,11 @@ func (s *state) table() ([]kernel.Member, bool) {
 	return table, version != ""
 }
 
-// reject returns the result of a command that the leader rejects without an entry.
+// reject returns the result for a command that the leader rejects without logging it.
 func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lastEntryTerm == 0 { // a snapshot was installed, so this member no longer leads
+	if s.lastEntryTerm == 0 { // a snapshot was installed, so this member is no longer the leader
 		return ProposeResult{}, ErrNoLeader
 	}
 	rejection.Index = s.kernel.Index()

@@ -9,9 +9,9 @@ import (
 	"holdfast/transport"
 )
 
-// Status is what a member knows about itself and its cluster.
+// Status describes a member and its view of the cluster.
 type Status struct {
-	// ID is this member's, LeaderID the leader's (0: unknown), ClusterID the cluster's.
+	// ID, LeaderID and ClusterID identify this member, the leader (0 if unknown) and the cluster.
 	ID, LeaderID, ClusterID uint64
 	Name                    string
 	// State is "leader", "follower", "candidate" or "shutdown".
@@ -19,16 +19,16 @@ type Status struct {
 	Term  uint64
 	// Applied and Commit are log indices.
 	Applied, Commit kernel.LogIndex
-	// Started is when this member started. LeaderSince is when it first heard of the current leader, zero
-	// without one.
+	// Started is when this member started. LeaderSince is when it first observed the current leader, or zero if there
+	// is no leader.
 	Started, LeaderSince time.Time
 	// Ready reports whether this member serves reads and writes.
 	Ready bool
-	// Diverged reports that members have different states at one log index, and that no majority agrees.
+	// Diverged reports whether members have different states at the same log index, with no majority.
 	Diverged bool
 }
 
-// Status returns what this member knows about itself and its cluster.
+// Status returns the member's role, leader and log position.
 func (r *Replica) Status() Status {
 	rf := r.currentRaft()
 	_, leader := rf.LeaderWithID()
@@ -44,7 +44,7 @@ func (r *Replica) Status() Status {
 	return s
 }
 
-// Servers returns the members of the latest configuration, whether or not they vote.
+// Servers returns the voters and learners in the latest configuration.
 func (r *Replica) Servers() []Server {
 	return members.ServersOf(members.Latest(r.currentRaft()))
 }
@@ -54,23 +54,22 @@ func (r *Replica) Voters() []Server {
 	return members.ServersOf(members.Voters(members.Latest(r.currentRaft())))
 }
 
-// NeedsProxy reports whether other members should answer the clients of this one: it has not caught
-// up, and as far as it knows the others belong to its cluster and agree on its log. Without a
-// lineage it cannot tell them from the members of another cluster with the same ID.
+// NeedsProxy reports whether client requests should be proxied to other members because this member has not caught up.
+// It returns false during a log conflict, and if the member has no lineage yet, because its peers could then belong to
+// another cluster with the same ID.
 func (r *Replica) NeedsProxy() bool {
 	return !r.Ready() && r.conflict.Load() == nil && r.Identity().Lineage != [16]byte{}
 }
 
-// Identity returns what this member tells other members about its cluster.
+// Identity returns the cluster identity that this member presents to its peers.
 func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
 
-// RequestTimeout returns the longest time that a request waits for the cluster.
+// RequestTimeout returns the maximum time that a request waits for the cluster.
 func (r *Replica) RequestTimeout() time.Duration { return r.cfg.RequestTimeout() }
 
-// Members returns the members and the version of the cluster, whether or not this member serves
-// clients. Until it has caught up they come from its snapshot and log on disk, since raft does not
-// apply the log before there is a leader. Both results are empty on a member that has never heard
-// from its cluster.
+// Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
+// they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are
+// empty if the member has never received data from its cluster.
 func (r *Replica) Members() (members []kernel.Member, version string) {
 	if r.caughtUp() {
 		members, version, _ = r.Cluster()

@@ -18,13 +18,13 @@ type stores struct {
 	log       *wal.Log
 	stable    *wal.Stable
 	snapshots *wal.Snapshots
-	state     *state // decides whether the newest snapshot has been applied
+	state     *state // used to check whether the newest snapshot has been applied
 
 	endAtOpen      members.LogPosition // the last entry in the log or in a snapshot
 	newestSnapshot newestSnapshot
 }
 
-// openStores opens, repairs and reconciles the files in cfg.Dir. options has the callbacks of the log.
+// openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
 func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err error) {
 	st := &stores{state: s}
 	options.SegmentBytes, options.Logf = cfg.SegmentBytes, cfg.Log.Module("wal").Warnf
@@ -91,17 +91,16 @@ func (st *stores) bootstrapInterrupted() bool {
 // lastVoteTerm returns the term of this member's last vote, 0 if it has never voted.
 func (st *stores) lastVoteTerm() uint64 {
 	term, err := st.stable.GetUint64(keyVoteTerm)
-	if err != nil { // nothing is stored
+	if err != nil { // no vote has been stored
 		return 0
 	}
 	return term
 }
 
-// isStuck reports whether raft's last entry is neither in the log nor in a snapshot. raft's own
-// index is read first: an append that runs at the same time extends the log before it changes that
-// index.
+// isStuck reports whether raft's last entry is neither in the log nor in a snapshot. It reads raft's index first,
+// because a concurrent append extends the log before it updates that index.
 func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
-	// Usually the log has entries. This is known without asking raft or reading the disk.
+	// Fast path: a non-empty log needs no raft statistics or disk reads.
 	if last, err := st.log.LastIndex(); err == nil && last != 0 {
 		return false, nil
 	}
@@ -122,14 +121,14 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	return raftIndexIsBeyond(stats, list[0]), nil
 }
 
-// raftIndexIsBeyond reports whether raft's last entry, by its statistics, is not in the snapshot:
-// it has a higher index, or the snapshot's last index in another term. In the second case raft
-// compares the previous entry of each request with its own last entry, and rejects every request.
+// raftIndexIsBeyond reports whether raft's last entry, according to stats, is missing from the snapshot: its index is
+// higher, or equal with a different term. In the latter case raft fails the consistency check of every AppendEntries
+// request.
 func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
 	index, err := strconv.ParseUint(stats["last_log_index"], 10, 64)
 	term, termErr := strconv.ParseUint(stats["last_log_term"], 10, 64)
 	if err != nil || termErr != nil {
-		return true // raft has changed its statistics: an unnecessary restart does no harm
+		return true // unrecognized format; an unnecessary restart is harmless
 	}
 	return index > s.Index || index == s.Index && term != s.Term
 }
@@ -138,7 +137,7 @@ func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
 type newestSnapshot struct {
 	mu      sync.Mutex
 	valid   bool
-	changes uint64 // the store's count of changes when it was read
+	changes uint64 // value of Snapshots.Changes when end was read
 	end     snapshotEnd
 }
 
@@ -151,7 +150,7 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 	n := &st.newestSnapshot
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	// The changes are read first. So the next call notices a snapshot that is finished meanwhile.
+	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
 	if now := st.snapshots.Changes(); !n.valid || now != n.changes {
 		list, err := st.snapshots.List()
 		n.valid, n.changes, n.end = err == nil, now, snapshotEnd{}
@@ -162,27 +161,25 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 	return n.end
 }
 
-// newestSnapshotIndex returns the last log index of the newest intact snapshot, whether or not the
-// kernel contains its state.
+// newestSnapshotIndex returns the last log index of the newest intact snapshot, even if it has not been applied.
 func (st *stores) newestSnapshotIndex() uint64 {
 	return st.newestSnapshotEnd().index
 }
 
-// appliedSnapshotEnd returns the last log index, and its term, of the newest snapshot, if the
-// kernel contains its state. Everything up to there is committed. Otherwise it returns zeros.
+// appliedSnapshotEnd returns the last index and term of the newest snapshot if it has been applied, and zeros
+// otherwise. All entries up to that index are committed.
 func (st *stores) appliedSnapshotEnd() (index, term uint64) {
 	newest := st.newestSnapshotEnd()
 	if newest.index > st.state.appliedIndex.Load() {
-		return 0, 0 // it is being installed, or could not be read
+		return 0, 0 // the snapshot is being installed, or failed to load
 	}
 	return newest.index, newest.term
 }
 
-// NewestSnapshotBytes returns the size of the newest snapshot, 0 without one.
+// NewestSnapshotBytes returns the size of the newest snapshot, or 0 if there is none.
 func (st *stores) NewestSnapshotBytes() uint64 { return st.newestSnapshotEnd().size }
 
-// committedConfiguration returns the last configuration that this member has applied. After a
-// restore it is that of the snapshot.
+// committedConfiguration returns the last applied configuration, or the snapshot's configuration after a restore.
 func (st *stores) committedConfiguration() (*members.Configuration, error) {
 	if c := st.state.configuration.Load(); c != nil {
 		return c, nil

@@ -14,12 +14,12 @@ import (
 	"holdfast/transport/peer"
 )
 
-// A member sometimes lets another one answer its clients, at the port for clients. If a client has proved with a
-// certificate who it is, the other member sees a certificate of this member instead. So such a request has a voucher: the
-// id of this member and a random text. The other member asks this one, at the port for members, whose request it is. No
-// client can make a voucher, and it is worth nothing after the request.
+// A member sometimes proxies requests to another member's client port. If the client authenticated with a certificate,
+// the other member sees only the proxy's certificate. The request therefore carries a voucher: the proxy's member ID
+// and a random token. The other member exchanges it for the user name over the peer port. Clients cannot create valid
+// vouchers, and a voucher expires when its request completes.
 
-// errNoVoucher refuses a voucher. Its request may be sent again.
+// errNoVoucher means that a voucher could not be verified. The request is safe to retry.
 var errNoVoucher = errors.New("cannot verify the origin of the request: the request was not processed; try again")
 
 // Vouchers identifies the users of requests that one member proxies to another.
@@ -29,10 +29,10 @@ type Vouchers struct {
 	roster *members.Roster
 
 	mu    sync.Mutex
-	users map[string]string // by voucher
+	users map[string]string // user names, keyed by voucher
 }
 
-// Issue returns a voucher for a request of a user, which is good until done is called.
+// Issue returns a voucher for a user's request. It is valid until done is called.
 func (v *Vouchers) Issue(user string) (voucher string, done func()) {
 	voucher = strconv.FormatUint(v.cfg.ID, 16) + "/" + rand.Text()
 	v.mu.Lock()
@@ -45,8 +45,8 @@ func (v *Vouchers) Issue(user string) (voucher string, done func()) {
 	}
 }
 
-// Verify asks the member that has made a voucher for its user. Each call opens a connection, and any client
-// can forge a voucher, so the caller must limit concurrent calls.
+// Verify queries the member that issued a voucher, and returns the user name. Each call opens a connection, and any
+// client can send a bogus voucher, so the caller must limit concurrent calls.
 func (v *Vouchers) Verify(voucher string) (string, error) {
 	text, _, _ := strings.Cut(voucher, "/")
 	id, err := strconv.ParseUint(text, 16, 64)

@@ -7,7 +7,7 @@ import (
 	"holdfast/kernel"
 )
 
-// applyWaiters are the callers that wait until the kernel has applied a log index.
+// applyWaiters tracks the callers waiting for a log index to be applied.
 type applyWaiters struct {
 	mu      sync.Mutex
 	waiting waiterHeap
@@ -16,7 +16,7 @@ type applyWaiters struct {
 type applyWaiter struct {
 	index kernel.LogIndex
 	done  chan struct{}
-	at    int // position in the heap; -1 after its removal
+	at    int // position in the heap, or -1 if removed
 }
 
 type waiterHeap []*applyWaiter
@@ -41,7 +41,7 @@ func (h *waiterHeap) Pop() any {
 	return w
 }
 
-// wake wakes all that wait for index or less.
+// wake releases all waiters up to and including index.
 func (w *applyWaiters) wake(index kernel.LogIndex) {
 	w.mu.Lock()
 	for len(w.waiting) > 0 && w.waiting[0].index <= index {
