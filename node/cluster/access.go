@@ -22,8 +22,8 @@ func (a *Agent) IdleAccess() *kernel.Access {
 // JoinsAtStart reports whether this node was configured with addresses to join.
 func (a *Agent) JoinsAtStart() bool { return len(a.cfg.Join)+len(a.cfg.RetryJoin) > 0 }
 
-// isNewJoiner reports whether this is an idle server that has no users, and was configured with addresses to join. It
-// belongs to the operator of the cluster there, whose credentials it cannot check.
+// isNewJoiner reports whether this is an idle server with join addresses and no users of its own. Such a server belongs
+// to the operator of the target cluster, but cannot verify that operator's credentials.
 func (a *Agent) isNewJoiner() bool {
 	access := a.IdleAccess()
 	return access != nil && !access.Enabled && a.JoinsAtStart()
@@ -36,8 +36,8 @@ func (a *Agent) SeeksCluster() bool { return a.isNewJoiner() && a.view.Load().cl
 // not admitted it yet.
 func (a *Agent) AwaitsConsent() bool { return a.isNewJoiner() && a.ClusterRequiresAuth() }
 
-// follows reports whether this idle server may enter a cluster that its own operator has not specified. Anyone who
-// bootstraps an open server can join it to other nodes, and must not capture those that belong elsewhere.
+// follows reports whether this idle server may join a cluster that its own operator did not specify. This prevents
+// anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
 func (a *Agent) follows(cluster uint64, lineage kernel.Lineage) bool {
 	switch found := a.view.Load().cluster; {
 	case a.cfg.Mode == Server && (a.retained == nil || a.retained.Enabled):
@@ -50,8 +50,8 @@ func (a *Agent) follows(cluster uint64, lineage kernel.Lineage) bool {
 	return a.contacted.Load()
 }
 
-// loadRetained sets the users that protect an idle server, from the first of some data directories that has
-// authentication on. After an error they are unknown.
+// loadRetained loads the users that protect an idle server, from the first of dirs that has authentication enabled.
+// After an error the users remain unknown.
 func (a *Agent) loadRetained(dirs []string) error {
 	for _, dir := range dirs {
 		id, hasLog, err := loadIdentity(dir)

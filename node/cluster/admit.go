@@ -11,7 +11,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// nameOf returns the name of a member, or its id if it has none.
+// nameOf returns a member's name, or its ID if it has no name.
 func (m *Member) nameOf(id uint64) string {
 	known, _, _ := m.replica.Cluster()
 	for _, k := range known {
@@ -22,7 +22,7 @@ func (m *Member) nameOf(id uint64) string {
 	return formatID(id)
 }
 
-// lists reports whether this member has applied the addition of a member.
+// lists reports whether id is in the applied member table.
 func (m *Member) lists(id uint64) bool {
 	table, _, _ := m.replica.Cluster()
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
@@ -47,9 +47,9 @@ func (m *Member) expects(id uint64, addr string) bool {
 		len(table) == 0 && slices.Contains(m.replica.Servers(), replica.Server{ID: id, Addr: addr})
 }
 
-// admit adds the idle server with an ID and a peer address, on behalf of the caller in ctx, and returns the member ID
-// that the server must use. A member that "member add" created at that address is consent enough, and supplies the ID.
-// Otherwise the error is replica.ErrForbidden if authentication is on and the caller is not root.
+// admit adds an idle server on behalf of the caller in ctx, and returns the member ID that the server must use. If
+// "member add" has already created a member at that address, its ID is used and no permission is needed. Otherwise
+// admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
 func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := "http://" + addr
@@ -82,14 +82,14 @@ func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (
 	}
 	if err == nil {
 		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
-	} else if !m.lists(id) { // else a concurrent request has added it
+	} else if !m.lists(id) { // otherwise a concurrent request added the server
 		return 0, err
 	}
 	return id, nil
 }
 
-// removeReplaced removes the member that an idle server replaces, the member at its address, which has lost its data, and
-// the entry that it had at an earlier address and never used.
+// removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
+// at its address, and its own unused entry at an earlier address.
 func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *status) error {
 	for _, k := range table {
 		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
@@ -108,9 +108,10 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 	return nil
 }
 
-// changeMembers proposes a membership change for the caller in ctx. The error of a refusal is a *kernel.Error.
+// changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
+// *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
-	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never add an initial member that was removed
+	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never re-add a removed initial member
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
 	result, err := m.replica.Propose(ctx, change)

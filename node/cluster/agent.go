@@ -12,8 +12,8 @@ import (
 	"holdfast/transport"
 )
 
-// Agent is a process of a cluster, with what it knows of the others. It has a member, or is idle, or is
-// a client agent, which never has one. Its methods may be called from any goroutine.
+// Agent is a running node and its view of the other nodes. It is a member, an idle server or a client agent. Its
+// methods are safe for concurrent use.
 type Agent struct {
 	*viewTracker
 	cfg     Config
@@ -21,55 +21,57 @@ type Agent struct {
 	prober  *prober
 	founder *founder
 	mux     *transport.Mux
-	gossip  Gossip // nil without
-	// retained protects an idle server: see IdleAccess. It comes from the cluster with retainedLineage. Both are set at the start.
+	gossip  Gossip // nil if gossip is disabled
+	// retained holds the users that protect an idle server (see IdleAccess), and retainedLineage identifies their
+	// cluster. Both are set at startup.
 	retained        *kernel.Access
 	retainedLineage kernel.Lineage
-	// hasData is set if an idle server holds data from a cluster. formerPeers has the addresses of the members with retainedLineage.
+	// hasData is set if an idle server holds data from a former cluster. formerPeers lists that cluster's peer
+	// addresses.
 	hasData     bool
 	formerPeers []string
-	// former is the ID under which an idle server was added at another address before it ever voted, or 0.
+	// former is the ID from an unfinished join at a previous address, or 0.
 	former    uint64
 	contacted atomic.Bool // a node has responded at an address that the operator specified
 
-	changed  chan struct{} // has a token after a change of the nodes
+	changed  chan struct{} // signaled when the node list changes
 	admitted chan memberIdentity
-	done     chan struct{} // closed when this process should end
+	done     chan struct{} // closed when the process should exit
 	leaving  sync.Once
 	leaveErr error // set before done is closed
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
-	// background ends with Close.
+	// background is canceled by Close.
 	background context.Context //nolint:containedctx // for Go
 
 	joins atomic.Pointer[JoinHandler]
 
-	found  atomic.Bool // an idle server has got its identity
+	found  atomic.Bool // set once an idle server has been assigned an identity
 	mu     sync.Mutex
 	member *Member
-	self   Node // as the others know it
+	self   Node // last published metadata
 	entry  Entry
 }
 
 const (
-	// idleInterval is how often an idle server looks for its cluster, and memberInterval how often a member
-	// looks for something to do. Both also do that after each change of the nodes.
+	// idleInterval and memberInterval are the reconcile periods of an idle server and a member. reconcile also runs
+	// whenever the node list changes.
 	idleInterval   = 100 * time.Millisecond
 	memberInterval = 500 * time.Millisecond
-	// aloneTicks is after how many idleIntervals a server says that it is alone.
+	// aloneTicks is the number of idleIntervals after which a server logs that it has no peers.
 	aloneTicks = 5
-	// idleSurveyTicks and clientSurveyTicks are the idleIntervals between two queries of the servers while nothing changes.
+	// idleSurveyTicks and clientSurveyTicks are the number of idleIntervals between surveys while nothing changes.
 	idleSurveyTicks   = 5
 	clientSurveyTicks = 10
-	// quietRejections is the number of identical rejections after which an idle server logs the reason. The first ones are
-	// often transient.
+	// quietRejections is the number of identical rejections after which an idle server logs the reason. Early
+	// rejections are often transient.
 	quietRejections = 3
-	// defaultPeerPort is the port of an address to join that has none.
+	// defaultPeerPort is used for join addresses without a port.
 	defaultPeerPort = "2380"
 )
 
-// StartAgent starts a process of a cluster. A static member, a member that restarts, and a new one with
-// Bootstrap have started when it returns. Other servers are idle: see Wait.
+// StartAgent starts a node. For a static member, a restart or Config.Bootstrap, the member is running when it returns.
+// Other servers are idle; see [Agent.Wait].
 func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), done: make(chan struct{}),
@@ -126,7 +128,8 @@ func (a *Agent) open(ctx context.Context) (err error) {
 	return err
 }
 
-// openServer restarts the member whose data is here. Without one it makes a cluster of one, or is idle.
+// openServer restarts the member in the data directory. If there is none, it creates a single-member cluster or leaves
+// the server idle.
 func (a *Agent) openServer(ctx context.Context) error {
 	locked, err := prepare(a.cfg)
 	if err != nil {
@@ -140,7 +143,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
 	}
 	if restart && id.JoinAddr != "" && id.JoinAddr != a.cfg.peerAddr() {
-		// The cluster cannot reach it, and its log may not list any member to report the move to.
+		// The cluster cannot reach this server, and its log may not list any member to notify of the move.
 		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
 		a.former = id.Member
 	} else if restart && !id.Removed {
@@ -186,13 +189,13 @@ func (a *Agent) openServer(ctx context.Context) error {
 		a.dir.disk = locked[1]
 	}
 	if a.mux, err = listenPeer(a.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}); err == nil {
-		a.mux.Listener(transport.ProtoRaft) // connections of a new leader wait until the replica has started
+		a.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
 	}
 	return err
 }
 
-// ignoreBootstrap keeps a server that has data of a cluster in dir from making another one. Servers that have all left would begin
-// again without their data.
+// ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
+// had all left would start over without their data.
 func (a *Agent) ignoreBootstrap(dir string) {
 	a.cfg.Bootstrap, a.cfg.BootstrapExpect = false, 0
 	a.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
@@ -218,7 +221,7 @@ func (a *Agent) startGossip() error {
 	return nil
 }
 
-// wake makes reconcile look at the nodes again.
+// wake triggers an iteration of reconcile.
 func (a *Agent) wake() {
 	select {
 	case a.changed <- struct{}{}:
@@ -226,15 +229,15 @@ func (a *Agent) wake() {
 	}
 }
 
-// Member returns the member of this process, or nil if it has none yet.
+// Member returns this node's member, or nil if it has not joined a cluster.
 func (a *Agent) Member() *Member {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.member
 }
 
-// Wait waits until an idle server has a cluster, and returns its member. If ctx ends before, it returns
-// nil, and so it does for a client agent.
+// Wait blocks until an idle server has joined a cluster, and returns its member. It returns nil if ctx is canceled or
+// the node leaves first, which is always the case for a client agent.
 func (a *Agent) Wait(ctx context.Context) (*Member, error) {
 	if m := a.Member(); m != nil {
 		return m, nil
@@ -251,7 +254,7 @@ func (a *Agent) Wait(ctx context.Context) (*Member, error) {
 // DataDir returns the agent's data directory.
 func (a *Agent) DataDir() *DataDir { return &a.dir }
 
-// Done is closed when this node has left its cluster, and the process should exit.
+// Done returns a channel that is closed when this node has left its cluster and the process should exit.
 func (a *Agent) Done() <-chan struct{} { return a.done }
 
 // reconcile does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
@@ -285,26 +288,26 @@ func (a *Agent) reconcile(ctx context.Context) {
 			}
 		default:
 			if t.surveyed, due = t.ticks, t.ticks+clientSurveyTicks; a.refreshServers(ctx, nil) && len(a.ServerURLs()) == 0 {
-				due = t.ticks + 1 // the cluster is being created
+				due = t.ticks + 1 // the cluster is still being created
 			}
 		}
 		a.publish()
 	}
 }
 
-// reconcileState is the state of reconcile.
+// reconcileState is the state that reconcile keeps between iterations.
 type reconcileState struct {
 	ticks       int
 	surveyed    int  // the tick of the last survey
-	slow        bool // there is a member
+	slow        bool // the ticker has switched to memberInterval
 	leader      uint64
 	dead        deadServers
-	rejection   string // why this idle server was last not admitted
-	rejections  int    // how often in a row
-	loggedAlone bool   // it has logged that it knows no others
+	rejection   string // last reason why this idle server was not admitted
+	rejections  int    // consecutive rejections for that reason
+	loggedAlone bool   // the "no known peers" message has been logged
 }
 
-// publish tells the others what has changed about this node.
+// publish gossips this node's metadata if it has changed.
 func (a *Agent) publish() {
 	now := a.describe()
 	a.mu.Lock()
@@ -320,7 +323,7 @@ func sameNode(a, b *Node) bool {
 	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
 }
 
-// describe returns what the others should know about this node.
+// describe returns this node's current metadata.
 func (a *Agent) describe() Node {
 	n := Node{
 		Name: a.cfg.Name, Role: RoleServer, PeerAddr: a.cfg.peerAddr(), Status: Alive, ClientURLs: a.cfg.ClientURLs,
@@ -340,7 +343,7 @@ func (a *Agent) describe() Node {
 	return n
 }
 
-// Go runs f in the background. Its context ends with Close, which waits for it.
+// Go runs f in a new goroutine. Close cancels its context and waits for it to return.
 func (a *Agent) Go(f func(context.Context)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -349,9 +352,9 @@ func (a *Agent) Go(f func(context.Context)) {
 	}
 }
 
-// Close stops this process's part in the cluster. A member stays a member.
+// Close stops the node. A member is not removed from its cluster.
 func (a *Agent) Close() error {
-	a.mu.Lock() // against Go
+	a.mu.Lock() // synchronize with Agent.Go
 	a.stop()
 	a.mu.Unlock()
 	a.wg.Wait()
@@ -371,7 +374,7 @@ func (a *Agent) Close() error {
 func (a *Agent) logf(format string, args ...any)  { a.cfg.Log.Infof(format, args...) }
 func (a *Agent) warnf(format string, args ...any) { a.cfg.Log.Warnf(format, args...) }
 
-// logLeader logs a change of the leader.
+// logLeader logs leader changes.
 func (t *reconcileState) logLeader(a *Agent, m *Member) {
 	leader := m.replica.Status().LeaderID
 	if leader == t.leader {

@@ -11,34 +11,34 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// ErrHasCluster says that this server has a cluster, or is about to get one.
+// ErrHasCluster means that this server already belongs to a cluster or is joining one.
 var ErrHasCluster = errors.New("this server already belongs to a cluster or is joining one")
 
-// Entry says how an idle server becomes a member.
+// Entry describes how an idle server becomes a member.
 type Entry struct {
-	// Through is the peer address of a member of the cluster to join. Without it the server makes a new cluster.
+	// Through is the peer address of a member of the cluster to join. If it is empty, the server creates a new cluster.
 	Through string
 	// Credential is presented to that member if its cluster requires authentication.
 	Credential Credential
-	// Data is that of a stopped member, with which the server goes on as a cluster of one. It stays where it is. Enter
-	// closes it.
+	// Data is a stopped member's data, which the server adopts in place as a single-member cluster. Enter closes it.
 	Data *Recovery
-	// Persistent and Ephemeral are directories for the log and the snapshots, and for what may be deleted. "" stands for
-	// the data directory.
+	// Persistent is the directory for the log and snapshots, and Ephemeral for temporary files. Both default to the
+	// data directory.
 	Persistent, Ephemeral string
-	// Replaces is the UID of a member that does not answer, and whose place this server takes. 0: of none.
+	// Replaces is the UID of a failed member that this server replaces, or 0.
 	Replaces uint64
-	// Labels are set as soon as this server is a member. Those with member 0 are the cluster's, the others its own.
+	// Labels are set once this server is a member. Labels with member ID 0 apply to the cluster, and the rest to this
+	// server.
 	Labels []kernel.Label
-	// Unfinished is what a new cluster still lacks: see DataDir.Unfinished.
+	// Unfinished describes the pending setup of a new cluster; see DataDir.Unfinished.
 	Unfinished string
-	// Timeout limits how long a cluster may take to add this server. It may take any time to catch up then.
+	// Timeout limits the wait for the cluster to add this server. It does not apply to catching up afterward.
 	Timeout time.Duration
 
-	failed bool // the server waits for another Entry, or a Join
+	failed bool // the last attempt failed; wait for another Enter or Join
 }
 
-// Enter makes an idle server a member, and returns when it votes.
+// Enter makes an idle server a member, and returns once it is a voter.
 func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if a.gossip == nil {
 		return nil, errors.Join(errNoGossip, e.close())
@@ -55,17 +55,17 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = a.Join(ctx, e.Through, e.Credential); err == nil || errors.Is(err, errNotAdded) { // reconcile keeps trying
+	if err = a.Join(ctx, e.Through, e.Credential); err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
 		var m *Member
 		if m, err = a.awaitVote(ctx, e.Timeout); err == nil {
 			return m, nil
 		}
 	}
-	a.setEntry(Entry{failed: true}) // it must not take the place of a member that fails later, nor another one
+	a.setEntry(Entry{failed: true}) // clear the entry, so that it cannot replace a member later
 	return nil, err
 }
 
-// prepareEntry makes the data directory ready, and returns the identity of the first member of a new cluster.
+// prepareEntry prepares the data directory. When creating a new cluster, it returns the identity of the first member.
 func (a *Agent) prepareEntry(e *Entry) (id memberIdentity, err error) {
 	err = a.dir.SetUnfinished(e.Unfinished)
 	if err == nil {
@@ -112,12 +112,12 @@ func (a *Agent) awaitVote(ctx context.Context, limit time.Duration) (*Member, er
 	return nil, ctx.Err()
 }
 
-// OpenRecovery is [OpenRecovery] for the data directory of another member on this machine. That may also have been the only
-// one of its cluster.
+// OpenRecovery is like [OpenRecovery] for another member's data directory on this host, but also accepts a
+// single-member cluster.
 func (a *Agent) OpenRecovery(ctx context.Context, dir string) (*Recovery, error) {
 	return openRecovery(ctx, dir, a.cfg.Network, io.Discard, true)
 }
 
-// claim makes the caller the only one who may give this idle server an identity. It returns false if it has got one, or is about
-// to.
+// claim reserves the exclusive right to assign this idle server an identity. It returns false if that right is already
+// taken.
 func (a *Agent) claim() bool { return a.found.CompareAndSwap(false, true) }

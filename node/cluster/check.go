@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// CheckDataDir returns the error with which a start would refuse the data directory, as far as that can be
-// said without a change to it. inUse reports that a node runs there, which is no error.
+// CheckDataDir runs the startup checks on a data directory without modifying it. inUse reports whether a running node
+// has locked the directory, which is not an error.
 func CheckDataDir(dir string) (inUse bool, err error) {
 	if err := checkEntries(dir); err != nil {
 		return false, err

@@ -18,28 +18,26 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Errors of Start. They are wrapped in errors that say what to do.
+// Errors returned by Start, wrapped with advice for the operator.
 var (
-	// ErrNotDataDirectory says that the data directory contains files that holdfast did not
-	// create.
+	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
 	ErrNotDataDirectory = errors.New("not a holdfast data directory")
-	// ErrInUse says that another process uses the data directory.
+	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = errors.New("in use")
-	// ErrDamaged says that raft/id is unreadable, or that raft/id or its log is missing.
+	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
 	ErrDamaged = errors.New("damaged")
-	// ErrBootstrapped says that the peers know this member although it has no log.
+	// ErrBootstrapped means that this member has no log, but its peers report that it has run before.
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
-	// ErrUnverified says that it cannot be decided yet whether this member ran before, because the
-	// peer's cluster has no leader.
+	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they have no
+	// leader.
 	ErrUnverified = errors.New("membership cannot be verified yet")
-	// ErrOtherCluster says that a member of the initial cluster already belongs to another one.
+	// ErrOtherCluster means that an initial member already belongs to a different cluster.
 	ErrOtherCluster = errors.New("belongs to another cluster")
-	// ErrOtherMember says that the data directory belongs to another member of the same
-	// cluster.
+	// ErrOtherMember means that the data directory belongs to another member of the same cluster.
 	ErrOtherMember = errors.New("the directory belongs to another member")
-	// ErrNotMember says that no peer knows this member.
+	// ErrNotMember means that this member is not in the cluster's member table.
 	ErrNotMember = errors.New("not a member of the cluster")
-	// ErrRecovering says that a recovery of the data directory was interrupted.
+	// ErrRecovering means that a recovery of the data directory was interrupted.
 	ErrRecovering = errors.New("a previous recovery was interrupted")
 )
 
@@ -49,81 +47,79 @@ type InitialMember struct {
 	PeerURL string
 }
 
-// Mode says how a process finds its cluster.
+// Mode determines how a node finds its cluster.
 type Mode int
 
 const (
-	// Static is etcd's way: Initial lists the members.
+	// Static takes the member list from Config.Initial, as in etcd.
 	Static Mode = iota
-	// Server is Consul's way: the server joins others by gossip, and gets its cluster from them. Until
-	// then it is idle.
+	// Server finds a cluster through gossip, as in Consul. The server is idle until it joins.
 	Server
-	// Client is a client agent: it finds the servers by gossip, and stores nothing.
+	// Client runs a client agent, which finds servers through gossip and stores no data.
 	Client
 )
 
-// Config configures a member. All fields are required unless their comment names a default.
+// Config configures a node. Fields are required unless a default is documented.
 type Config struct {
 	Name    string
 	DataDir string
 	Network transport.Network
-	// ListenPeer has each host:port to listen on for peers.
+	// ListenPeer lists the host:port addresses on which to listen for peers.
 	ListenPeer []string
-	// PeerURL is the address that peers use, ClientURLs are those that clients use.
+	// PeerURL and ClientURLs are the URLs advertised to peers and to clients.
 	PeerURL    string
 	ClientURLs []string
-	// Initial are the members of a new static cluster, including this one. Default: only this
-	// one.
+	// Initial lists the members of a new static cluster, including this member. Default: only this member.
 	Initial []InitialMember
-	// Discovery, if not nil, tells a new member what Initial would. Its Token is then that of the
-	// service, too.
+	// Discovery, if not nil, supplies the initial members instead of Initial. Token is then the discovery token.
 	Discovery Discovery
-	// Existing says that the cluster exists and that this member has been added to it. The
-	// member never creates a cluster then; it waits until the leader replicates to it.
+	// Existing indicates that this member has been added to an existing cluster. The member then never bootstraps, and
+	// waits for the leader to replicate to it.
 	Existing bool
 	// Token distinguishes clusters whose members have the same addresses. The command line's
 	// default is [DefaultToken].
 	Token string
-	// HistoryEvents is the initial capacity of the event history in a new cluster. Default:
-	// that of package kernel.
+	// HistoryEvents is the capacity of the event history in a new cluster. Zero selects the kernel's default.
 	HistoryEvents int
-	// QuotaBytes is the initial quota of a cluster that has none yet. If it is 0, DefaultQuotaBytes is used, whose own
-	// default is that of package kernel.
+	// QuotaBytes is the initial quota of a new cluster. It defaults to DefaultQuotaBytes, and then to
+	// kernel.DefaultQuotaBytes.
 	QuotaBytes, DefaultQuotaBytes int64
-	// Replica has the options of the replica. Only the fields for times and sizes, and Warnings, are used.
+	// Replica configures the replica. Only its timeouts, sizes and Warnings are used.
 	Replica replica.Config
-	// BootstrapTimeout limits how long a new member waits for peers that do
-	// not know yet whether it ran before. Default: DefaultBootstrapTimeout.
+	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
+	// DefaultBootstrapTimeout.
 	BootstrapTimeout time.Duration
-	// Mode says how the process finds its cluster. The fields below have no effect on Start, only on
-	// StartAgent.
+	// Mode determines how the node finds its cluster. The fields below are used only by StartAgent, not by Start.
 	Mode Mode
-	// Datacenter is a name that nodes compare before they join each other. Default: DefaultDatacenter.
+	// Datacenter must be the same on all nodes that join each other. Default: DefaultDatacenter.
 	Datacenter string
-	// Bootstrap makes a new server a cluster of one. With BootstrapExpect, that many servers create a cluster together.
+	// Bootstrap makes a new server create a single-member cluster. BootstrapExpect is the number of servers to wait for
+	// before creating a cluster together.
 	Bootstrap       bool
 	BootstrapExpect int
-	// DeadServerAfter is how long a member may not answer before the leader removes it. 0: it stays.
+	// DeadServerAfter is how long a member may be unreachable before the leader removes it. Zero disables removal.
 	DeadServerAfter time.Duration
-	// Join are peer addresses of other nodes, "host:port". A node without a cluster does not start if
-	// it reaches none of them. With RetryJoin it starts anyway. It returns to both lists whenever it has lost its cluster.
+	// Join and RetryJoin list peer addresses (host:port) of other nodes. A node without a cluster fails to start if no
+	// Join address is reachable, whereas RetryJoin is retried in the background. Both are retried whenever the node
+	// loses contact with its cluster.
 	Join, RetryJoin []string
-	// JoinCredential is presented to the members at those addresses if their cluster requires authentication.
+	// JoinCredential is presented to the members at the join addresses if their cluster requires authentication.
 	JoinCredential Credential
-	// LookupHost resolves the host of an address to join. If it is nil, Network does.
+	// LookupHost resolves the host of a join address. If it is nil, resolution is left to Network.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// StartGossip starts the gossip. If it is nil, there is none, and this node cannot join others.
+	// StartGossip starts the gossip protocol. If it is nil, gossip is disabled and this node cannot join other nodes.
 	StartGossip func(GossipConfig) (Gossip, error)
-	// Build is the version of the program, for the other nodes.
+	// Build is the program version advertised to other nodes.
 	Build string
 	// Fatal and Log are as in replica.Config.
 	Fatal func(error)
 	Log   *logs.Logger
 }
 
-// Discovery is a service where the members of a new cluster find each other. The errors say what to do.
+// Discovery is a service through which the members of a new cluster find each other. Its errors include advice for the
+// operator.
 type Discovery interface {
-	// Registered reports whether a member with this id has registered.
+	// Registered reports whether a member with the given ID has registered.
 	Registered(ctx context.Context, id uint64) (bool, error)
 	// Join registers this member, waits until all members have registered, and returns them.
 	Join(ctx context.Context, id uint64) ([]InitialMember, error)
@@ -138,17 +134,16 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
-// queryTimeout limits one request to a peer at the start.
+// queryTimeout limits a single query to a peer.
 const queryTimeout = 2 * time.Second
 
-// memberID returns the id of a member of a static cluster. All members compute the same ids
-// from the same flags.
+// memberID derives the ID of a static member. All members compute the same IDs from the same flags.
 func memberID(peerURL, token string) uint64 {
 	sum := sha1.Sum([]byte(peerURL + "\n" + token)) //nolint:gosec // see above
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// clusterID returns the id of the cluster with these members.
+// clusterID derives a cluster ID from the IDs of the initial members.
 func clusterID(ids []uint64) uint64 {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
@@ -160,7 +155,7 @@ func clusterID(ids []uint64) uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// hostPort returns the address in a URL.
+// hostPort returns the host:port of a URL.
 func hostPort(raw string) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil || u.Host == "" || u.Port() == "" {
@@ -172,8 +167,7 @@ func hostPort(raw string) (string, error) {
 // peerURLOf is the inverse of hostPort. It escapes the zone of an IPv6 address.
 func peerURLOf(addr string) string { return (&url.URL{Scheme: "http", Host: addr}).String() }
 
-// hasPeerURL reports whether a member is at a URL. The scheme does not matter: a member that was added with https
-// is the same.
+// hasPeerURL reports whether one of m's peer URLs matches url, ignoring the scheme.
 func hasPeerURL(m *kernel.Member, url string) bool {
 	wanted, err := hostPort(url)
 	return err == nil && slices.ContainsFunc(m.PeerURLs, func(u string) bool {
@@ -182,14 +176,14 @@ func hasPeerURL(m *kernel.Member, url string) bool {
 	})
 }
 
-// joinList returns all configured addresses to join.
+// joinList returns all configured join addresses.
 func (c *Config) joinList() []string { return slices.Concat(c.Join, c.RetryJoin) }
 
 func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatacenter) }
 
-// peerAddr returns the address at which others reach this node.
+// peerAddr returns this node's advertised peer address.
 func (c *Config) peerAddr() string {
-	addr, _ := hostPort(c.PeerURL) // checked at the start
+	addr, _ := hostPort(c.PeerURL) // validated at startup
 	return addr
 }
 

@@ -7,18 +7,19 @@ import (
 	"sync"
 )
 
-// contacts records the nodes that an operator has connected with this node, through a join list or a join command on
-// either side. An idle server enters only a cluster that one of them reports. Gossip is not enough, because it also
-// arrives from the former cluster of a reused address.
+// contacts records the nodes that an operator has connected to this node, through a join list or a join command on
+// either side. An idle server joins only a cluster reported by a contact. Gossip is not sufficient, because a reused
+// address also receives gossip from its former cluster.
 type contacts struct {
 	mu sync.Mutex
-	// clusters has the cluster that the node at each peer address last belonged to or had found, or 0.
+	// clusters maps each contact's peer address to the cluster ID that it last reported, or 0.
 	clusters map[string]uint64
-	// viaAgent is set if a contact has an agent certificate. Only gossip can reveal its cluster.
+	// viaAgent is set if a contact has a client agent certificate, so that its cluster can be learned only through
+	// gossip.
 	viaAgent bool
 }
 
-// maxContacts limits contacts.clusters, which other nodes can add to.
+// maxContacts limits the size of contacts.clusters, because remote nodes can add entries.
 const maxContacts = 256
 
 func (c *contacts) add(addr string, cluster uint64) {

@@ -12,31 +12,30 @@ import (
 	"holdfast/wal/durable"
 )
 
-// The data directory has raft/ with the identity, the log and the snapshots of the member,
-// tmp/, which may be deleted, and LOCK with the pid of the process that uses it. Without raft/
-// the member is new. left-*/ have data from before this server left a cluster. keystore/
-// has the key of the stored secrets; see package keystore.
+// Entries of the data directory. raft/ holds the member's identity, log and snapshots, and is absent on a new member.
+// tmp/ may be deleted. LOCK contains the PID of the owning process. left-*/ hold data from former clusters. keystore/
+// holds the key for stored secrets; see package keystore.
 const (
 	raftDir     = "raft"
 	tmpDir      = "tmp"
 	keystoreDir = "keystore"
-	// TLSDir has the certificate that a node has made for itself.
+	// TLSDir holds the certificate that a node has generated for itself.
 	TLSDir = "tls"
 	logDir = "log" // in raft/, used by the replica
 	idFile = "id"  // in raft/
-	// acceptorFile is in raft/ while a server with --bootstrap-expect has no log.
+	// acceptorFile exists in raft/ while a server with --bootstrap-expect has no log.
 	acceptorFile = "bootstrap"
-	// ownerFile is in raft/, too: whoever can write there could as well replace the log.
+	// ownerFile is in raft/, because anyone who can write to that directory could also replace the log.
 	ownerFile = "owner"
 	lockFile  = "LOCK"
 )
 
-// OwnerFile returns the file in which somebody who has lost the password of root proves that he may write the data
-// directory dir. See package credentials.
+// OwnerFile returns the path of the file with which an operator who has lost the root password proves write access to
+// the data directory. See package node/auth.
 func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile) }
 
-// checkEntries returns an error if a directory cannot be read, or if it looks like a mistaken --data-dir: it has other
-// files, and no node has used it yet. Once a node has used it, other files are harmless.
+// checkEntries returns an error if dir is unreadable, or looks like a mistaken --data-dir because it contains unrelated
+// files and has never been used by a node.
 func checkEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -60,14 +59,15 @@ func checkEntries(dir string) error {
 	return nil
 }
 
-// isIncidental reports whether an entry is one that file systems, mounts and start scripts put into an empty directory.
+// isIncidental reports whether e is a file that file systems or startup scripts commonly create in an otherwise empty
+// directory.
 func isIncidental(e fs.DirEntry) bool {
 	name := e.Name()
 	return strings.HasPrefix(name, ".") || slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir"}, name) ||
 		!e.IsDir() && slices.Contains([]string{".out", ".log", ".pid", ".yaml", ".yml", ".snap"}, filepath.Ext(name))
 }
 
-// prepareDataDir creates the data directory, or checks that it is a data directory of holdfast.
+// prepareDataDir creates the data directory, or validates an existing directory.
 func prepareDataDir(dir string) error {
 	if err := checkEntries(dir); err != nil {
 		return err

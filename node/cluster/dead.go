@@ -8,24 +8,24 @@ import (
 	"holdfast/node/replica"
 )
 
-// deadServers removes members that do not answer their leader for long.
+// deadServers removes members that have been unreachable from the leader for too long.
 type deadServers struct {
-	unresponsiveSince map[uint64]time.Time // as this leader has noticed it
-	rejected          map[uint64]string    // why a member could not be removed
+	unresponsiveSince map[uint64]time.Time // as first observed by this leader
+	rejected          map[uint64]string    // last logged reason why a removal failed
 }
 
-// SetDeadServerAfter changes Config.DeadServerAfter.
+// SetDeadServerAfter changes Config.DeadServerAfter at run time.
 func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
 
-// remove removes the members that have not answered for Config.DeadServerAfter. A member that has never
-// started is none of them. The replica refuses a removal after which no majority would answer.
+// remove removes the members that have not responded for Config.DeadServerAfter, except members that have never
+// started. The replica rejects any removal that would lose quorum.
 func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 	limit := time.Duration(m.deadServerAfter.Load())
 	if limit <= 0 {
 		return
 	}
 	if m.replica.Status().LeaderID != m.id {
-		d.unresponsiveSince = nil // only a leader knows who answers
+		d.unresponsiveSince = nil // only the leader tracks member liveness
 		return
 	}
 	if d.unresponsiveSince == nil {

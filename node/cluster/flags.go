@@ -11,15 +11,14 @@ import (
 // DefaultToken is the default of --initial-cluster-token.
 const DefaultToken = "holdfast-cluster"
 
-// compareFlags compares the flags of a restart with the member's log. Several flags only have an
-// effect at the first start, but scripts pass them at every start. So a flag with a different value
-// is not an error: it is logged and ignored.
+// compareFlags compares the flags of a restarted member with its log. Several flags apply only to
+// the first start, but scripts typically pass them every time, so a mismatch is logged and ignored.
 //
-// If name and peer URL are those of another member of the cluster, the data directory is the wrong one,
-// and the start fails.
+// If the name and peer URL match another member of the cluster, the wrong data directory was
+// specified, and startup fails.
 func (m *Member) compareFlags(id memberIdentity) error {
 	var members []string
-	own := "" // this member's URL
+	own := "" // this member's registered peer URL
 	for _, v := range m.replica.Servers() {
 		url := peerURLOf(v.Addr)
 		members = append(members, url)
@@ -31,7 +30,7 @@ func (m *Member) compareFlags(id memberIdentity) error {
 		return nil // no leader has replicated the configuration yet
 	}
 	if m.cfg.PeerURL != own {
-		// The address alone proves nothing: it may have been reassigned.
+		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()
 		if slices.ContainsFunc(table, func(k kernel.Member) bool {
 			return k.ID != id.Member && hasPeerURL(&k, m.cfg.PeerURL) && (k.Name == m.cfg.Name || k.Name == "")

@@ -19,15 +19,18 @@ import (
 	"holdfast/wal/durable"
 )
 
-// With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree Paxos
+// With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree
+// Paxos
 // (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no Paxos
 // messages: each server writes its state to disk, reports it in its status, and polls the others.
 //
-// A quorum is every candidate that responds, provided that at least N do and that fewer than N known servers do not. With
-// fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of the other, through
-// the join list or gossip, because the other quorum would be N servers that do not respond.
+// A quorum consists of all responding candidates, provided that at least N respond and fewer than N known servers are
+// down.
+// With fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of the
+// other
+// through the join list or gossip, because the other quorum would count as N servers that are down.
 
-// ballot orders proposals. Only the server with the ID Server proposes in it. The zero value precedes all others.
+// ballot orders Paxos proposals. Server is the ID of its proposer. The zero value precedes all other ballots.
 type ballot struct{ Round, Server uint64 }
 
 func (b ballot) compare(o ballot) int {
@@ -84,7 +87,7 @@ func (p acceptor) cluster() uint64 {
 	return clusterID(ids)
 }
 
-// founder is an idle server's part in creating a cluster.
+// founder implements an idle server's role in bootstrapping a cluster.
 type founder struct {
 	cfg    *Config
 	prober *prober
@@ -95,7 +98,7 @@ type founder struct {
 	admitted chan<- memberIdentity
 	wake     func()
 
-	waitsFor string // the last logged reason not to create a cluster; steps never run concurrently
+	waitsFor string // last logged reason for waiting; unguarded because steps never run concurrently
 	mu       sync.Mutex
 	acceptor acceptor // contains the server's member ID
 }
@@ -122,8 +125,9 @@ func (f *founder) expectServers(r *round, gossiped []Node) {
 	}
 }
 
-// mayBootstrap reports whether a new server with --bootstrap may create a cluster, which it may unless its join list leads to
-// one. It waits while that is unknown. The flag is easily left in place on a server that later loses its disk.
+// mayBootstrap reports whether a new server with --bootstrap may create a cluster. It returns false if the join list
+// leads to an existing cluster, and waits while that is unknown. This protects against a leftover flag on a server that
+// has lost its disk.
 func (f *founder) mayBootstrap(ctx context.Context) (bool, error) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, rejoinInterval) {
 		r := f.prober.query(ctx, f.cfg.joinList())
@@ -154,9 +158,9 @@ func (f *founder) logWait(reason error) {
 
 var errTooFew = errors.New("waiting for more servers")
 
-// quorum returns the states of the other candidates, or the reason why they are not a quorum. Only their own responses count
-// toward it. Gossip can prevent a quorum, but cannot create one. None of the reasons times out, because that could create a
-// second cluster.
+// quorum returns the states of the other candidates, or an error if they are not a quorum. Only direct responses count:
+// gossip can prevent a quorum, but cannot create one. No condition times out, because that could create a second
+// cluster.
 func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	expect := f.cfg.BootstrapExpect
 	if id := cmp.Or(f.found(), f.prober.contacts.anyCluster()); id != 0 {
@@ -197,7 +201,8 @@ func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
-// startAsFounder makes this server a member if it is in the accepted configuration, which must be chosen. It reports whether it is.
+// startAsFounder starts this server as a member if it is in the accepted configuration, and reports whether it is. The
+// configuration must have been chosen.
 func (f *founder) startAsFounder() bool {
 	own := f.ownAcceptor()
 	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {
@@ -220,7 +225,7 @@ func (f *founder) ownAcceptor() acceptor {
 
 func acceptorPath(dir string) string { return filepath.Join(dir, raftDir, acceptorFile) }
 
-// saveAcceptor makes a state durable, and only then visible to the other servers.
+// saveAcceptor persists the acceptor state before making it visible to other servers.
 func (f *founder) saveAcceptor(p acceptor) error {
 	b, err := json.Marshal(p)
 	if err == nil {

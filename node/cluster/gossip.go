@@ -12,86 +12,86 @@ import (
 	"holdfast/kernel"
 )
 
-// Gossip tells each node which others there are. It only suggests: any node, including a client agent, can
-// gossip anything about any other. Its methods may be called from any goroutine.
+// Gossip discovers other nodes. Its data is only a hint, because any node, including a client agent, can gossip false
+// information. Its methods are safe for concurrent use.
 type Gossip interface {
-	// Join contacts the node at addr, "host:port", and through it all that it knows. If GossipConfig.Check rejects
-	// them, the error wraps ErrTwoClusters or ErrNotJoined.
+	// Join contacts the node at addr (host:port) and exchanges node lists with it. If GossipConfig.Check rejects the
+	// merge, the error wraps ErrTwoClusters or ErrNotJoined.
 	Join(ctx context.Context, addr string) error
-	// Nodes returns all known nodes, this one included, in any order.
+	// Nodes returns all known nodes, including this node, in no particular order.
 	Nodes() []Node
-	// Update changes what the others know about this node.
+	// Update broadcasts new metadata for this node.
 	Update(self Node)
-	// Forget removes a node that does not answer.
+	// Forget removes an unresponsive node from the list.
 	Forget(peerAddr string)
-	// Leave tells the others that this node leaves. It returns when one of them knows.
+	// Leave announces that this node is leaving. It returns once at least one other node has been notified.
 	Leave() error
-	// Close stops the gossip. The others notice that after a few seconds.
+	// Close stops gossiping. The other nodes detect this after a few seconds.
 	Close() error
 }
 
-// GossipConfig is what a Gossip needs of this package.
+// GossipConfig configures a [Gossip] implementation.
 type GossipConfig struct {
 	Self Node
-	// Streams accepts the connections of other nodes. Dial connects to them.
+	// Streams accepts connections from other nodes. Dial opens connections to them.
 	Streams net.Listener
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	// Check returns an error if the nodes on the two sides of a join must not be joined.
+	// Check returns an error if the two sides of a join must not be merged.
 	Check func(ours, theirs []Node) error
-	// Changed is called after each change of the nodes. It does not block.
+	// Changed is called whenever the node list changes. It does not block.
 	Changed func()
 	Logf    func(format string, args ...any)
 }
 
-// Role is what a node does.
+// Role distinguishes servers from client agents.
 type Role string
 
-// The roles.
+// Node roles.
 const (
 	RoleServer Role = "server"
-	RoleClient Role = "client" // a client agent: it stores nothing
+	RoleClient Role = "client" // a client agent, which stores no data
 )
 
-// NodeStatus is what gossip knows about the state of a node. The numbers are Consul's.
+// NodeStatus is a node's liveness according to gossip. The values match Consul's.
 type NodeStatus int
 
-// The states of a node.
+// Node statuses.
 const (
 	Alive NodeStatus = iota + 1
 	Leaving
 	Left
-	Failed // it did not say that it leaves, and does not answer
+	Failed // stopped responding without leaving
 )
 
-// String returns Consul's word.
+// String returns the name that Consul uses for the status.
 func (s NodeStatus) String() string {
 	return map[NodeStatus]string{Alive: "alive", Leaving: "leaving", Left: "left", Failed: "failed"}[s]
 }
 
-// Node is what a node tells the others about itself. Its peer address identifies it.
+// Node is the metadata that a node advertises. Nodes are identified by their peer address.
 type Node struct {
 	Name     string
 	Role     Role
-	PeerAddr string // host:port of its peer port
+	PeerAddr string // host:port
 	Status   NodeStatus
-	// Member is the member id of a server. It is drawn before the server belongs to a cluster.
+	// Member is a server's member ID. It is generated before the server joins a cluster.
 	Member uint64
 	// ClientURLs are not gossiped.
 	ClientURLs []string
-	// Cluster and Lineage are zero without a cluster.
+	// Cluster and Lineage are zero if the node has not joined a cluster.
 	Cluster uint64
 	Lineage kernel.Lineage
-	// Bootstrap says that the server was started with --bootstrap.
+	// Bootstrap reports whether the server was started with --bootstrap.
 	Bootstrap bool
 	// Expect is the value of --bootstrap-expect.
 	Expect int
-	// Datacenter is Config.Datacenter. Empty stands for DefaultDatacenter.
+	// Datacenter is Config.Datacenter. If it is empty, DefaultDatacenter applies.
 	Datacenter string
 	// Build is the version of the program.
 	Build string
 }
 
-// Validate returns an error if the strings of a node that came from the network are unsafe to log or display.
+// Validate returns an error if a node received from the network contains strings that are unsafe to log or display.
 func (n *Node) Validate() error {
 	for _, text := range []string{n.Name, n.PeerAddr, n.Build, n.Datacenter} {
 		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
@@ -104,17 +104,17 @@ func (n *Node) Validate() error {
 	return nil
 }
 
-// maxNodeTextBytes limits each string of a Node.
+// maxNodeTextBytes limits the length of each string field in a Node.
 const maxNodeTextBytes = 512
 
 // idle reports whether a node is a server without a cluster.
 func (n *Node) idle() bool { return n.Role == RoleServer && n.Cluster == 0 && n.Status == Alive }
 
-// ErrTwoClusters says that two nodes belong to different clusters.
+// ErrTwoClusters means that two nodes belong to different clusters.
 var ErrTwoClusters = errors.New("clusters cannot be merged")
 
-// checkMerge returns an error if there are two clusters among the nodes of both sides of a join. Both
-// sides look at the same nodes, so both refuse.
+// checkMerge returns an error if a join would merge two clusters. The check is symmetric, so both sides reject the
+// join.
 func checkMerge(ours, theirs []Node) error {
 	for _, a := range ours {
 		for _, b := range theirs {
@@ -128,13 +128,14 @@ func checkMerge(ours, theirs []Node) error {
 	return nil
 }
 
-// sameCluster compares the clusters of two members. A member without a lineage has just started.
+// sameCluster reports whether two members belong to the same cluster. The zero lineage of a new member matches any
+// lineage.
 func sameCluster(a, b *Node) bool {
 	var none kernel.Lineage
 	return a.Cluster == b.Cluster && (a.Lineage == b.Lineage || a.Lineage == none || b.Lineage == none)
 }
 
-// cluster describes the cluster of a node so that it differs from that of another one. A recovered cluster keeps its id.
+// cluster formats n's cluster ID. It adds the lineage if other has the same ID, as happens after a recovery.
 func (n *Node) cluster(other *Node) string {
 	if n.Cluster == other.Cluster {
 		return fmt.Sprintf("%x (lineage %v)", n.Cluster, n.Lineage)

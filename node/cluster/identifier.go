@@ -16,18 +16,18 @@ import (
 // identifier determines the IDs of a member before its replica starts. Discovery sets cfg.Initial.
 type identifier struct{ cfg *Config }
 
-// identify determines the identity of this member, unless it is found already, from its data
-// directory, its flags or its peers. restart says that it came from the directory.
+// identify determines this member's identity from found, or else from its data directory, flags or peers. restart
+// reports whether it was loaded from the directory.
 func (d identifier) identify(ctx context.Context, found *memberIdentity) (id memberIdentity, restart bool, err error) {
 	if found != nil && found.Member != 0 {
 		return *found, false, nil
 	}
-	// After a restart, the flags of the first start no longer matter; see compareFlags.
+	// On a restart, the bootstrap flags are ignored; see compareFlags.
 	if id, restart, err = loadIdentity(d.cfg.DataDir); err != nil || restart {
 		if err == nil && id.Recovering {
 			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", d.cfg.DataDir, ErrRecovering, d.cfg.DataDir)
 		}
-		if found != nil { // it is the data of another server
+		if found != nil { // the data was adopted from another server
 			id.Labels = found.Labels
 		}
 		return id, restart, err
@@ -45,8 +45,8 @@ func (d identifier) identify(ctx context.Context, found *memberIdentity) (id mem
 	return id, false, err
 }
 
-// identifyInitial returns the identity and the initial configuration of a new member of a static
-// cluster. It fails if the peers know that the member is not new.
+// identifyInitial returns the identity and initial configuration of a new member of a static cluster. It fails if a
+// peer reports that the member has run before.
 func (d identifier) identifyInitial(ctx context.Context) (id memberIdentity, err error) {
 	id.Member = memberID(d.cfg.PeerURL, d.cfg.Token)
 	var ids []uint64
@@ -72,29 +72,28 @@ func (d identifier) errOtherCluster(addr string, theirs, ours uint64) error {
 		addr, ErrOtherCluster, theirs, ours)
 }
 
-// errBootstrapped is the error for a member without a log that the peer at addr knows. Under
-// its old id it could vote a second time in a term.
+// errBootstrapped returns the error for a member that has no log but is known to the peer at addr. Reusing its old ID
+// could let it vote twice in a term.
 func (d identifier) errBootstrapped(id uint64, addr string) error {
 	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
 		d.cfg.DataDir, id, addr, ErrBootstrapped, id)
 }
 
-// checkNotBootstrapped asks the peers whether this member has run before, and returns an error
-// if it has.
+// checkNotBootstrapped queries the peers and returns an error if this member has run before.
 //
-// The answer of a peer that is up to date decides. A peer that has a log but no leader does not know
-// which entries are committed. It is asked again, and if it still does not know after
-// BootstrapTimeout, the start fails. If no peer answers, the member is new. That is the usual case
-// at the first start of a cluster.
+// The response of an up-to-date peer is authoritative. A peer that has a log but no leader cannot
+// determine which entries are committed, so the query is retried, and startup fails after
+// BootstrapTimeout. If no peer responds, the member is assumed to be new, as is usual when a cluster
+// first starts.
 //
-// The leader of a new cluster adds all initial members at once. If this one is still missing after
-// BootstrapTimeout, the cluster goes on without it. Together with others that were left behind it could
-// create a second, empty cluster with the same id.
+// The leader of a new cluster adds all initial members immediately. If this member is still missing after
+// BootstrapTimeout, startup fails, because it could form a second, empty cluster with the same ID together
+// with other excluded members.
 func (d identifier) checkNotBootstrapped(ctx context.Context, id, cluster uint64, peers []replica.Server) error {
 	deadline := time.Now().Add(d.cfg.BootstrapTimeout)
 	for {
-		uncertain := "" // address of a peer that does not know yet
-		without := ""   // address of a member of a cluster that does not have this one
+		uncertain := "" // address of a peer that is not up to date
+		without := ""   // address of a peer whose member table lacks this member
 		for _, p := range peers {
 			if p.ID == id {
 				continue
@@ -160,8 +159,8 @@ func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error
 	}
 }
 
-// queryExisting asks the members of an existing cluster for the id under which this member was added. A
-// peer must be up to date: another one may not have applied yet that this member ran before, and voted.
+// queryExisting queries an existing cluster for the ID under which this member was added. It trusts only up-to-date
+// peers, because a stale peer may not know that this member has already run and voted.
 func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err error) {
 	cause, advice := ErrNotMember, "start the other members first, or correct their peer URLs in --initial-cluster"
 	var failures []string
@@ -203,10 +202,10 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)
 }
 
-// discover lets the discovery service set the initial members.
+// discover obtains the initial members from the discovery service.
 //
-// A member that has registered, and has no log, was interrupted while it waited for the others, or it
-// has lost its disk. To tell the two apart, raft/id is written before it registers. begun is the id in
+// A registered member without a log was either interrupted while waiting for its peers, or has lost its
+// disk. To distinguish the two cases, raft/id is written before registration. begun is the member ID in
 // that file, or 0.
 func (d identifier) discover(ctx context.Context, begun uint64) error {
 	id := memberID(d.cfg.PeerURL, d.cfg.Token)
@@ -219,7 +218,7 @@ func (d identifier) discover(ctx context.Context, begun uint64) error {
 			return fmt.Errorf("start: %s: member %016x is registered with the discovery service but has no log in this directory: %w; if its disk was lost, run 'holdfast member remove %016x', then add it again; if the cluster never formed, use a new discovery token",
 				d.cfg.DataDir, id, ErrBootstrapped, id)
 		}
-		// The cluster's id is not known before the others are.
+		// Use a provisional cluster ID until all members are known.
 		if err := saveIdentity(d.cfg.DataDir, memberIdentity{Member: id, Cluster: clusterID([]uint64{id})}); err != nil {
 			return err
 		}

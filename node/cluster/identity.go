@@ -15,35 +15,34 @@ import (
 	"holdfast/wal/durable"
 )
 
-// memberIdentity is the content of raft/id: the ids of this member and its cluster.
+// memberIdentity is the content of raft/id: the IDs of this member and its cluster.
 //
-// It is written before the log is created, and again with LogCreated when the log exists. Without
-// LogCreated, a missing log means that the first start was interrupted, and it may be repeated. With
-// LogCreated it means that the log was lost, and the member must not start.
+// It is written before the log is created, and again with LogCreated set afterward. If the log is missing
+// and LogCreated is unset, the first start was interrupted and can be repeated. If LogCreated is set, the
+// log was lost and the member must not start.
 type memberIdentity struct {
 	Member  uint64
 	Cluster uint64
 	// Lineage is zero until the member has applied the command that sets it.
 	Lineage kernel.Lineage
-	// HadLog lists the members that have had a log in this cluster: see [replica.Config].
+	// HadLog lists the members that have had a log in this cluster; see [replica.Config].
 	HadLog []uint64
-	// Voters is the initial configuration. It is removed when the log certainly contains it.
+	// Voters is the initial configuration. It is cleared once it has been written to the log.
 	Voters     []replica.Server
 	LogCreated bool
-	// Removed says that the cluster has removed this member.
+	// Removed is set once the cluster has removed this member.
 	Removed bool
-	// Recovering says that a [Recovery] of this directory has begun and not ended. Lineage may not be
-	// that of the log.
+	// Recovering is set while a [Recovery] is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
 	// state, which is before it can become a voter.
 	JoinAddr string
-	// Labels and UID are what the member still has to publish: see Entry.
+	// Labels and UID hold values that the member has yet to publish; see Entry.
 	Labels []kernel.Label
 	UID    uint64
 }
 
-// identityJSON is the JSON form of raft/id. Ids are hexadecimal.
+// identityJSON is the JSON form of raft/id. IDs are hexadecimal.
 type identityJSON struct {
 	Version    int         `json:"version"`
 	Member     string      `json:"member_id"`
@@ -59,7 +58,7 @@ type identityJSON struct {
 	UID        uint64      `json:"uid,omitempty"`
 }
 
-// labelJSON is a label of the member, or of the cluster.
+// labelJSON is the JSON form of a member or cluster label.
 type labelJSON struct {
 	OfCluster bool   `json:"of_cluster,omitempty"`
 	Name      string `json:"name"`
@@ -72,24 +71,24 @@ type voterJSON struct {
 }
 
 const (
-	// identityVersion stands for the formats of the whole data directory. Version 1 was used by development builds only.
+	// identityVersion is the format version of the whole data directory. Version 1 was used only by development builds.
 	identityVersion = 2
 	// maxIdentityBytes is the largest accepted size of raft/id.
 	maxIdentityBytes = 64 << 10
-	// remedyID and remedyLog say what to do. A copy of the id file is always good, because ids
-	// never change. A copy of the log may be too old.
+	// remedyID and remedyLog are advice for error messages. A copy of the ID file is always safe to restore, because
+	// IDs never change. A copy of the log may be stale.
 	remedyID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
 	remedyLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
 )
 
-// HasMember reports whether a data directory is that of a member that has run before.
+// HasMember reports whether dir contains the data of a member that has run before.
 func HasMember(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, raftDir, idFile))
 	return err == nil
 }
 
-// loadIdentity reads raft/id and checks that the log exists if it should. restart is false if
-// no log was ever created here.
+// loadIdentity reads raft/id and checks that it is consistent with the presence of the log. restart is false if no log
+// was ever created.
 func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
 	path := filepath.Join(dir, raftDir, idFile)
 	id, err = readIdentity(path)
@@ -125,9 +124,9 @@ func readIdentity(path string) (id memberIdentity, err error) {
 	return decodeIdentity(path, b)
 }
 
-// decodeIdentity decodes the content of raft/id. path is only for errors.
+// decodeIdentity decodes the content of raft/id. path is used only in error messages.
 func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
-	// Check the version first, because a later one may change the other fields.
+	// Check the version first, because a later version may change the other fields.
 	var version struct {
 		Version int `json:"version"`
 	}
@@ -221,7 +220,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// identityFile is raft/id of a running member.
+// identityFile serializes access to the raft/id file of a running member.
 type identityFile struct {
 	dir     string
 	mu      sync.Mutex

@@ -17,17 +17,17 @@ import (
 	"holdfast/node/replica"
 )
 
-// An idle server belongs to no cluster. It draws a member ID, and requests admission from a member of a cluster that one of its
-// contacts reports. It starts its replica only after that member has confirmed that it is in the log.
+// An idle server belongs to no cluster. It generates a member ID, and requests admission to a cluster reported by one
+// of its contacts. It starts its replica only after a member confirms that it has been added.
 
-// NewMemberID draws the id of a member that is added to a running cluster.
+// NewMemberID returns a random, nonzero member ID.
 func NewMemberID() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return max(binary.BigEndian.Uint64(b[:]), 1)
 }
 
-// firstIdentity is that of a server that makes a cluster of one.
+// firstIdentity returns the identity for creating a single-member cluster.
 func (a *Agent) firstIdentity() (memberIdentity, error) {
 	addr, err := hostPort(a.cfg.PeerURL)
 	id := a.memberID()
@@ -37,7 +37,7 @@ func (a *Agent) firstIdentity() (memberIdentity, error) {
 // errNoMember means that an idle server has found no member of any cluster.
 var errNoMember = errors.New("no cluster member is reachable")
 
-// findCluster is the periodic work of an idle server. It reports whether the next attempt should follow soon.
+// findCluster makes one periodic attempt to join a cluster. It reports whether to retry soon.
 func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) {
 	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.loggedAlone {
 		t.loggedAlone = true
@@ -75,11 +75,11 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		if through == "" {
 			entries, credential = a.cfg.joinList(), a.cfg.JoinCredential
 		}
-		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // anyone may have specified through
+		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // through may come from an unauthenticated caller
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
-		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() { // so the configuration was chosen
+		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() { // the cluster exists, so its configuration was chosen
 			return nil
 		}
 		member := r.chooseMember(credential.Authorization != "")
@@ -108,8 +108,8 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 	})
 }
 
-// findMembers queries the nodes behind some entries, the contacts, and the servers that they or gossip suggest. The result
-// omits the nodes of clusters that this idle server may not enter. If unverified is set, the entries get no special trust.
+// findMembers queries the given entries, the contacts, and the servers that they or gossip suggest. The result omits
+// clusters that this idle server is not allowed to join. If unverified is set, the entries are not trusted.
 func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
 	own := a.founder.ownAcceptor()
 	for _, v := range own.Voters {
@@ -151,12 +151,12 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 	return r, nil
 }
 
-// reports reports whether a node that responded belongs to a cluster or has found it.
+// reports reports whether any responding node belongs to the given cluster or has found it.
 func (r *round) reports(cluster uint64) bool {
 	return cluster != 0 && slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
 }
 
-// adviseConsent adds to ErrNoConsent how root admits the server at a peer address.
+// adviseConsent extends ErrNoConsent with instructions for admitting the server at addr.
 func adviseConsent(err error, addr string) error {
 	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
@@ -179,7 +179,7 @@ func (r *round) chooseMember(preferNamed bool) *status {
 	return members[mathrand.IntN(len(members))]
 }
 
-// memberID returns the id of this server.
+// memberID returns this server's member ID.
 func (a *Agent) memberID() uint64 {
 	if m := a.Member(); m != nil {
 		return m.id
@@ -187,9 +187,9 @@ func (a *Agent) memberID() uint64 {
 	return a.founder.ownAcceptor().ID
 }
 
-// become starts the member of a server that was idle. The data of an earlier member is set aside.
+// become starts the member on a formerly idle server. Any earlier member's data is set aside.
 func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) {
-	if id.Member != 0 { // else it is in the data directory
+	if id.Member != 0 { // otherwise the identity is already in the data directory
 		kept, err := setAside(a.cfg.DataDir)
 		if err != nil {
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
@@ -203,7 +203,7 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
 	a.mu.Unlock()
 	m, err := startMember(ctx, a.cfg, locks{a.dir.lock, a.dir.disk}, a.mux, &id)
-	a.dir.lock, a.dir.disk = nil, nil // startMember has them
+	a.dir.lock, a.dir.disk = nil, nil // now owned by startMember
 	if err != nil {
 		return nil, err
 	}
@@ -214,5 +214,5 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 	return m, nil
 }
 
-// NoCluster is what an idle server answers to everything that needs a cluster.
+// NoCluster is the error message that an idle server returns for requests that need a cluster.
 const NoCluster = "not part of a cluster; see docs/consul.md"

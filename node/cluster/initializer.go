@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// retryPause is the pause before a member tries again what did not succeed at once: to set up
-	// the cluster, or to get an result from its peers.
+	// retryPause is the delay before retrying an initialization step or a peer query.
 	retryPause = 20 * time.Millisecond
 	// featureLevelInterval is the pause before the leader asks again whether all members have been
 	// upgraded.
@@ -31,18 +30,18 @@ type initializer struct {
 	replica  *replica.Replica
 }
 
-// setUp runs in the background after the start of a member. It proposes the commands that the log
-// must contain before the cluster serves clients, in this order:
+// setUp runs in the background after a member starts. It proposes the commands that the log must
+// contain before the cluster serves clients, in this order:
 //
-//  1. The leader raises the feature level to 1, which gives the cluster its lineage, and adds
-//     the members of the initial configuration.
+//  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
+//     of the initial configuration.
 //  2. Every member publishes its own labels, name and client URLs.
 //  3. The leader sets the quota and the cluster version.
 //
-// In a new single-member cluster, three of these commands increment the store index, as in
-// etcd. So the first write of a client gets index 4.
+// In a new single-member cluster, three of these commands increment the store index, so the
+// first client write gets index 4, as in etcd.
 //
-// After an upgrade, setUp keeps running until the leader has raised the feature level to that of this build.
+// After an upgrade, setUp keeps running until the cluster reaches this build's feature level.
 func (in *initializer) setUp(ctx context.Context) {
 	for named := false; ctx.Err() == nil; {
 		next := in.nextCommand(ctx)
@@ -79,7 +78,7 @@ func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 // nextCommand returns the next command that this member should propose, or nil if there is none
 // now.
 func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
-	level := in.replica.FeatureLevel() // read before the table, which then is as new as the level or newer
+	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
 	known, version, settings := in.replica.Cluster()
 	leads := in.replica.Status().LeaderID == in.id
 	if leads {
@@ -91,7 +90,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if i < 0 || !in.finishJoin() {
 		return nil
 	}
-	if c := in.labelCommand(); c != nil { // before the client URLs, without which it does not vote
+	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
 		return c
 	}
 	if !in.attributesPublished(&known[i]) {
@@ -103,14 +102,14 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	return nil
 }
 
-// membersCommand returns the command with which the leader raises the feature level or adds a
-// member of the initial configuration. It returns nil if there is nothing to raise or add.
+// membersCommand returns the leader's next command to raise the feature level or add an initial member, or nil if there
+// is none.
 func (in *initializer) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
 	if next := in.nextFeatureLevel(ctx, level); next > level {
 		return &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
 	}
 	if !creating {
-		return nil // from now on the configuration follows the table
+		return nil // after initialization, the table drives the configuration
 	}
 	for _, v := range in.replica.Servers() {
 		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
@@ -120,8 +119,8 @@ func (in *initializer) membersCommand(ctx context.Context, level int, known []ke
 	return nil
 }
 
-// versionCommand returns the command that completes a new cluster: it sets the cluster version.
-// The quota and the capacity of the event history are set before that.
+// versionCommand returns the next of the final initialization commands, which set the quota, the event history capacity
+// and the cluster version.
 func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
 	if settings.QuotaBytes == 0 {
 		return &kernel.SetQuota{Bytes: cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), IfUnset: true}
@@ -132,7 +131,7 @@ func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
 	return &kernel.SetClusterVersion{Version: apiVersion}
 }
 
-// attributesPublished reports whether the log has this member's current name and client URLs.
+// attributesPublished reports whether the member table has this member's current name and client URLs.
 func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
@@ -168,7 +167,7 @@ func (in *initializer) isSetUp() bool {
 	return true
 }
 
-// peerURL returns the peer URL of a voter of the initial configuration.
+// peerURL returns the peer URL of an initial voter.
 func (in *initializer) peerURL(p replica.Server) string {
 	for _, i := range in.cfg.Initial {
 		if memberID(i.PeerURL, in.cfg.Token) == p.ID {
@@ -178,7 +177,7 @@ func (in *initializer) peerURL(p replica.Server) string {
 	return "http://" + p.Addr
 }
 
-// labelCommand returns the command for the next label of this member that the log lacks, or nil.
+// labelCommand returns a command that sets the next unpublished label, or nil.
 func (in *initializer) labelCommand() kernel.Command {
 	labels := in.identity.get().Labels
 	if len(labels) == 0 {
@@ -208,19 +207,19 @@ func (in *initializer) clearPendingLabels() bool {
 	return true
 }
 
-// finishJoin deletes the older copies of this cluster's data once this member has a new one. It reports whether that is done. The
-// caller has seen the member's own entry in the applied state.
+// finishJoin deletes old copies of this cluster's data once this member has received a new copy, and reports whether
+// the join is complete. The applied state must already include this member.
 func (in *initializer) finishJoin() bool {
 	id := in.identity.get()
 	if id.JoinAddr == "" {
 		return true
 	}
 	if !slices.ContainsFunc(in.replica.Servers(), func(s replica.Server) bool { return s.ID == in.id }) {
-		return false // the copy cannot be recovered yet
+		return false // the new copy is not usable for recovery yet
 	}
 	kept, err := keptDirs(in.cfg.DataDir, keptName(id.Lineage))
 	for _, dir := range kept {
-		// The identity is unreadable after an interrupted deletion. It has another lineage after a recovery.
+		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
 		if old, _, unreadable := loadIdentity(dir); unreadable != nil || old.Member == 0 || old.Lineage == id.Lineage {
 			err = errors.Join(err, removeAll(linkTarget(filepath.Join(dir, raftDir))), removeAll(dir))
 		}
@@ -235,8 +234,7 @@ func (in *initializer) finishJoin() bool {
 	return true
 }
 
-// logRename logs that this member is about to change its name, and which other member has the
-// same name.
+// logRename logs a pending name change, and warns if another member has the same name.
 func (in *initializer) logRename() {
 	known, _, _ := in.replica.Cluster()
 	for _, k := range known {

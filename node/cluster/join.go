@@ -34,12 +34,14 @@ var (
 	errNotAdded = errors.New("the server was not added")
 )
 
-// Join joins this node and the nodes at addr, and all nodes that either side has found. Port 2380 is the default. If one side
-// is a member and the other an idle server, Join adds that server and waits a few seconds until it votes. It fails if the
-// server is not added, unless the cluster has no leader: then the server is added later.
+// Join connects this node, the nodes at addr, and all nodes known to either side. The port defaults to 2380. If one
+// side
+// is a member and the other an idle server, Join adds that server and waits a few seconds for its promotion. It fails
+// if the
+// server is not added, unless the cluster has no leader, in which case the server is added later.
 //
-// While authentication is on, that needs root's consent. On a member it comes from the caller in ctx. An idle server
-// sends the credential to addr. Without consent the error wraps ErrNoConsent.
+// If authentication is enabled, adding a server requires the root role. A member checks the caller in ctx, and an idle
+// server sends the credential to addr. If the check fails, the error wraps ErrNoConsent.
 func (a *Agent) Join(ctx context.Context, addr string, credential Credential) error {
 	if a.gossip == nil {
 		return errNoGossip
@@ -71,7 +73,7 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 			reason = errs
 		}
 	}
-	// While authentication is off, an idle server keeps requesting admission by itself.
+	// If authentication is disabled, an idle server keeps requesting admission in the background.
 	auth := a.ClusterRequiresAuth()
 	if s := a.status(); s.Cluster != 0 {
 		auth = s.Auth || !s.Ready
@@ -83,14 +85,14 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 	return nil
 }
 
-// contact connects this node with every node behind some entries, except those of other clusters, and returns them. It fails if
-// there is none. direct means that an operator has just specified the entries.
+// contact connects to all nodes that entries resolve to, except members of other clusters, and returns them. It fails
+// if there are none. direct indicates an explicit join command.
 func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
 	r := a.prober.query(ctx, entries)
 	if err := a.chooseCluster(ctx, r, direct); err != nil {
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
-	// The join list of a node that has been in contact with its cluster may have gone out of date.
+	// Once a node has contacted its cluster, its join list may be out of date.
 	introduce := direct || a.cfg.Mode != Client && (a.Member() == nil || !a.contacted.Load())
 	addrs := slices.Sorted(maps.Keys(r.found))
 	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
@@ -102,7 +104,7 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 				errs[i] = a.connect(ctx, s, introduce, direct)
 			} else if errs[i] = a.gossip.Join(ctx, addr); errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
 				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
-			} // gossip's errors have better advice
+			} // prefer the gossip error, which has better advice
 		})
 	}
 	wg.Wait()
@@ -119,8 +121,8 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	return peers, nil
 }
 
-// chooseCluster makes a node without a member adopt the cluster of the named nodes. Only an operator's join replaces one that
-// it has already found.
+// chooseCluster makes a non-member adopt the cluster of the named nodes. Only an explicit join command replaces a
+// cluster that was found earlier.
 func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error {
 	v := a.view.Load()
 	if a.Member() != nil || v.cluster != 0 && !direct {
@@ -173,14 +175,14 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 	if g := s.in(a.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
 		return nil
 	}
-	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) { // else the peer has just become a member
+	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) { // ErrNotJoined means that the peer has just become a member
 		return err
 	}
 	return nil
 }
 
-// settle makes one attempt to add the idle server among this node and peer, which is behind addr. It reports whether
-// nothing is left to wait for.
+// settle makes one attempt to add whichever of this node and peer is an idle server. peer was resolved from addr. It
+// reports whether the join is complete.
 func (a *Agent) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
 	m := a.Member()
 	switch {
@@ -219,8 +221,8 @@ func (m *Member) isVoter(id uint64) bool {
 	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
 }
 
-// checkRemoved stops this member, and returns an error, if it was removed before it had received its own entry. Its log
-// may then list no member that the replica could query, so this queries the member at addr.
+// checkRemoved stops this member and returns an error if it was removed before it received its own entry. Its log may
+// then list no peer for the replica to query, so checkRemoved queries the member at addr.
 func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	if addr == "" || m.lists(m.id) {
 		return nil
@@ -234,8 +236,8 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	return m.cfg.errRemoved(m.id)
 }
 
-// joinAtStart contacts the nodes of Config.Join. It is enough to reach one. A member that restarts may be
-// the first of its cluster, and then reaches none.
+// joinAtStart contacts the nodes in Config.Join, and fails if none is reachable. A restarting member only logs the
+// failure, because it may be the first to come up.
 func (a *Agent) joinAtStart(ctx context.Context) error {
 	if len(a.cfg.Join) == 0 {
 		return nil
@@ -251,8 +253,7 @@ func (a *Agent) joinAtStart(ctx context.Context) error {
 	return nil
 }
 
-// keepJoined reconnects this node with the nodes that it has lost, and returns to the join list while members are missing
-// or no cluster is known.
+// keepJoined reconnects to lost nodes, and retries the join list while members are missing or no cluster is known.
 func (a *Agent) keepJoined(ctx context.Context) {
 	for reason := ""; ctx.Err() == nil; {
 		lost, member, complete := a.lostNodes()
@@ -265,7 +266,7 @@ func (a *Agent) keepJoined(ctx context.Context) {
 				entries = append(entries, a.prober.contacts.addrs()...)
 			}
 			_, err := a.contact(ctx, false, entries...)
-			// A member that is down or starts later needs no action.
+			// Do not warn about members that are merely down or not yet started.
 			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
 				reason = err.Error()
 				a.warnf("%v; retrying", err)
@@ -274,7 +275,7 @@ func (a *Agent) keepJoined(ctx context.Context) {
 		wg.Wait()
 		hasLeader := m != nil && m.replica.Status().LeaderID != 0
 		if m != nil && !hasLeader {
-			_ = m.checkRemoved(ctx, member) // which reports it
+			_ = m.checkRemoved(ctx, member) // checkRemoved reports the error through Fatal
 		}
 		if hasLeader && (member != "" || complete) || a.cfg.Mode == Client && complete {
 			wait.Sleep(ctx, reconnectInterval)
@@ -284,9 +285,9 @@ func (a *Agent) keepJoined(ctx context.Context) {
 	}
 }
 
-// lostNodes returns the nodes that may belong with this node, but that gossip does not report as running. On a member these
-// are members; after a restart, all others. member is the address of a random other running member, or "". complete reports
-// whether a member sees all members, or a client agent sees one.
+// lostNodes returns the expected peers that gossip does not report as running. On a member, these are other members.
+// member is the address of a random running member, or "". complete reports whether a member sees all members, or a
+// client agent sees at least one.
 func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
 	self, gossiped := a.status(), a.gossip.Nodes()
 	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
@@ -309,8 +310,8 @@ func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
 	return lost, member, len(servers) > 0 && len(lost) == 0
 }
 
-// reconnect connects this node with the lost nodes that have returned. An address is not an identity: whatever else responds
-// there is left alone.
+// reconnect reconnects to the lost nodes that are back. Addresses can be reused, so any other node that responds is
+// ignored.
 func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -13,16 +13,16 @@ import (
 	"holdfast/wal/durable"
 )
 
-// A server that has left a cluster keeps its data. When it becomes a member again, that data moves to a subdirectory, which
-// is a data directory of its own for a [Recovery]. It is deleted only after the server has received a newer copy from the
-// same cluster.
+// A server that has left a cluster keeps its data. When it joins a cluster again, the data is moved to a subdirectory,
+// which a [Recovery] can use as a data directory. It is deleted only after the server has received a newer copy from
+// the same cluster.
 
-// leftPrefix begins the names of those subdirectories.
+// leftPrefix is the name prefix of the subdirectories that hold a former member's data.
 const leftPrefix = "left-"
 
 func keptName(l kernel.Lineage) string { return leftPrefix + l.String()[:8] }
 
-// keptDirs returns the subdirectories with data that was set aside, and whose names have a prefix.
+// keptDirs returns the subdirectories of dir that hold a former member's data and whose names start with prefix.
 func keptDirs(dir, prefix string) (kept []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -33,8 +33,8 @@ func keptDirs(dir, prefix string) (kept []string, err error) {
 	return kept, err
 }
 
-// setAside empties raft/ for a new member, except for the state of --bootstrap-expect. It returns the subdirectory to which it
-// has moved the data of an earlier member, or "" if there was none.
+// setAside empties raft/ for a new member, keeping only the --bootstrap-expect state. It returns the subdirectory to
+// which a former member's data was moved, or "" if there was none.
 func setAside(dir string) (kept string, err error) {
 	link := filepath.Join(dir, raftDir)
 	current := linkTarget(link)
@@ -43,7 +43,7 @@ func setAside(dir string) (kept string, err error) {
 		return "", err
 	}
 	if !hasLog {
-		entries, _ := os.ReadDir(current) // durable.MkdirAll reports a problem
+		entries, _ := os.ReadDir(current) // durable.MkdirAll below reports any error
 		for _, e := range entries {
 			if e.Name() != acceptorFile {
 				err = errors.Join(err, removeAll(filepath.Join(current, e.Name())))
@@ -64,7 +64,7 @@ func setAside(dir string) (kept string, err error) {
 		if current == link {
 			return os.Rename(current, to)
 		}
-		beside := current + strings.TrimPrefix(filepath.Base(kept), "left") // on the same disk
+		beside := current + strings.TrimPrefix(filepath.Base(kept), "left") // stay on the same file system
 		return errors.Join(os.Rename(current, beside), os.Symlink(beside, to))
 	})
 	if err != nil {
@@ -73,7 +73,7 @@ func setAside(dir string) (kept string, err error) {
 	return kept, errors.Join(durable.SyncDir(kept), durable.MkdirAll(current))
 }
 
-// completeCopy returns the data directory to recover: dir, or the data that was set aside there for a join that did not finish.
+// completeCopy returns the data directory to recover: dir itself, or the copy that was set aside by an unfinished join.
 func completeCopy(dir string) string {
 	id, hasLog, err := loadIdentity(dir)
 	if err != nil || hasLog && id.JoinAddr == "" {
@@ -83,7 +83,7 @@ func completeCopy(dir string) string {
 	if id.JoinAddr != "" {
 		prefix = keptName(id.Lineage)
 	}
-	kept, _ := keptDirs(dir, prefix) // the caller fails to read dir, too
+	kept, _ := keptDirs(dir, prefix) // the caller gets the same error when it reads dir
 	kept = slices.DeleteFunc(kept, func(dir string) bool {
 		old, hasLog, err := loadIdentity(dir)
 		return err != nil || !hasLog || old.JoinAddr != ""
@@ -94,7 +94,7 @@ func completeCopy(dir string) string {
 	return kept[0]
 }
 
-// moveBack makes the data in the subdirectory kept the current data of dir again, and sets the current data aside.
+// moveBack sets the current data of dir aside, and replaces it with the data in the subdirectory kept.
 func moveBack(kept, dir string) error {
 	current := linkTarget(filepath.Join(dir, raftDir))
 	_, err := setAside(dir)

@@ -14,28 +14,27 @@ import (
 	"holdfast/transport"
 )
 
-// Errors of Leave and ForceLeave.
+// Errors returned by Leave and ForceLeave.
 var (
-	// ErrStillMember says that a member stops without leaving its cluster.
+	// ErrStillMember means that a member is stopping but could not leave its cluster.
 	ErrStillMember = errors.New("this server is stopping but remains a member")
-	// ErrNoNode says that no node has a name.
+	// ErrNoNode means that no node has the given name.
 	ErrNoNode = errors.New("no node found")
-	// ErrAlive says that a node that is to be removed by force still answers.
+	// ErrAlive means that the target of ForceLeave is still responding.
 	ErrAlive = errors.New("the node is alive")
 )
 
 const (
-	// leaveTimeout limits how long a member waits until its removal is complete, if elections do not take long.
+	// leaveTimeout limits the wait for a member's removal to complete. It is extended for long election timeouts.
 	leaveTimeout = 10 * time.Second
-	// aloneTimeout is how long a member that leaves waits for a leader or another voter, at least.
+	// aloneTimeout is the minimum time that a leaving member waits for a leader or another voter.
 	aloneTimeout = 4 * time.Second
-	// readyTimeout limits how long a member that has just started catches up before it leaves.
+	// readyTimeout limits how long a newly started member waits to catch up before it leaves.
 	readyTimeout = 3 * time.Second
 )
 
-// Leave removes this node from its cluster. Then, and also after an error, the process should end: see
-// Done. The error says why a member stays one: it is the last voter, the others would have no quorum,
-// or there is no leader.
+// Leave removes this node from its cluster. The process should exit afterward, even on error; see Done. Leave fails if
+// this member is the last voter, the remaining members would have no quorum, or there is no leader.
 func (a *Agent) Leave(ctx context.Context) error {
 	a.leaving.Do(func() {
 		if a.leaveErr = a.leave(ctx); a.leaveErr != nil {
@@ -63,14 +62,14 @@ func (a *Agent) leave(ctx context.Context) error {
 	return nil
 }
 
-// leave removes this member from the table of members. If it leads, it then hands over. It waits until
-// raft's configuration lacks it, too: until then its vote may be needed.
+// leave removes this member from the member table, which makes a leader transfer leadership. It then waits for the
+// removal from raft's configuration, because the member's vote may be needed until then.
 func (m *Member) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.cfg.Replica.ElectionTimeout))
 	defer cancel()
 	m.leaving.Store(true)
-	m.replica.WaitReady(readyTimeout) // if it has just started; the error comes from the change
-	m.replica.StopServing()           // a member that is removed does not learn the outcome of writes
+	m.replica.WaitReady(readyTimeout) // after a timeout, changeMembers reports the error
+	m.replica.StopServing()           // a removed member cannot learn the outcome of writes
 	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
 	if err == nil || errors.Is(err, replica.ErrUnknown) {
 		if m.awaitRemoval(ctx) {
@@ -85,8 +84,8 @@ func (m *Member) leave(ctx context.Context) error {
 	return reasonOf(err)
 }
 
-// awaitRemoval waits until raft's configuration lacks this member. It returns false if ctx ends, or if for some time there has
-// been no leader, or no other voter: the others may have left at the same moment.
+// awaitRemoval waits until this member is removed from raft's configuration. It returns false if ctx is done, or if
+// there has been no leader or no other voter for some time, as when all members leave concurrently.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
 	tick := time.NewTicker(max(aloneTimeout, 2*m.cfg.Replica.ElectionTimeout) / 4)
 	defer tick.Stop()
@@ -105,7 +104,7 @@ func (m *Member) awaitRemoval(ctx context.Context) bool {
 	return false
 }
 
-// reasonOf returns the reason of a refused change of members without its number.
+// reasonOf strips the error code from a rejected membership change, leaving only its cause.
 func reasonOf(err error) error {
 	var rejected *kernel.Error
 	if errors.As(err, &rejected) && rejected.Cause != "" {
@@ -114,8 +113,8 @@ func reasonOf(err error) error {
 	return err
 }
 
-// ForceLeave removes a member that does not answer, by its name, member id or address. With prune, or if it was a
-// client agent, it also forgets the node.
+// ForceLeave removes an unresponsive member, given its name, member ID or address. If prune is set or the node is a
+// client agent, it is also dropped from gossip.
 func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	if a.cfg.Mode == Client && a.gossip != nil {
 		a.refreshServers(ctx, nil) // the servers may just have removed the node
@@ -135,7 +134,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		}
 		return !slices.ContainsFunc(a.view.Load().members, func(k Node) bool { return k.Member == n.Member })
 	})
-	if len(members) > 0 { // gossip can invent nodes with any name
+	if len(members) > 0 { // prefer members, because gossiped names can be forged
 		found = members
 	}
 	running := slices.ContainsFunc(nodes, func(n Node) bool {
@@ -155,7 +154,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
-	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) { // it may be a member all the same
+	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) { // the node may be a member that is missing from the stale table
 		return fmt.Errorf("remove %s: %w", n.label(), stale)
 	}
 	if (prune || n.Role != RoleServer) && a.gossip != nil {
@@ -164,7 +163,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	return nil
 }
 
-// reaches reports whether a node answers at its peer port. Gossip notices a failure only after seconds.
+// reaches reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
 func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -176,7 +175,7 @@ func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
 	return true
 }
 
-// RemoveMember removes a member by its id, whether or not it runs.
+// RemoveMember removes the member with the given ID, even if it is running.
 func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 	m := a.Member()
 	if m == nil {

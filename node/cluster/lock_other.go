@@ -4,7 +4,7 @@ package cluster
 
 import "io"
 
-// lock does nothing on systems where each process has its own file system.
+// lock is a no-op on platforms where each process has its own file system.
 func lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 func isLocked(string) bool { return false }

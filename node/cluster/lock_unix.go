@@ -16,8 +16,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// lock makes this process the only user of the data directory. The operating system releases
-// the lock when the process ends in any way. The pid in the file is only for operators.
+// lock acquires an exclusive lock on the data directory. The operating system releases it when the process exits. The
+// PID in the file is informational.
 func lock(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, lockFile)
 	f, err := durable.Create(path, os.O_RDWR)
@@ -39,7 +39,7 @@ func lock(dir string) (io.Closer, error) {
 	return f, nil
 }
 
-// isLocked reports whether a process uses the data directory.
+// isLocked reports whether a process has locked the data directory.
 func isLocked(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, lockFile))
 	if err != nil {
@@ -49,5 +49,5 @@ func isLocked(dir string) bool {
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
-// checkWritable returns an error if this user may not create files in a directory.
+// checkWritable returns an error if the current user cannot create files in dir.
 func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }

@@ -21,7 +21,7 @@ import (
 	"holdfast/wal"
 )
 
-// Member is a running member. It has a replica, which runs raft.
+// Member is a running cluster member. Its replica runs raft.
 type Member struct {
 	cfg      Config
 	id       uint64
@@ -29,18 +29,18 @@ type Member struct {
 	replica  *replica.Replica
 	mux      *transport.Mux
 	lock     io.Closer
-	moved    bool // the cluster knows this member at another peer URL
+	moved    bool // the peer URL differs from the registered URL
 	leaving  atomic.Bool
-	// deadServerAfter is Config.DeadServerAfter, unless it was changed since the start.
+	// deadServerAfter is the current value of Config.DeadServerAfter.
 	deadServerAfter atomic.Int64
-	removed         chan struct{} // closed when a member that leaves is no longer in the cluster
+	removed         chan struct{} // closed when a leaving member's removal is complete
 	removal         sync.Once
 	stop            context.CancelFunc
 	wg              sync.WaitGroup
 }
 
-// Start starts a new member, or restarts the one whose data directory this is. Errors wrap
-// those of this package and of package wal and say what to do.
+// Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinels of this package and
+// package wal with advice for the operator.
 func Start(ctx context.Context, cfg Config) (*Member, error) {
 	locked, err := prepare(cfg)
 	if err != nil {
@@ -60,8 +60,8 @@ func prepare(cfg Config) (locks, error) {
 	return lockData(cfg.DataDir)
 }
 
-// startMember starts a member in a prepared directory. A server that was idle gives it its peer port
-// and its new identity. If it fails, it releases the lock.
+// startMember starts a member in a prepared directory. A formerly idle server passes its peer port and new identity as
+// mux and id. On failure, the lock is released.
 func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity) (*Member, error) {
 	if cfg.BootstrapTimeout <= 0 {
 		cfg.BootstrapTimeout = DefaultBootstrapTimeout
@@ -101,8 +101,8 @@ func checkLimits(cfg Config) error {
 	return nil
 }
 
-// open starts the replica. If the start is interrupted, the next one writes the same files
-// again. found is the identity of a server that was idle.
+// open starts the replica. It can be repeated safely after an interrupted start. found is the identity assigned to a
+// formerly idle server, or nil.
 func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	rc := m.cfg.Replica
 	rc.Name, rc.Network, rc.Log = m.cfg.Name, m.cfg.Network, m.cfg.Log.Module("replica")
@@ -156,7 +156,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 			return errors.Join(err, m.replica.Close())
 		}
 	}
-	// The ID in this file must not outlive the log: the member could vote twice in a term.
+	// The ID in this file must not outlive the log, or the member could vote twice in a term.
 	if err := removeAll(acceptorPath(m.cfg.DataDir)); err != nil {
 		return errors.Join(adviseDisk(err), m.replica.Close())
 	}
@@ -180,7 +180,7 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 	return transport.NewMux(ports[0], self, ports[1:]...), nil
 }
 
-// fatal reports that this member must stop. If it was removed, it remembers that for the next start.
+// fatal reports an error that stops this member. A removal is also recorded in raft/id.
 func (m *Member) fatal(err error) {
 	if errors.Is(err, replica.ErrRemoved) {
 		saveErr := m.identity.update(func(id *memberIdentity) { id.Removed = true })
@@ -193,8 +193,7 @@ func (m *Member) fatal(err error) {
 	m.cfg.Fatal(err)
 }
 
-// adviseDisk adds what to do to an error of a disk that fails, is full or hangs. Errors about
-// damaged files already say it.
+// adviseDisk adds advice to an error from a failed, full or hung disk. Corruption errors already include advice.
 func adviseDisk(err error) error {
 	var path *fs.PathError
 	var link *os.LinkError
@@ -208,13 +207,13 @@ func adviseDisk(err error) error {
 	return fmt.Errorf("%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md", err)
 }
 
-// ID returns the member's id.
+// ID returns the member ID.
 func (m *Member) ID() uint64 { return m.id }
 
 // Replica returns the member's replica.
 func (m *Member) Replica() *replica.Replica { return m.replica }
 
-// Close stops the member. It stays a member of the cluster.
+// Close stops the member without removing it from the cluster.
 func (m *Member) Close() error {
 	m.stop()
 	err := m.replica.Close()
@@ -226,8 +225,8 @@ func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
 
-// awaitFirstEntry stops a new member if none of its peers responds for BootstrapTimeout before it has received the
-// configuration. If both it and those peers were removed, no member would ever contact it.
+// awaitFirstEntry stops a new member if no peer responds for BootstrapTimeout before the member has received a
+// configuration. If the member and those peers were all removed, it would otherwise wait forever.
 func (m *Member) awaitFirstEntry(ctx context.Context) {
 	responds := func(peer InitialMember) bool {
 		addr, err := hostPort(peer.PeerURL)

@@ -16,13 +16,12 @@ import (
 // moveRetryInterval is the pause before a member that has moved tells the others again.
 const moveRetryInterval = 500 * time.Millisecond
 
-// quietMoveAttempts is how often it tries before it logs why it is not heard. Usually the leader first has to
-// notice that the old address no longer answers.
+// quietMoveAttempts is the number of announcements before a failure is logged. Early failures are normal, because the
+// leader must first detect that the old address is unresponsive.
 const quietMoveAttempts = 5
 
-// hasMoved reports whether this member has restarted with another peer URL than the cluster knows, and
-// logs both. An address that other hosts cannot reach does not replace one that they can: then
-// probably a flag was forgotten.
+// hasMoved reports whether this member's peer URL differs from the registered URL, and logs the change. A change to a
+// loopback address is ignored, because it usually indicates a missing flag.
 func (m *Member) hasMoved(known string) bool {
 	if m.cfg.PeerURL == known {
 		return false
@@ -35,8 +34,8 @@ func (m *Member) hasMoved(known string) bool {
 	return true
 }
 
-// announceMove tells the cluster this member's new peer URL until raft's configuration has it. Its own
-// directory proves who it is: only a member of this lineage is heard.
+// announceMove announces this member's new peer URL until it appears in raft's configuration. Peers accept the
+// announcement only from a member of the same lineage.
 func (m *Member) announceMove(ctx context.Context) {
 	addr := m.cfg.peerAddr()
 	reason := ""
@@ -52,7 +51,8 @@ func (m *Member) announceMove(ctx context.Context) {
 	}
 }
 
-// locateMembers searches for members that have moved, while this member has no leader or after one has announced a move.
+// locateMembers searches for members that have moved. It probes while there is no leader, and after a move is
+// announced.
 func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	var listed []string
 	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
@@ -86,7 +86,7 @@ func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (s
 	for _, s := range m.replica.Servers() {
 		configured[s.ID], addrs = s.Addr, append(addrs, s.Addr)
 	}
-	// Abandoned addresses are often silent, and delay every round by this timeout.
+	// Abandoned addresses often drop packets, which delays every round by this timeout.
 	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*p.cfg.Replica.ElectionTimeout))
 	defer cancel()
 	at, registered, reached := map[uint64]string{}, map[uint64]members.LogPosition{}, map[string]bool{}
@@ -121,8 +121,9 @@ func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (s
 	return seen, displaced, listed, anyLeader
 }
 
-// learnLineage gives the lineage to an initial member that has moved before it received any entry. The leader cannot reach it,
-// and rejects its announcement without one. Static members are excluded, because they get the same ID after losing their disk.
+// learnLineage adopts a peer's lineage if this initial member moved before receiving any entry. The leader cannot reach
+// such a member, and rejects announcements without a lineage. Static members are excluded, because they get the same ID
+// after losing their disk.
 func (m *Member) learnLineage(from *status) {
 	self := m.mux.Identity()
 	if m.cfg.Mode != Server || !m.moved || self.Lineage != (kernel.Lineage{}) || from.Cluster != self.Cluster {

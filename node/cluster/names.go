@@ -10,17 +10,17 @@ import (
 	"holdfast/transport"
 )
 
-// namedNetwork remembers the host names behind the IP addresses of a join list. A node dials each of those addresses, and
-// its peer's certificate may list either the name or the address.
+// namedNetwork records the host name from which each join address was resolved. Nodes dial the IP address, but the
+// peer's certificate may list either the name or the address.
 type namedNetwork struct {
 	transport.Network
 	mu    sync.Mutex
-	hosts map[string]resolvedHost // by IP address and port
+	hosts map[string]resolvedHost // keyed by IP address and port
 }
 
 type resolvedHost struct {
 	name   string
-	byName bool // certificates are checked against the name first
+	byName bool // verify certificates against the name first
 }
 
 func (n *namedNetwork) resolved(addr, name string) {

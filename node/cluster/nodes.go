@@ -7,8 +7,8 @@ import (
 	"holdfast/node/health"
 )
 
-// Nodes returns all nodes, sorted by name. The names, IDs and addresses of members come from the log. Gossip adds their
-// status, and the other nodes. A member queries the members that gossip does not list.
+// Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
+// come from gossip. Members missing from gossip are queried directly.
 func (a *Agent) Nodes() []Node {
 	self, m := a.describe(), a.Member()
 	var others, members []Node
@@ -38,7 +38,7 @@ func (a *Agent) Nodes() []Node {
 	return nodes
 }
 
-// observeMembers sets the status of members, from gossip or else from their own responses.
+// observeMembers sets each member's status from gossip, or by querying the member directly.
 func (a *Agent) observeMembers(members, gossiped []Node) {
 	var unknown []string
 	for i := range members {
@@ -51,15 +51,15 @@ func (a *Agent) observeMembers(members, gossiped []Node) {
 	found := a.prober.survey(a.background, unknown)
 	for i := range members {
 		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
-			n.Name = s.Name // it may not be in the log yet
+			n.Name = s.Name // the name may not be in the log yet
 			n.observe(&s.Node)
 		}
 	}
 }
 
-// nodes returns the members in the log, with the status Failed.
+// nodes returns the members in the log, with their status initialized to Failed.
 func (m *Member) nodes() (nodes []Node) {
-	table, _ := m.replica.Members() // also before this member has a leader
+	table, _ := m.replica.Members() // works even without a leader
 	id := m.mux.Identity()
 	for _, k := range table {
 		if len(k.PeerURLs) == 0 {
@@ -67,7 +67,7 @@ func (m *Member) nodes() (nodes []Node) {
 		}
 		addr, err := hostPort(k.PeerURLs[0])
 		if err != nil {
-			continue // unix:// or the like, of an etcd client
+			continue // for example, a unix:// URL added by an etcd client
 		}
 		nodes = append(nodes, Node{
 			Name: cmp.Or(k.Name, formatID(k.ID)), Role: RoleServer, PeerAddr: addr, Status: Failed, Member: k.ID, ClientURLs: k.ClientURLs,
@@ -77,7 +77,7 @@ func (m *Member) nodes() (nodes []Node) {
 	return nodes
 }
 
-// in returns the entry of a member in a list, or nil.
+// in returns the entry in list with n's member ID and address, or nil.
 func (n *Node) in(list []Node) *Node {
 	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
 		return &list[i]
@@ -90,7 +90,7 @@ func (n *Node) observe(from *Node) {
 	n.Status, n.Bootstrap, n.Expect, n.Build = from.Status, from.Bootstrap, from.Expect, from.Build
 }
 
-// Self returns this node.
+// Self returns the metadata that this node advertises.
 func (a *Agent) Self() Node { return a.describe() }
 
 // UnavailableReason returns why a node without a member cannot serve requests.
@@ -104,7 +104,7 @@ func (a *Agent) UnavailableReason() string {
 // Datacenter returns the name that all nodes of this cluster share.
 func (a *Agent) Datacenter() string { return a.cfg.datacenter() }
 
-// Health returns the health of the cluster. It is unknown on an idle server. A client agent queries the servers.
+// Health returns the health of the cluster. A client agent queries the servers, and an idle server reports Unknown.
 func (a *Agent) Health() health.Report {
 	if m := a.Member(); m != nil {
 		return m.replica.Health().Report()

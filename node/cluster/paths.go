@@ -13,24 +13,25 @@ import (
 	"holdfast/wal/durable"
 )
 
-// An idle server can be told to keep parts of its data directory elsewhere. These become symbolic links. So they
-// stay where they are after a restart, and all tools find them.
+// An idle server can be configured to store parts of its data directory elsewhere. These parts become symbolic links,
+// so that the layout survives restarts and works with all tools.
 
 // DataDir manages the layout of an agent's data directory.
 type DataDir struct {
 	path string
-	// An idle server holds the locks of the directory and, if raft/ is elsewhere, of its parent. They pass to its member.
+	// lock and disk lock the data directory and, if raft/ is a link, the parent of its target. An idle server holds
+	// them until its member starts.
 	lock, disk io.Closer
 }
 
-// PathError says why a directory cannot be used.
+// PathError describes why a directory cannot be used.
 type PathError struct{ Path, Reason string }
 
 // Error implements error.
 func (e *PathError) Error() string { return e.Path + ": " + e.Reason }
 
-// checkDir returns a PathError unless path is a directory in which this process may write. It must exist: a missing
-// one may be a disk that is not mounted.
+// checkDir returns a PathError unless path is a writable directory. A missing directory is not created, because it may
+// indicate an unmounted disk.
 func checkDir(path string) error {
 	if !filepath.IsAbs(path) {
 		return &PathError{path, "is not an absolute path; specify a path that starts with /"}
@@ -54,7 +55,7 @@ func checkDir(path string) error {
 	return &PathError{path, fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
 }
 
-// CheckPaths returns the error that Enter would return because of the paths of an Entry, and changes nothing.
+// CheckPaths validates the paths of an Entry as Enter does, without changing anything.
 func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	for _, path := range []string{persistent, ephemeral} {
 		if path == "" {
@@ -70,7 +71,7 @@ func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	target := filepath.Join(persistent, raftDir)
 	switch {
 	case d.isRaftDir(target):
-		return nil // old data in it is set aside, or replaced, as always
+		return nil // any old data is set aside or replaced as usual
 	case HasMember(persistent):
 		return &PathError{target, "already contains a member's data; specify another directory, or use recover_cluster to keep the data"}
 	case !isUnused(target):
@@ -79,7 +80,7 @@ func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	return d.checkOwnRaftDir()
 }
 
-// checkOwnRaftDir returns an error if another raft/ cannot take the place of this server's own.
+// checkOwnRaftDir returns an error if this server's raft/ directory cannot be replaced because it contains data.
 func (d *DataDir) checkOwnRaftDir() error {
 	if own := filepath.Join(d.path, raftDir); !isEmpty(own) {
 		return &PathError{own, "contains data from this server's former cluster; move the data elsewhere, or omit the path"}
@@ -87,20 +88,20 @@ func (d *DataDir) checkOwnRaftDir() error {
 	return nil
 }
 
-// isEmpty reports whether there is nothing in a directory, or no directory.
+// isEmpty reports whether dir is empty or does not exist.
 func isEmpty(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
 }
 
-// isUnused is isEmpty, but allows for entries such as lost+found.
+// isUnused is like isEmpty, but ignores entries such as lost+found.
 func isUnused(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return len(slices.DeleteFunc(entries, isIncidental)) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
 }
 
-// usePaths makes an idle server keep its log and snapshots in the directory persistent, and what may be deleted in
-// ephemeral. "" changes nothing.
+// usePaths moves an idle server's log and snapshots to persistent, and its temporary files to ephemeral. Empty paths
+// are ignored.
 func (d *DataDir) usePaths(persistent, ephemeral string) error {
 	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
@@ -120,7 +121,7 @@ func (d *DataDir) usePaths(persistent, ephemeral string) error {
 	if ephemeral == "" {
 		return nil
 	}
-	// Several servers of a machine may get the same directory.
+	// Several servers on one host may share the directory, so each uses its own subdirectory.
 	own, err := filepath.Abs(d.path)
 	if err != nil {
 		return err
@@ -130,7 +131,7 @@ func (d *DataDir) usePaths(persistent, ephemeral string) error {
 	return d.link(tmpDir, filepath.Join(ephemeral, fmt.Sprintf("holdfast-%08x", name.Sum32())))
 }
 
-// isRaftDir reports whether a directory is raft/ of this server already.
+// isRaftDir reports whether path is already this server's raft/ directory.
 func (d *DataDir) isRaftDir(path string) bool {
 	own, err := os.Stat(filepath.Join(d.path, raftDir))
 	if err != nil {
@@ -140,7 +141,7 @@ func (d *DataDir) isRaftDir(path string) bool {
 	return err == nil && os.SameFile(own, other)
 }
 
-// link puts a link to the directory target in the place of one of the data directory. raft/ must be empty.
+// link replaces the named subdirectory with a symbolic link to target. raft/ must be empty.
 func (d *DataDir) link(name, target string) error {
 	link := filepath.Join(d.path, name)
 	if linkTarget(link) == target {
@@ -154,7 +155,7 @@ func (d *DataDir) link(name, target string) error {
 	if err == nil {
 		err = durable.Do("remove", link, func() error { return remove(link) })
 	}
-	if errors.Is(err, fs.ErrNotExist) { // somebody has moved it away
+	if errors.Is(err, fs.ErrNotExist) { // already moved or removed
 		err = nil
 	}
 	if err == nil {
@@ -169,7 +170,7 @@ func (d *DataDir) link(name, target string) error {
 	return nil
 }
 
-// Paths returns the directories in which this node keeps its log and snapshots, and what may be deleted.
+// Paths returns the directories that hold this node's log and snapshots, and its temporary files.
 func (d *DataDir) Paths() (persistent, ephemeral string) {
 	place := func(name string) string {
 		path, err := filepath.Abs(linkTarget(filepath.Join(d.path, name)))
@@ -181,7 +182,7 @@ func (d *DataDir) Paths() (persistent, ephemeral string) {
 	return place(raftDir), place(tmpDir)
 }
 
-// linkTarget returns where a symbolic link leads, and anything else as it is.
+// linkTarget returns the target of a symbolic link, or path itself if it is not a link.
 func linkTarget(path string) string {
 	if to, err := os.Readlink(path); err == nil {
 		return to
@@ -189,8 +190,8 @@ func linkTarget(path string) string {
 	return path
 }
 
-// checkLinks returns an error if raft/ is a link that leads nowhere. Without it the server would look new. It makes what a
-// crash has left out, and tmp/.
+// checkLinks returns an error if raft/ is a dangling link, which would make the server look new. It re-creates tmp/,
+// and raft/ after an interrupted setAside.
 func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	to := linkTarget(link)
@@ -209,7 +210,8 @@ func checkLinks(dir string) error {
 	return nil
 }
 
-// lockData locks a data directory, and the directory of its raft/ if that is elsewhere: no two processes may use one log.
+// lockData locks a data directory and, if raft/ is a link, the parent of its target, so that two processes cannot share
+// a log.
 func lockData(dir string) (locks, error) {
 	own, err := lock(dir)
 	if err != nil {
@@ -227,7 +229,7 @@ func lockData(dir string) (locks, error) {
 	return locks{own, disk}, nil
 }
 
-// locks are freed together. Some may be nil.
+// locks is a set of locks that are released together. Elements may be nil.
 type locks []io.Closer
 
 // Close implements io.Closer.
@@ -242,7 +244,7 @@ func closeLocks(list ...io.Closer) (err error) {
 	return err
 }
 
-// adopt makes the data of a stopped member that of this server. The lock on it stays.
+// adopt links a stopped member's data into this data directory, and takes over its lock.
 func (d *DataDir) adopt(r *Recovery) error {
 	dir, err := filepath.Abs(r.target)
 	if err == nil {
@@ -271,7 +273,7 @@ func (d *DataDir) replaceDiskLock(lock io.Closer) error {
 	return closeLocks(old)
 }
 
-// linkKeys lets this server use the key of the secrets that is beside the log of another one, unless it has its own.
+// linkKeys links to the keystore directory of an adopted member, unless this server has its own.
 func (d *DataDir) linkKeys(dir string) error {
 	ours := filepath.Join(d.path, keystoreDir)
 	if _, err := os.Lstat(ours); !errors.Is(err, fs.ErrNotExist) || isEmpty(dir) {
@@ -283,10 +285,10 @@ func (d *DataDir) linkKeys(dir string) error {
 	return nil
 }
 
-// unfinishedFile says what a cluster lacks that this server has made.
+// unfinishedFile describes the pending setup of a cluster that this server created.
 const unfinishedFile = "unfinished"
 
-// Unfinished returns what [DataDir.SetUnfinished] has noted, also after a restart, or "".
+// Unfinished returns the value saved by [DataDir.SetUnfinished], or "".
 func (d *DataDir) Unfinished() string {
 	text, err := os.ReadFile(filepath.Join(d.path, unfinishedFile))
 	if err != nil {
@@ -295,7 +297,8 @@ func (d *DataDir) Unfinished() string {
 	return string(text)
 }
 
-// SetUnfinished notes what the cluster still lacks that this server has made, or with "" that it is complete.
+// SetUnfinished persists a description of the pending setup of a new cluster. An empty string marks the setup as
+// complete.
 func (d *DataDir) SetUnfinished(what string) error {
 	path := filepath.Join(d.path, unfinishedFile)
 	var err error

@@ -22,10 +22,10 @@ type prober struct {
 	cfg      *Config
 	network  namedNetwork // wraps the network of the caller's Config
 	contacts contacts
-	gossip   Gossip // nil without gossip, and until it has started
+	gossip   Gossip // nil if gossip is disabled or not yet started
 }
 
-// statusOf queries the node at a peer address.
+// statusOf requests the status of the node at a peer address.
 func (p *prober) statusOf(ctx context.Context, addr string) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func (p *prober) statuses(ctx context.Context, addrs []string) iter.Seq[peer.Rep
 	return peer.Gather(ctx, slices.Compact(slices.Sorted(slices.Values(addrs))), p.statusOf)
 }
 
-// lookup returns all addresses behind "host:port".
+// lookup resolves a host:port entry to all of its addresses.
 func (p *prober) lookup(ctx context.Context, entry string) (addrs []string, err error) {
 	if p.cfg.LookupHost == nil {
 		return []string{entry}, nil
@@ -62,23 +62,23 @@ func (p *prober) lookup(ctx context.Context, entry string) (addrs []string, err 
 	return addrs, err
 }
 
-// round is the result of querying every address of some entries of a join list.
+// round is the result of querying every address of a join list.
 type round struct {
-	// named has the addresses of the entries.
+	// named holds the resolved addresses of the entries.
 	named []string
-	// found has the other nodes that responded, by the address that was dialed.
+	// found holds the responses of other nodes, keyed by dialed address.
 	found map[string]*status
-	// failed has the errors by address, or by entry if that does not resolve.
+	// failed holds the errors, keyed by address, or by entry if resolution failed.
 	failed map[string]error
 	// self reports whether this node is one of the named nodes.
 	self bool
-	// down counts the named nodes that certainly do not run. unknown is the error of one that might, or of a name
-	// that does not resolve, which might stand for any number of nodes.
+	// down counts the named nodes that are definitely not running. unknown is the error for a node that might be
+	// running, or for an unresolvable name, which could represent any number of nodes.
 	down    int
 	unknown error
 }
 
-// query requests the status of the nodes behind some entries, and of the nodes at further addresses, concurrently.
+// query resolves entries, and concurrently requests the status of those nodes and of the addresses in more.
 func (p *prober) query(ctx context.Context, entries []string, more ...string) *round {
 	r := &round{found: map[string]*status{}, failed: map[string]error{}}
 	groups := make([][]string, len(entries))
@@ -101,7 +101,7 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 		}
 	}
 	for _, group := range groups {
-		// A name with IPv4 and IPv6 addresses lists each server twice. A family in which none listens does not count.
+		// A dual-stack name lists each server twice. Ignore an address family on which no server listens.
 		families := map[bool]bool{}
 		for _, addr := range group {
 			if r.failed[addr] == nil {
@@ -110,7 +110,7 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 		}
 		for _, addr := range group {
 			err, v6 := r.failed[addr], strings.HasPrefix(addr, "[")
-			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[") // if it is down, count one family
+			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[") // count a server that is down only once
 			if err != nil && (families[v6] || len(families) == 0 && !twice) {
 				unresponsive[addr] = err
 			}
@@ -146,8 +146,8 @@ func (r *round) checkNoData() error {
 	return nil
 }
 
-// namedCluster returns a named node of the cluster that most of the named nodes report, preferably a member, or nil if
-// they report none. A tie is an error.
+// namedCluster returns a named node, preferably a member, from the cluster that most named nodes report. It returns nil
+// if none reports a cluster, and an error on a tie.
 func (r *round) namedCluster() (*status, error) {
 	count, best := map[uint64]int{}, map[uint64]*status{}
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(r.named))) {
@@ -176,21 +176,21 @@ func (p *prober) checkDatacenter(n *Node) error {
 	return nil
 }
 
-// survey queries nodes concurrently, and returns the responses by address.
+// survey queries nodes concurrently, and returns the responses keyed by address.
 func (p *prober) survey(ctx context.Context, addrs []string) map[string]*status {
 	return p.query(ctx, nil, addrs...).found
 }
 
-// resolve returns all addresses behind a list of "host:port".
+// resolve resolves host:port entries to all of their addresses.
 func (p *prober) resolve(ctx context.Context, entries ...string) (all []string) {
 	for _, entry := range entries {
-		addrs, _ := p.lookup(ctx, entry) // contact reports a name that does not resolve
+		addrs, _ := p.lookup(ctx, entry) // resolution errors are reported by Agent.contact
 		all = append(all, addrs...)
 	}
 	return all
 }
 
-// suggested returns the addresses of the other running servers in a list. Gossip can invent any number of them, so a long
+// suggested returns the addresses of the other live servers in gossiped. Gossip is untrusted and unbounded, so a long
 // list is sampled.
 func (p *prober) suggested(gossiped []Node) (addrs []string) {
 	for _, n := range gossiped {

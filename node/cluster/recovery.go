@@ -19,56 +19,57 @@ import (
 	"holdfast/wal"
 )
 
-// Errors of OpenRecovery. They are wrapped in errors that say what to do.
+// Errors returned by OpenRecovery, wrapped with advice for the operator.
 var (
-	// ErrNoData says that the directory contains nothing of a cluster.
+	// ErrNoData means that the directory contains no cluster data.
 	ErrNoData = errors.New("no cluster data found")
-	// ErrAlone says that the member needs no recovery, because it is the only voter.
+	// ErrAlone means that the member needs no recovery, because it is the only voter.
 	ErrAlone = errors.New("already a single-member cluster")
-	// ErrMajority says that a majority still exists, or may exist.
+	// ErrMajority means that the cluster may still have a quorum.
 	ErrMajority = errors.New("the cluster may still have a quorum")
 )
 
-// placeholderAddr is the peer address of a recovered member whose address is unknown. Its next start corrects it.
+// placeholderAddr is used for a recovered member whose peer address is unknown. It is replaced at the next start.
 const placeholderAddr = members.PlaceholderAddr
 
-// Recovery makes a cluster of one from the data directory of a stopped member. It is for a cluster whose
-// majority is lost for good.
+// Recovery creates a single-member cluster from the data directory of a stopped member, after the cluster has
+// permanently lost its quorum.
 type Recovery struct {
-	// Member is the member whose directory it is. Others are the members that will be left behind.
+	// Member is the owner of the data directory. Others lists the members that the recovery removes.
 	Member kernel.Member
 	Others []kernel.Member
-	// Left says that the server had left the cluster, or was removed. Then it lacks what was written later, and Member has a
-	// new id.
+	// Left reports whether the server had left the cluster or was removed. If so, it is missing later writes, and
+	// Member has a new ID.
 	Left bool
-	// Last is the last entry of the log, and Term its term. Committed is the last one that this member
-	// knew to be committed.
+	// Last and Term identify the last log entry. Committed is the last index known to be committed.
 	Last, Committed kernel.LogIndex
 	Term            uint64
-	// Index and Keys are the store index and the number of keys, with all entries of the log.
+	// Index and Keys are the store index and the number of keys after applying the whole log.
 	Index kernel.StoreIndex
 	Keys  int
 
 	dir    string
-	former uint64 // the id under which a server that has left was a member
+	former uint64 // previous member ID, if Left is set
 	lock   io.Closer
 	id     memberIdentity
 	self   replica.Server
 	member *replica.StoppedMember
-	// alone says that it is a cluster of one already. Before it is open, it allows that.
+	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
+	// member.
 	alone bool
 	// target is the directory that the operator specified. It differs from dir if the data was set aside for a join that did not finish.
 	target string
 }
 
-// OpenRecovery reads the data directory of a stopped member. It asks the other members whether they are
-// lost: with a majority, a recovery would make a second cluster beside the first. Errors wrap those of this
-// package and of package wal and say what to do. Lines about repairs of the log go to log.
+// OpenRecovery reads the data directory of a stopped member. It fails if a quorum is still reachable, because a
+// recovery would then create a second cluster. Errors wrap the sentinels of this package and package wal with advice
+// for the operator. Log repairs are reported to log.
 func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
 	return openRecovery(ctx, dir, network, log, false)
 }
 
-// openRecovery is OpenRecovery. With alone it also opens the data of a cluster of one, which needs no recovery.
+// openRecovery implements OpenRecovery. If alone is set, it also accepts a single-member cluster, which needs no
+// recovery.
 func openRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer, alone bool) (*Recovery, error) {
 	if _, err := os.Stat(filepath.Join(dir, raftDir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -125,7 +126,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	return nil
 }
 
-// findSelf sets the server that the cluster will consist of. A server that has left cannot come back under its old id.
+// findSelf determines the sole server of the recovered cluster. A server that has left gets a new ID.
 func (r *Recovery) findSelf() error {
 	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member }
 	// The log may end with the member's own removal, which it has not applied or recorded in raft/id yet.
@@ -154,8 +155,7 @@ func (r *Recovery) errNoData() error {
 	return fmt.Errorf("%s: %w: this member never received data from its peers; recover a different member, or start a new cluster with empty data directories", r.dir, ErrNoData)
 }
 
-// adviseDamage replaces the advice in errors about damaged files: there is no cluster that could give this
-// member its data again.
+// adviseDamage replaces the advice in corruption errors, because there is no cluster left from which to resynchronize.
 func (r *Recovery) adviseDamage(err error) error {
 	var fault *wal.CorruptionError
 	if errors.As(err, &fault) {
@@ -166,7 +166,7 @@ func (r *Recovery) adviseDamage(err error) error {
 	return fmt.Errorf("%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md", err)
 }
 
-// checkNeeded returns an error if the member can have a leader without a recovery.
+// checkNeeded returns an error if the cluster can elect a leader without a recovery.
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
 	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member || s.ID == r.former }
@@ -187,7 +187,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if slices.ContainsFunc(voters, isSelf) && !r.Left {
 		votes++
 	}
-	if r.Left && len(running) > 0 { // there may be voters by now that this server has never known
+	if r.Left && len(running) > 0 { // voters may have been added since this server left
 		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and rejoin the cluster, or stop those members before recovering",
 			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
@@ -198,8 +198,8 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	return nil
 }
 
-// queryServers returns the addresses of those servers that answer as members of this cluster, and of those that
-// belong to another one with the same id.
+// queryServers returns the addresses of the servers that respond as members of this cluster, and of a different lineage
+// with the same cluster ID.
 func (r *Recovery) queryServers(ctx context.Context, network transport.Network, servers []replica.Server) (running, foreign []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -208,7 +208,7 @@ func (r *Recovery) queryServers(ctx context.Context, network transport.Network, 
 		return replica.QueryClusterInfo(ctx, network, addr)
 	}
 	for reply := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
-		// After any other error the server counts as lost, which is the reason for a recovery.
+		// Any other error means that the server is down, which is expected during a recovery.
 		if infos[reply.Index] = reply.Value; transport.IsSettingsError(reply.Err) {
 			failures[reply.Index] = reply.Err
 		}
@@ -225,10 +225,10 @@ func (r *Recovery) queryServers(ctx context.Context, network transport.Network, 
 	return running, foreign, errors.Join(failures...)
 }
 
-// Run makes the cluster of one. All entries of the log count as committed from then on. If Run is interrupted,
-// the member does not start, and another Recovery completes the work.
+// Run creates the single-member cluster, treating all log entries as committed. If Run is interrupted, the member
+// cannot start until the recovery is repeated.
 func (r *Recovery) Run() error {
-	// A member with the new lineage in raft/id and the old one in its log must not start.
+	// Set Recovering so that the member cannot start while raft/id and the log have different lineages.
 	r.id.Lineage, r.id.HadLog, r.id.Recovering, r.id.Removed = newLineage(), nil, true, false
 	if err := saveIdentity(r.dir, r.id); err != nil {
 		return err
@@ -243,7 +243,7 @@ func (r *Recovery) Run() error {
 	return moveBack(r.dir, r.target)
 }
 
-// Close frees the data directory.
+// Close unlocks the data directory.
 func (r *Recovery) Close() error {
 	var err error
 	if r.member != nil {
@@ -252,5 +252,5 @@ func (r *Recovery) Close() error {
 	return errors.Join(err, r.lock.Close())
 }
 
-// Access returns who may do what in the cluster of the member.
+// Access returns the users and roles in the recovered state.
 func (r *Recovery) Access() *kernel.Access { return r.member.State.Access() }

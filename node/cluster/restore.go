@@ -29,7 +29,7 @@ func Restore(dir string, state *kernel.State) (err error) {
 	if info, err := os.Lstat(target); err != nil || !info.IsDir() || !isEmpty(target) {
 		return errors.Join(err, fmt.Errorf("%s: %w; nothing was changed; specify a new or empty directory with --data-dir", dir, ErrHasData))
 	}
-	// The member is built in tmp/ and appears with one rename.
+	// Build the member in tmp/, then move it into place with an atomic rename.
 	scratch := filepath.Join(dir, tmpDir, "restore")
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	if err = os.RemoveAll(scratch); err == nil {
@@ -50,7 +50,7 @@ func Restore(dir string, state *kernel.State) (err error) {
 	return nil
 }
 
-// writeMember writes raft/ of the only member of a new cluster into dir.
+// writeMember writes the raft/ directory of a new single-member cluster into dir.
 func writeMember(dir string, state *kernel.State) error {
 	if err := durable.MkdirAll(filepath.Join(dir, raftDir)); err != nil {
 		return err

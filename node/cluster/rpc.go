@@ -19,8 +19,8 @@ import (
 // callTimeout bounds one RPC, including a membership change.
 const callTimeout = 10 * time.Second
 
-// Nodes confirm what gossip suggests with these RPCs. A call fails unless the other end has member credentials, so a
-// response can be trusted.
+// Nodes use these RPCs to verify information from gossip. Responses can be trusted, because a call fails unless the
+// peer has member credentials.
 var (
 	nodeService = peer.Service{Proto: transport.ProtoNode, MaxRequestBytes: 8 << 10, MaxResponseBytes: 1 << 20}
 	joinErrors  = map[string]error{"denied": ErrNoConsent, "not_ready": errNotReady}
@@ -32,17 +32,17 @@ var (
 	describeMethod  = peer.Method[joinRequest, json.RawMessage]{Service: nodeService, Name: "describe", Access: peer.Servers, Errors: joinErrors}
 )
 
-// introduction tells an idle server that an operator has connected the caller with it: see contacts.
+// introduction notifies an idle server that an operator has connected the caller to it; see contacts.
 type introduction struct {
 	PeerAddr string `json:"peer_addr"`
 	// Cluster and Lineage identify the cluster that the caller belongs to or has found.
 	Cluster uint64         `json:"cluster,omitempty"`
 	Lineage kernel.Lineage `json:"lineage,omitzero"`
-	// Direct is false if the caller only has the server in its join list.
+	// Direct is true for an explicit join command, and false for an entry in the caller's join list.
 	Direct bool `json:"direct,omitempty"`
 }
 
-// joinRequest is the request of a joining server to a member.
+// joinRequest is sent by a joining server to a member.
 type joinRequest struct {
 	// Authorization is the join credential, in the form of the HTTP header.
 	Authorization string `json:"authorization,omitempty"`
@@ -54,22 +54,23 @@ type joinRequest struct {
 // status is a node's description of itself and its cluster.
 type status struct {
 	Node
-	Gossip bool // the node runs gossip
+	Gossip bool // whether gossip is enabled
 	// Found and FoundLineage identify the cluster that the node belongs to or has found. Members lists its members.
 	Found        uint64
 	FoundLineage kernel.Lineage
 	Members      []Node
-	// Replaces is [Entry.Replaces] of an idle server, and Former is Agent.former. Waits is set after a failed Entry: the server
-	// must not be added. Starting is set once it has an identity.
+	// Replaces is an idle server's [Entry.Replaces], and Former is Agent.former. Waits is set after a failed Enter, and
+	// prevents the server from being added. Starting is set once the server has an identity.
 	Replaces, Former uint64
 	Waits, Starting  bool
 	HasData          bool     // an idle server holds data from a cluster
 	Acceptor         acceptor `json:",omitzero"`
-	// The remaining fields are set by members. Unless Ready is set, authentication may be on although Auth is false.
+	// The remaining fields are set only by members. If Ready is false, Auth may be false even though authentication is
+	// enabled.
 	Auth, Ready, Leader bool
 	Applied             uint64
-	NoLeader            bool                // the member knows no leader
-	Registered          members.LogPosition `json:",omitzero"` // only without a leader
+	NoLeader            bool                // the member has no known leader
+	Registered          members.LogPosition `json:",omitzero"` // set only if NoLeader is true
 
 	dialed string // the address at which the node responded
 }
@@ -78,7 +79,7 @@ type status struct {
 type Credential struct {
 	// Authorization has the form of the HTTP header. It is empty if there is no credential.
 	Authorization string
-	// NeedsTLS forbids sending it over a connection without TLS.
+	// NeedsTLS forbids sending the credential over a connection without TLS.
 	NeedsTLS bool
 }
 
@@ -158,7 +159,7 @@ func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest)
 		return 0, errNoCluster
 	case h == nil && q.Authorization != "":
 		return 0, errStarting
-	case m.expects(q.Member, q.PeerAddr): // needs no leader
+	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
 		return q.Member, nil
 	}
 	if ctx, err = h.authenticate(ctx, m, from, q.Authorization); err == nil {
@@ -185,8 +186,8 @@ func (a *Agent) serveDescribe(ctx context.Context, from peer.Caller, q joinReque
 	return h.Describe(m.replica)
 }
 
-// authenticate waits until m has the current permissions, and returns a context for the owner of a join credential. h may
-// be nil if there is no credential.
+// authenticate waits until m has the current permissions, and returns a context that carries the credential's
+// permissions. h may be nil if there is no credential.
 func (h *JoinHandler) authenticate(ctx context.Context, m *Member, from peer.Caller, authorization string) (context.Context, error) {
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
@@ -204,7 +205,7 @@ func (h *JoinHandler) authenticate(ctx context.Context, m *Member, from peer.Cal
 	return replica.WithPermission(ctx, allowed), nil
 }
 
-// joinError returns the error that a joining server receives.
+// joinError maps err to the error that is returned to a joining server.
 func joinError(err error) error {
 	switch {
 	case errors.Is(err, replica.ErrForbidden):
@@ -245,7 +246,7 @@ func (a *Agent) status() *status {
 	s.Replaces, s.Waits = a.entry.Replaces, a.entry.failed
 	a.mu.Unlock()
 	if m := a.Member(); m != nil && s.Cluster != 0 {
-		// Read these two first: the other fields are then at least as new.
+		// Read these two fields first, so that the other fields are at least as new.
 		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
 		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
 		s.Auth, s.NoLeader = m.replica.Access().Enabled, m.replica.Status().LeaderID == 0

@@ -20,26 +20,27 @@ var errForeignServer = errors.New("it belongs to a different or recovered cluste
 type clusterView struct {
 	cluster uint64 // 0 before the first response
 	lineage kernel.Lineage
-	applied uint64 // the log index of the member that reported it
+	applied uint64 // applied index of the reporting member
 	auth    bool
 	members []Node
-	// The remaining fields are for client agents. leaderless has the members that had no leader in the last survey.
+	// The remaining fields are used by client agents. leaderless holds the members that had no leader in the last
+	// survey.
 	leaderless map[uint64]bool
 	surveys    int
 }
 
-// viewTracker keeps the clusterView of a client agent or an idle server.
+// viewTracker maintains the clusterView of a client agent or an idle server.
 type viewTracker struct {
 	cfg    *Config
 	prober *prober
 
 	view      atomic.Pointer[clusterView] // never nil
-	surveying chan struct{}               // a lock that serializes surveys
+	surveying chan struct{}               // semaphore that serializes surveys
 	cached    health.Cache
 }
 
-// ClusterRequiresAuth reports whether authentication is on in the cluster that this client agent or idle server has
-// found, or might be. The result does not change while no member is reachable.
+// ClusterRequiresAuth reports whether authentication may be enabled in the cluster that this client agent or idle
+// server has found. The last result is retained while no member is reachable.
 func (t *viewTracker) ClusterRequiresAuth() bool { return t.view.Load().auth }
 
 // FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if there is none.
@@ -48,13 +49,13 @@ func (t *viewTracker) FoundCluster() transport.ClusterIdentity {
 	return transport.ClusterIdentity{Cluster: v.cluster, Lineage: v.lineage, FeatureLevel: kernel.BuildFeatureLevel}
 }
 
-// excludes reports whether a node belongs to no cluster or to a different one. A recovered cluster is a different one: it
-// has the same ID and a new lineage.
+// excludes reports whether a node is outside this cluster. A recovered cluster has the same ID but a new lineage, and
+// counts as a different cluster.
 func (v *clusterView) excludes(n *Node) bool {
 	return n.Cluster == 0 || v.cluster != 0 && (n.Cluster != v.cluster || n.Lineage != v.lineage && v.lineage != kernel.Lineage{})
 }
 
-// with returns the view after a member's response, which is ignored if it is stale.
+// with returns the view updated with a member's response. Stale responses are ignored.
 func (v clusterView) with(s *status) clusterView {
 	known := v.cluster == s.Cluster
 	if known && (len(s.Members) == 0 || v.lineage == s.Lineage && s.Applied < v.applied) {
@@ -65,7 +66,7 @@ func (v clusterView) with(s *status) clusterView {
 	return v
 }
 
-// exclusively runs f unless ctx ends first. It serializes the updates of the view.
+// exclusively runs f while holding the survey lock, unless ctx is canceled first.
 func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 	select {
 	case t.surveying <- struct{}{}:
@@ -76,19 +77,18 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 	}
 }
 
-// refreshServers updates a client agent's list of servers. The list and its client URLs come only from members of the
-// cluster that the agent found first, or of the cluster of joined, a node that an operator has just joined. It reports
-// whether a member responded.
+// refreshServers updates a client agent's server list, and reports whether any member responded. It accepts data only
+// from the first cluster that the agent found, or from the cluster of joined, a node that an operator has just joined.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = t.exclusively(ctx, func() error {
 		v, gossiped := *t.view.Load(), t.prober.gossip.Nodes()
 		switch {
 		case joined != nil && joined.Cluster != 0:
 			v = v.with(joined)
-		case joined != nil && v.cluster == 0: // it is not a member either
+		case joined != nil && v.cluster == 0: // the joined node is not a member either
 			v.cluster, v.lineage, v.members, v.auth = joined.Found, joined.FoundLineage, joined.Members, true
 		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.prober.contacts.hasAgent():
-			return nil // only the named nodes determine the cluster: see chooseCluster
+			return nil // only the join addresses determine the cluster; see chooseCluster
 		}
 		running, leaderless := map[uint64]*status{}, map[uint64]bool{}
 		query := func(addrs []string) {
@@ -110,14 +110,14 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 		if len(v.leaderless)+len(leaderless) > 0 {
 			query(membersToQuery(v.members, nil, 0))
 		}
-		if len(running) == len(leaderless) { // a server that is cut off may not know the current members
+		if len(running) == len(leaderless) { // a partitioned server may have a stale member list
 			query(t.prober.resolve(ctx, t.cfg.joinList()...))
 		}
 		if len(running) == len(leaderless) {
 			query(t.prober.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
-			return nil // the servers have not failed
+			return nil // do not mark servers as failed because of cancellation
 		}
 		v.members, v.leaderless, v.surveys = slices.Clone(v.members), leaderless, v.surveys+1
 		for i := range v.members {
@@ -137,8 +137,8 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 	return responded
 }
 
-// membersToQuery returns the addresses of all members that gossip does not report as alive, and of one that it does, in
-// turn. So gossip saves requests, but cannot take a running server away from a client agent.
+// membersToQuery returns the addresses of all members that gossip does not report as alive, plus one live member in
+// rotation. Gossip thus reduces the number of requests, but cannot hide a running server from a client agent.
 func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	var alive []string
 	for _, n := range members {
@@ -154,8 +154,8 @@ func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	return addrs
 }
 
-// ServerURLs returns the client URLs of the servers to which a client agent forwards requests: those that have a leader, or
-// else all that run. It is empty on other nodes.
+// ServerURLs returns the client URLs to which a client agent forwards requests. It prefers servers that have a leader,
+// and falls back to all running servers. The result is empty on other nodes.
 func (t *viewTracker) ServerURLs() []string {
 	var all, withLeader []string
 	leaderless := t.view.Load().leaderless
@@ -196,8 +196,8 @@ func (t *viewTracker) clientHealth() health.Report {
 	})
 }
 
-// healthOfServers queries all servers concurrently. The first report of a server that serves clients counts, because a
-// client agent can forward requests to any of them.
+// healthOfServers queries all servers concurrently. It returns the first report from a server that is serving, because
+// a client agent can forward requests to any server.
 func (t *viewTracker) healthOfServers() health.Report {
 	var addrs []string
 	for _, s := range t.servers() {
@@ -210,7 +210,7 @@ func (t *viewTracker) healthOfServers() health.Report {
 	defer cancel()
 	var last health.Report
 	var lastErr error
-	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()} // members of other clusters reject it
+	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()} // members of other clusters reject this identity
 	for reply := range healthMethod.CallAll(ctx, client, addrs, struct{}{}) {
 		switch {
 		case reply.Err != nil:

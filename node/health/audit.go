@@ -14,17 +14,17 @@ import (
 	"holdfast/transport/peer"
 )
 
-// auditInterval is how often a member compares its state with the other members, if it has changed.
+// auditInterval is how often a member compares its history hash with the other members, unless it is idle.
 const auditInterval = 10 * time.Second
 
-// ErrDiverged says that this member has applied the same log as the others with a different result.
+// ErrDiverged means that applying the same log produced a different state on this member than on the majority.
 var ErrDiverged = errors.New("this member's state differs from the majority")
 
-// divergence says that members have had different states at a log index.
+// divergence records a state mismatch between members at a log index.
 type divergence struct {
 	since  time.Time
 	index  kernel.LogIndex
-	others []uint64 // the members whose state differs from that of this one
+	others []uint64 // members whose state differs from this member's
 }
 
 // HistoryHash is the hash of everything that was applied up to a log index.
@@ -39,7 +39,7 @@ type Auditor struct {
 	peers    func() peer.Client
 	hashAt   func(kernel.LogIndex) (HistoryHash, bool)
 	log      *logs.Logger
-	diverged atomic.Pointer[divergence] // nil unless members have different states
+	diverged atomic.Pointer[divergence] // nil unless a mismatch was detected
 }
 
 // NewAuditor returns an auditor. hashAt returns the hash at a recent log index, or the latest hash for index 0.
@@ -49,7 +49,7 @@ func NewAuditor(roster *members.Roster, peers func() peer.Client, hashAt func(ke
 
 var hashMethod = peer.Method[kernel.LogIndex, uint64]{Service: members.Service, Name: "hash"}
 
-// Register makes s serve the queries of other auditors.
+// Register registers the hash RPC with s.
 func (a *Auditor) Register(s *peer.Server) {
 	hashMethod.Handle(s, func(_ context.Context, _ peer.Caller, index kernel.LogIndex) (uint64, error) {
 		if h, known := a.hashAt(index); known && index > 0 {
@@ -59,7 +59,7 @@ func (a *Auditor) Register(s *peer.Server) {
 	})
 }
 
-// Diverged reports whether members have different states at one log index, and no majority agrees.
+// Diverged reports whether members have different states at the same log index, with no majority.
 func (a *Auditor) Diverged() bool { return a.diverged.Load() != nil }
 
 // Run compares hashes periodically. It returns nil when ctx is done, or an error that wraps ErrDiverged.
@@ -72,7 +72,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 			continue
 		}
 		last = mine.Index
-		if !wait.Sleep(ctx, a.roster.ElectionTimeout) { // the other members apply the entry meanwhile
+		if !wait.Sleep(ctx, a.roster.ElectionTimeout) { // give the other members time to apply the entry
 			break
 		}
 		if err := a.Compare(mine); err != nil {
@@ -82,14 +82,14 @@ func (a *Auditor) Run(ctx context.Context) error {
 	return nil
 }
 
-// Compare queries the voters for their hash at the log index of mine. If a majority has another
-// hash, this member's state is wrong, and the error is ErrDiverged. If there are different hashes and
-// none has a majority, the correct one is unknown, and [Auditor.Diverged] returns true.
+// Compare queries the voters for their hashes at mine.Index. It returns ErrDiverged if a majority agrees on a different
+// hash. If the hashes differ and none has a majority, the correct state is unknown, and [Auditor.Diverged] returns
+// true.
 func (a *Auditor) Compare(mine HistoryHash) error {
 	ctx, cancel := context.WithTimeout(context.Background(), a.roster.ElectionTimeout)
 	defer cancel()
 	voters := a.roster.Voters()
-	have := map[uint64]int{mine.Hash: 0} // number of voters by hash
+	have := map[uint64]int{mine.Hash: 0} // number of voters per hash
 	var others []uint64
 	for _, p := range voters {
 		history, err := mine.Hash, error(nil)

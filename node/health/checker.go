@@ -16,7 +16,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Env is what a [Checker] needs from its member, in addition to the roster. All fields except Warnings are required.
+// Env holds the dependencies of a [Checker]. All fields except Warnings are required.
 type Env struct {
 	Name    string
 	Started time.Time
@@ -33,7 +33,7 @@ type Env struct {
 	Warnings func() []string
 }
 
-// Checker reports the health of a member's cluster. Its methods may be called from any goroutine.
+// Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
 type Checker struct {
 	ctx    context.Context //nolint:containedctx // done when the member stops
 	roster *members.Roster
@@ -44,7 +44,7 @@ type Checker struct {
 	voteReplicated atomic.Bool // see CheckVoter
 }
 
-// NewChecker returns a checker whose queries end when ctx is done.
+// NewChecker returns a checker whose queries are canceled when ctx is done.
 func NewChecker(ctx context.Context, roster *members.Roster, env Env) *Checker {
 	return &Checker{ctx: ctx, roster: roster, env: env}
 }
@@ -58,7 +58,7 @@ type request struct {
 
 var healthMethod = peer.Method[request, Report]{Service: members.Service, Name: "health"}
 
-// Register makes s serve the queries of followers. Only the leader responds, so queries never form a cycle.
+// Register registers the health RPC with s. Only the leader responds, so queries never form a cycle.
 func (c *Checker) Register(s *peer.Server) {
 	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q request) (Report, error) {
 		if c.roster.Leader() != c.roster.Self.ID {
@@ -72,7 +72,7 @@ func (c *Checker) Register(s *peer.Server) {
 // Report returns the health of the cluster, cached for 250 ms. It takes at most an election timeout.
 func (c *Checker) Report() Report { return c.cached.Get(func() Report { return c.find(false) }) }
 
-// FreshReport is Report without a cache, and with a new response from every member: see Report.Confirmed. It takes at
+// FreshReport is like Report, but bypasses the cache and contacts every member; see Report.Confirmed. It blocks for at
 // most a few election timeouts.
 func (c *Checker) FreshReport() Report {
 	return c.fresh.getFresh(func() Report { return c.find(true) })
@@ -101,7 +101,7 @@ func (c *Checker) find(fresh bool) Report {
 	return h
 }
 
-// addOwnConditions adds what this member knows itself, or what only this one may have noticed.
+// addOwnConditions adds the conditions that this member detects locally.
 func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
 	if d := c.env.Auditor.diverged.Load(); d != nil {
 		var others []string
@@ -130,7 +130,7 @@ func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
 	}
 }
 
-// asLeader returns what the leader knows about the members.
+// asLeader builds a report from the leader's replication progress.
 func (c *Checker) asLeader(fresh bool) Report {
 	var unconfirmed []string
 	if fresh {
@@ -146,7 +146,7 @@ func (c *Checker) asLeader(fresh bool) Report {
 		if m.Leader = m.ID == c.roster.Self.ID; m.Leader {
 			continue
 		}
-		// What happened before this member became the leader it does not know.
+		// Measure from the last leader change, because earlier progress is unknown.
 		p := c.roster.Progress(m.ID)
 		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout); cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
@@ -159,8 +159,7 @@ func (c *Checker) asLeader(fresh bool) Report {
 	return h
 }
 
-// Members returns the members of the table and of raft's configuration, which follows the table. All are
-// taken to be alive.
+// Members returns the union of the member table and raft's configuration, with every member marked alive.
 func (c *Checker) Members() []Member {
 	table, _ := c.roster.Table()
 	servers, voters := c.roster.Servers(), c.roster.Voters()
@@ -183,7 +182,7 @@ func (c *Checker) Members() []Member {
 	return list
 }
 
-// fromLeader returns what the leader knows about the members.
+// fromLeader requests a report from the leader.
 func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	h := Report{Members: c.Members()}
 	i := slices.IndexFunc(h.Members, func(m Member) bool { return m.ID == leader })
@@ -193,7 +192,7 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	}
 	timeout := c.roster.ElectionTimeout
 	if fresh {
-		timeout *= 2 // the leader waits, too
+		timeout *= 2 // allow for the leader's own wait
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
@@ -202,7 +201,7 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	switch {
 	case err == nil && (report.State == "" || severity(report.State) >= 0):
 		return report
-	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0: // it runs, but may have lost its leadership
+	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0: // the peer is running, but may no longer be the leader
 		h.Members[i].Leader = true
 		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
 	default:
@@ -214,7 +213,7 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	return h
 }
 
-// withoutLeader returns what is left to know without a leader: which members answer this one now.
+// withoutLeader builds a report by probing the other members directly.
 func (c *Checker) withoutLeader() Report {
 	h := Report{Members: c.Members()}
 	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout)

@@ -10,8 +10,8 @@ import (
 	"holdfast/node/members"
 )
 
-// CheckVoter returns nil if the cluster can rely on this member's vote: its promotion is committed, and has reached all
-// responding voters. A voter that lacks it would reject this member as a candidate. h is the result of Report.
+// CheckVoter returns nil if this member's promotion to voter is committed and replicated to all responding voters. A
+// voter without that entry would reject this member as a candidate. h is the result of Report.
 func (c *Checker) CheckVoter(h *Report) error {
 	current, err := c.roster.Committed()
 	switch {
@@ -21,15 +21,16 @@ func (c *Checker) CheckVoter(h *Report) error {
 		c.voteReplicated.Store(false)
 		return errors.New("this member is not a voter yet")
 	case h.Replicated >= current.Index:
-		c.voteReplicated.Store(true) // later changes concern other members
+		c.voteReplicated.Store(true) // later configuration changes do not affect this member's vote
 	case !c.voteReplicated.Load():
 		return errors.New("this member's promotion to voter has not been replicated to all voters yet")
 	}
 	return nil
 }
 
-// confirmMembers waits on the leader until all members vote, have published their names and addresses, have responded to a
-// new request, and have what is committed now. After an election timeout it returns what is missing.
+// confirmMembers runs on the leader. It waits until all members are voters, have published their names and addresses,
+// have responded to a new heartbeat, and have reached the current commit index. After an election timeout it returns
+// the unmet conditions.
 func (c *Checker) confirmMembers() (missing []string) {
 	rf := c.roster.Raft()
 	term, commit, responded := rf.CurrentTerm(), rf.CommitIndex(), c.roster.Poll()

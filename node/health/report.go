@@ -15,62 +15,62 @@ import (
 // State summarizes the health of a cluster.
 type State string
 
-// The states. The worst condition decides.
+// Cluster states. The most severe condition determines the state.
 const (
-	// Unknown: this node has no cluster, or reaches none.
+	// Unknown means that this node has not joined a cluster or cannot reach it.
 	Unknown State = "unknown"
-	// Healthy: there is a leader, and each voter has what is committed.
+	// Healthy means that there is a leader and all voters are up to date.
 	Healthy State = "healthy"
-	// Degraded: reads and writes are served, but a voter does not answer or lags, a restore runs, or the store is
-	// nearly full.
+	// Degraded means that requests are served, but a voter is unresponsive or lagging, a restore is in progress, or the
+	// store is nearly full.
 	Degraded State = "degraded"
-	// Unhealthy: there is no leader.
+	// Unhealthy means that there is no leader.
 	Unhealthy State = "unhealthy"
-	// Inconsistent: the members have different states, or the log of this one contradicts its leader's.
+	// Inconsistent means that the members' states have diverged, or that this member's log conflicts with the leader's.
 	Inconsistent State = "error"
 )
 
-// States lists the states, from the best to the worst.
+// States returns all states in order of increasing severity.
 func States() []State {
 	return []State{Healthy, Degraded, Unhealthy, Inconsistent, Unknown}
 }
 
-// Report is the health of a cluster from the view of one node.
+// Report describes the health of a cluster as seen by one node.
 type Report struct {
 	State State `json:"state"`
-	// Causes says why, a sentence for each condition, with the member and for how long.
+	// Causes explains the state, with one sentence per condition.
 	Causes []string `json:"causes"`
-	// Members are all members, in the order of their UIDs.
+	// Members lists all members, sorted by UID.
 	Members []Member `json:"members,omitempty"`
-	// Confirmed is set only by FreshReport: every member votes, has responded to the leader since the call, and has what
-	// was committed before it.
+	// Confirmed is set only by FreshReport. It means that every member is a voter, has responded to the leader since
+	// the call, and has replicated all previously committed entries.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Replicated is the log index that all responding voters have reached. It is 0 if the leader has not reported it.
 	Replicated uint64 `json:"replicated,omitempty"`
 }
 
-// MemberState is the state of a member.
+// MemberState is the health of a single member.
 type MemberState string
 
-// The states of a member.
+// Member states.
 const (
 	MemberAlive   MemberState = "alive"
 	MemberLagging MemberState = "lagging" // it answers, but lacks what was committed lagThreshold ago
-	MemberFailed  MemberState = "failed"  // it does not answer
+	MemberFailed  MemberState = "failed"  // not responding
 )
 
-// Member is a member of the cluster.
+// Member describes one member in a [Report].
 type Member struct {
 	ID     uint64      `json:"id"`
 	UID    uint64      `json:"uid"`
-	Name   string      `json:"name"` // empty until it has started
-	Addr   string      `json:"addr"` // host:port for other members
+	Name   string      `json:"name"` // empty until the member has started
+	Addr   string      `json:"addr"` // peer address, as host:port
 	State  MemberState `json:"state"`
 	Leader bool        `json:"leader"`
 	Voter  bool        `json:"voter"`
 }
 
-// Label identifies the member in a message.
+// Label returns the member's name and address for use in messages.
 func (m *Member) Label() string {
 	name := m.Name
 	if name == "" {
@@ -82,18 +82,18 @@ func (m *Member) Label() string {
 const (
 	// lagThreshold is how far a member may lag behind before it counts as lagging.
 	lagThreshold = 5 * time.Second
-	// cacheTTL is for how long the health is not computed again. Clients can ask for it without a
-	// right, and the members ask each other.
+	// cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs
+	// between members.
 	cacheTTL = 250 * time.Millisecond
 )
 
-// QuotaWarnPercent is the share of the quota from which the cluster is degraded.
+// QuotaWarnPercent is the quota usage at which the cluster is reported as degraded.
 const QuotaWarnPercent = 80
 
-// UnknownReport is the health of a node that has no cluster.
+// UnknownReport returns a report with the state Unknown and the given cause.
 func UnknownReport(cause string) Report { return Report{State: Unknown, Causes: []string{cause}} }
 
-// Message returns all causes in one line.
+// Message joins all causes into a single line.
 func (h *Report) Message() string { return strings.Join(h.Causes, "; ") }
 
 // Serves reports whether the cluster serves reads and writes.
@@ -109,7 +109,7 @@ func (h *Report) Voters() (n int) {
 	return n
 }
 
-// add adds a condition. The causes of the worst one come first.
+// add records a condition, keeping the most severe cause first.
 func (h *Report) add(state State, format string, args ...any) {
 	cause := fmt.Sprintf(format, args...)
 	if severity(state) > severity(h.State) {
@@ -119,17 +119,17 @@ func (h *Report) add(state State, format string, args ...any) {
 	h.Causes = append(h.Causes, cause)
 }
 
-// severity is 0 for the best state, and -1 without one.
+// severity ranks a state, starting at 0 for Healthy. It returns -1 for an invalid state.
 func severity(s State) int { return slices.Index(States(), s) }
 
-// Cache keeps the last health, so that many requests cost no more than one.
+// Cache caches the latest report to bound the cost of frequent health requests.
 type Cache struct {
 	mu   sync.Mutex
 	at   time.Time
 	last Report
 }
 
-// Get returns the last health, or, if that is old, what find returns.
+// Get returns the cached report, calling find to refresh it if it has expired.
 func (c *Cache) Get(find func() Report) Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,7 +139,7 @@ func (c *Cache) Get(find func() Report) Report {
 	return c.last
 }
 
-// getFresh returns a result of a call of find that began after this call. Concurrent callers share one.
+// getFresh returns a report computed after the call began. Concurrent callers share a single call to find.
 func (c *Cache) getFresh(find func() Report) Report {
 	called := time.Now()
 	c.mu.Lock()
@@ -151,7 +151,7 @@ func (c *Cache) getFresh(find func() Report) Report {
 	return c.last
 }
 
-// jobCause describes a restore of tables of which nothing arrives.
+// jobCause describes a running table restore that is not currently staging data.
 func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	for i := range h.Members {
 		if m := &h.Members[i]; m.ID == job.Member && m.State == MemberFailed && !job.Anywhere {
@@ -161,8 +161,8 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	return "a table restore is in progress"
 }
 
-// check sets the state of a member that has last answered, and was last caught up, so long ago. It returns
-// what is wrong, "" if nothing is.
+// check sets a member's state from the times since it last responded and was last caught up. It returns a description
+// of the problem, or "" if the member is healthy.
 func (m *Member) check(unresponsive, lag, electionTimeout time.Duration) string {
 	switch {
 	case unresponsive >= 2*electionTimeout:
@@ -176,7 +176,7 @@ func (m *Member) check(unresponsive, lag, electionTimeout time.Duration) string 
 	return ""
 }
 
-// span formats a duration for a sentence.
+// span formats a duration in whole seconds, minutes or hours.
 func span(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
@@ -187,7 +187,8 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%.0f h", d.Hours())
 }
 
-// addSettingsError explains why a member that is running cannot be reached, such as an expired certificate.
+// addSettingsError adds a condition if a running member is unreachable due to misconfiguration, such as an expired
+// certificate.
 func (h *Report) addSettingsError(m *Member, err error) {
 	if transport.IsSettingsError(err) {
 		h.add(Unhealthy, "%s is running but unreachable: %.500v", m.Label(), err)

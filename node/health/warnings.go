@@ -31,7 +31,6 @@ type warningReports struct {
 	byMember map[uint64]warningReport
 }
 
-// ownWarnings returns the warnings of this member.
 func (c *Checker) ownWarnings() []string {
 	if c.env.Warnings == nil {
 		return nil
@@ -62,7 +61,7 @@ func (c *Checker) addWarnings(h *Report) {
 	own := c.ownWarnings()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
-	members := map[string][]string{} // by warning
+	members := map[string][]string{} // member labels, keyed by warning
 	for i := range h.Members {
 		m := &h.Members[i]
 		report := c.warnings.byMember[m.ID]
@@ -80,8 +79,8 @@ func (c *Checker) addWarnings(h *Report) {
 	}
 }
 
-// SendWarnings queries the leader while this member has warnings, and once more to clear them.
-// It returns when the member stops.
+// SendWarnings periodically sends this member's warnings to the leader, and once more after they clear. It returns when
+// the member stops.
 func (c *Checker) SendWarnings() {
 	for had := false; wait.Sleep(c.ctx, warningInterval); {
 		has := len(c.ownWarnings()) > 0

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Escape replaces characters that could begin a new line or control a terminal, and invalid UTF-8, by escape
-// sequences. The sequences are also valid inside a JSON string.
+// Escape escapes line breaks, terminal control characters and invalid UTF-8. The escape sequences are also valid inside
+// a JSON string.
 func Escape(text string) string {
 	var out strings.Builder
 	for _, r := range text {
@@ -26,8 +26,8 @@ func Escape(text string) string {
 	return out.String()
 }
 
-// lineWriter turns each log entry into exactly one line, whatever a client or a peer has put into it. hclog
-// writes an entry with a single call.
+// lineWriter writes each log entry as exactly one line, even if it contains untrusted input. It relies on hclog writing
+// each entry with a single call.
 type lineWriter struct{ to io.Writer }
 
 // Write implements io.Writer.

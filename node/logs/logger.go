@@ -9,22 +9,22 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Options configure a log. The zero value of a field is its default, but Output is required.
+// Options configures a Logger. Only Output is required.
 type Options struct {
 	Output io.Writer
-	Level  hclog.Level // the least level that is written; default: info
-	JSON   bool        // a JSON object a line, instead of text
-	NoTime bool        // lines do not begin with the time
+	Level  hclog.Level // minimum level to log; default: info
+	JSON   bool        // write one JSON object per line instead of text
+	NoTime bool        // omit timestamps
 }
 
-// Logger is the log of one module. A nil *Logger discards everything. Its methods may be called from
-// any goroutine.
+// Logger writes the log messages of one module. A nil *Logger discards everything. Its methods are safe for concurrent
+// use.
 type Logger struct {
 	out      hclog.Logger
-	problems *problems // of all modules
+	problems *problems // shared by all modules
 }
 
-// New returns a log.
+// New returns a root logger that writes to o.Output.
 func New(o Options) *Logger {
 	return &Logger{
 		out: hclog.New(&hclog.LoggerOptions{
@@ -34,7 +34,7 @@ func New(o Options) *Logger {
 	}
 }
 
-// Module returns the log of a module. All modules have the same level.
+// Module returns a logger for the named module. All modules share one level.
 func (l *Logger) Module(name string) *Logger {
 	if l == nil {
 		return nil
@@ -42,7 +42,7 @@ func (l *Logger) Module(name string) *Logger {
 	return &Logger{l.out.ResetNamed(name), l.problems}
 }
 
-// Raw returns the log for packages that log to an hclog.Logger. What they log is not checked for repetitions.
+// Raw returns the underlying hclog.Logger. Messages written to it are not deduplicated.
 func (l *Logger) Raw() hclog.Logger {
 	if l == nil {
 		return hclog.NewNullLogger()
@@ -50,17 +50,17 @@ func (l *Logger) Raw() hclog.Logger {
 	return l.out
 }
 
-// SetLevel changes the least level that is written, for all modules.
+// SetLevel sets the minimum log level for all modules.
 func (l *Logger) SetLevel(level hclog.Level) {
 	if l != nil {
 		l.out.SetLevel(level)
 	}
 }
 
-// Infof logs what happens in normal operation.
+// Infof logs a message about normal operation.
 func (l *Logger) Infof(format string, args ...any) { l.log(hclog.Info, format, args) }
 
-// Errorf logs why something has ended.
+// Errorf logs a failure. Unlike warnings, errors are not rate-limited.
 func (l *Logger) Errorf(format string, args ...any) { l.log(hclog.Error, format, args) }
 
 func (l *Logger) log(level hclog.Level, format string, args []any) {
@@ -77,31 +77,31 @@ func (l *Logger) Panic(what string, value any) {
 	}
 }
 
-// Warnf logs what an operator should look at. The same text is logged rarely while it is repeated.
-// The format must be a constant.
+// Warnf logs a problem that needs an operator's attention. Identical messages are rate-limited. The format must be a
+// constant.
 func (l *Logger) Warnf(format string, args ...any) {
 	if l != nil {
 		l.problems.report(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
 	}
 }
 
-// WarnRecurring logs the warning "what: detail". Repetitions with the same what are logged rarely.
+// WarnRecurring logs the warning "what: detail". Messages with the same what are rate-limited.
 func (l *Logger) WarnRecurring(what string, detail any) {
 	if l != nil {
 		l.problems.report(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
-// InfoRecurring is like WarnRecurring for a problem that is normal while brief, such as a member that restarts. It is
-// logged as a warning only if it persists.
+// InfoRecurring is like WarnRecurring, but for problems that are usually transient, such as a restarting member. The
+// message becomes a warning only if the problem persists.
 func (l *Logger) InfoRecurring(what string, detail any) {
 	if l != nil {
 		l.problems.report(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
-// Resolve ends a problem. It does nothing if there is none. Otherwise a problem ends when it has not
-// occurred for some time: see ResolveIdle.
+// Resolve marks a recurring problem as resolved, if it is active. Problems also expire when they stop occurring; see
+// ResolveIdle.
 func (l *Logger) Resolve(what string) {
 	if l != nil {
 		l.problems.resolve(l.out.Name(), what, "")
@@ -115,7 +115,7 @@ func (l *Logger) Recovered(what, message string) {
 	}
 }
 
-// ResolveIdle ends the problems that were not seen for some time. It should be called every few seconds.
+// ResolveIdle resolves the problems that have not occurred recently. It should be called every few seconds.
 func (l *Logger) ResolveIdle() {
 	if l != nil {
 		l.problems.resolveIdle()

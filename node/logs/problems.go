@@ -12,23 +12,23 @@ import (
 const (
 	// firstRepeatAfter is how long a problem lasts before it is logged a second time.
 	firstRepeatAfter = 10 * time.Second
-	// repeatAfter is the pause between two later lines about it.
+	// repeatAfter is the interval between subsequent messages about the same problem.
 	repeatAfter = 10 * time.Minute
 	// idleTimeout is how long a problem must be absent to count as resolved.
 	idleTimeout = 30 * time.Second
-	// maxProblems limits the problems of one source that are remembered. Further ones are counted together.
+	// maxProblems limits the distinct problems tracked per source. Additional problems are aggregated.
 	maxProblems = 64
-	// maxLineBytes limits the text that is logged for a problem. Untrusted input can be part of it.
+	// maxLineBytes limits the length of a problem's message, which may include untrusted input.
 	maxLineBytes = 4096
-	// maxWhatBytes limits the text by which a problem is remembered.
+	// maxWhatBytes limits the length of the key that identifies a problem.
 	maxWhatBytes = 512
 )
 
-// problems tracks the ongoing problems, so that each is logged rarely.
+// problems tracks ongoing problems in order to rate-limit their messages.
 type problems struct {
 	mu     sync.Mutex
-	known  map[string]*problem // by module and what
-	counts map[source]int      // of known
+	known  map[string]*problem // keyed by module and message
+	counts map[source]int      // number of entries in known per source
 }
 
 // source is the statement that reports a problem. Untrusted input can vary the text of a problem but not its source, so
@@ -38,23 +38,23 @@ type source struct {
 	format string
 }
 
-// caller returns the source of a call to a method of Logger.
+// caller returns the call site of the current Logger method.
 func caller(format string) source {
 	var pc [1]uintptr
-	runtime.Callers(3, pc[:]) // skips Callers, this function and the method
+	runtime.Callers(3, pc[:]) // skip runtime.Callers, this function and the Logger method
 	return source{pc[0], format}
 }
 
 type problem struct {
 	out               hclog.Logger
 	source            source
-	first             hclog.Level // of its first line
+	first             hclog.Level // level of the first message
 	what              string
 	times             int
-	began, last, next time.Time // next is when it is logged again
+	began, last, next time.Time // next is the earliest time for another message
 }
 
-// report logs a problem if it is new, or if it was not logged for long.
+// report logs a problem if it is new or has not been logged recently.
 func (s *problems) report(out hclog.Logger, from source, first hclog.Level, what, detail string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *problems) report(out hclog.Logger, from source, first hclog.Level, what
 	out.Warn(line + f.until(f.last))
 }
 
-// resolve ends a problem and logs the recovery message, or a generic message if that is empty.
+// resolve clears a problem and logs the recovery message, or a generic message if recovery is empty.
 func (s *problems) resolve(module, what, recovery string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *problems) resolveIdle() {
 	}
 }
 
-// until says how often and how long the problem was there.
+// until formats the problem's occurrence count and duration.
 func (f *problem) until(end time.Time) string {
 	if f.times == 1 {
 		return " (once)"

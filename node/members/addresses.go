@@ -12,27 +12,32 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// Only a leader can change an address in raft's configuration. If so many members move that none can be elected, they
-// must first reach each other without it. Package cluster finds them, and the address book routes raft's requests by ID.
+// Only a leader can change an address in raft's configuration. If too many members move for a leader to be elected,
+// they
+// must first reach each other without one. Package cluster locates them, and the address book routes raft's requests by
+// ID.
 //
-// A member at a new address cannot be told from a copy of its directory whose original is only cut off, and the two could
-// vote for different leaders. So a new address is used for elections only if there is no leader, and the member has
-// verifiably left its old address, or a leader has already recorded the new one, or the voters that have not moved are no quorum.
+// A moved member is indistinguishable from a copy of a partitioned member, and the two could vote for different
+// leaders.
+// A new address is therefore used for elections only if there is no leader, and either the member has verifiably left
+// its
+// old address, a leader has already recorded the new address, or the voters that have not moved cannot form a quorum.
 
-// Sighting is an authenticated response of a member of this lineage.
+// Sighting is an authenticated response from a member of this lineage.
 type Sighting struct {
-	// Server has the member's ID and the address that it advertises.
+	// Server holds the member's ID and advertised address.
 	Server
-	// Vacated is set if the configured address refuses connections, or a process that advertises another address or ID responds there.
+	// Vacated is set if the configured address refuses connections, or is served by a process with a different address
+	// or ID.
 	Vacated bool
 	// Registered is the result of that member's [AddressBook.Registration].
 	Registered LogPosition
 }
 
-// Registration returns the end of this member's log if its configuration lists it at its current address, and zero otherwise. A
-// member with an older log then learns that it has missed the address change.
+// Registration returns this member's last log position if the configuration lists its current address, and zero
+// otherwise. From this, a member with an older log can detect that it missed the address change.
 func (b *AddressBook) Registration() LogPosition {
-	end := b.logEnd() // first, so that the configuration is at least as new
+	end := b.logEnd() // read first, so that the configuration is at least as new
 	if !slices.Contains(b.roster.Servers(), b.roster.Self) {
 		return LogPosition{}
 	}
@@ -43,7 +48,7 @@ func (b *AddressBook) Registration() LogPosition {
 func (b *AddressBook) logEnd() (end LogPosition) {
 	stats := b.roster.Raft().Stats()
 	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
-		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // raft formats both from integers
+		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // cannot fail: raft formats both values from integers
 		index, _ := strconv.ParseUint(stats[prefix+"index"], 10, 64)
 		if last := (LogPosition{Index: index, Term: term}); end.Before(last) {
 			end = last
@@ -52,30 +57,30 @@ func (b *AddressBook) logEnd() (end LogPosition) {
 	return end
 }
 
-// AddressBook has the members that were seen at an address other than the configured one.
+// AddressBook tracks the members that were seen at an address other than their configured address.
 type AddressBook struct {
 	roster *Roster
 	log    *logs.Logger
 
 	mu    sync.Mutex
 	moved map[raft.ServerID]newAddress
-	// announced has the unverified addresses that members have recently announced.
+	// announced holds the unverified addresses that members have recently announced.
 	announced map[uint64]string
 }
 
-// NewAddressBook returns an address book in which no member has moved.
+// NewAddressBook returns an empty address book.
 func NewAddressBook(roster *Roster, log *logs.Logger) *AddressBook {
 	return &AddressBook{roster: roster, log: log, announced: map[uint64]string{}}
 }
 
 type newAddress struct {
-	from, to raft.ServerAddress // the entry is void unless the configuration has from
-	votes    bool               // raft uses it
+	from, to raft.ServerAddress // valid only while from is the configured address
+	votes    bool               // whether raft uses the new address
 }
 
-// NoteSightings records where members have responded. displaced has the IDs of members at whose configured address
-// another node has responded. With leaderless, which the caller sets when neither this member nor
-// any that responded has had a leader for some time, raft may start to use the new addresses.
+// NoteSightings records the addresses at which members responded. displaced lists the members whose configured address
+// is now used by another node. leaderless indicates that no reachable member has had a leader recently, and allows raft
+// to use the new addresses.
 func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderless bool) {
 	servers := Latest(b.roster.Raft())
 	configured := map[raft.ServerID]raft.ServerAddress{}
@@ -112,7 +117,7 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 	}
 }
 
-// TakeAnnounced returns the addresses to which members have claimed to move since the last call.
+// TakeAnnounced returns and clears the addresses announced since the last call.
 func (b *AddressBook) TakeAnnounced() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +142,7 @@ func (b *AddressBook) get(id raft.ServerID) newAddress {
 	return b.moved[id]
 }
 
-// Locate returns the address at which raft reaches the server with an ID and a configured address.
+// Locate returns the address that raft should dial for a server, given its ID and configured address.
 func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	configured = raftrpc.HostPort(configured)
 	if a := b.get(id); a.votes && a.from == configured {
@@ -146,7 +151,7 @@ func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) ra
 	return configured
 }
 
-// current is Locate for any server of the configuration, including this one.
+// current is like Locate, but also handles this member.
 func (b *AddressBook) current(s raft.Server) raft.ServerAddress {
 	if s.ID == ServerID(b.roster.Self.ID) {
 		return raft.ServerAddress(b.roster.Self.Addr)
@@ -154,7 +159,7 @@ func (b *AddressBook) current(s raft.Server) raft.ServerAddress {
 	return b.Locate(s.ID, s.Address)
 }
 
-// Others returns the addresses at which the other members were last seen, or else their configured ones.
+// Others returns the last known address of each other member.
 func (b *AddressBook) Others() (addrs []string) {
 	at := map[raft.ServerID]string{}
 	for _, s := range b.roster.Servers() {

@@ -12,16 +12,17 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// PlaceholderAddr is the address of a member that was restored or recovered offline, until it starts and publishes its own.
+// PlaceholderAddr is the temporary address of a member that was restored or recovered offline. It is replaced when the
+// member starts.
 const PlaceholderAddr = "127.0.0.1:2380"
 
-// Server is a server of the raft configuration.
+// Server is a member in the raft configuration.
 type Server struct {
 	ID   uint64 // member ID
-	Addr string // host:port of its peer port
+	Addr string // peer address, as host:port
 }
 
-// ServerID returns raft's ID of a member.
+// ServerID converts a member ID to a raft server ID.
 func ServerID(id uint64) raft.ServerID { return raft.ServerID(strconv.FormatUint(id, 16)) }
 
 // MemberID is the inverse of ServerID. It returns 0 for an empty ID.
@@ -30,7 +31,7 @@ func MemberID(id raft.ServerID) uint64 {
 	return v
 }
 
-// ServersOf converts the servers of a configuration.
+// ServersOf converts raft servers to Servers.
 func ServersOf(servers []raft.Server) (list []Server) {
 	for _, s := range servers {
 		list = append(list, Server{MemberID(s.ID), string(raftrpc.HostPort(s.Address))})
@@ -38,7 +39,7 @@ func ServersOf(servers []raft.Server) (list []Server) {
 	return list
 }
 
-// Addrs returns the addresses of the servers, except for the one with the ID skip.
+// Addrs returns the addresses of all servers whose ID is not skip.
 func Addrs(servers []Server, skip uint64) (addrs []string) {
 	for _, s := range servers {
 		if s.ID != skip {
@@ -55,7 +56,7 @@ func Latest(rf interface {
 	return rf.GetConfiguration().Configuration().Servers
 }
 
-// Voters returns the servers that vote.
+// Voters returns the servers that have a vote.
 func Voters(servers []raft.Server) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
@@ -106,8 +107,7 @@ func PeerAddr(text string) raft.ServerAddress {
 	return raft.ServerAddress(u.Host)
 }
 
-// BecomesLoopback reports whether other hosts cannot reach a peer URL although they can reach the known one.
-// Probably a flag was forgotten then.
+// BecomesLoopback reports whether peerURL is a loopback URL and known is not, which usually indicates a missing flag.
 func BecomesLoopback(peerURL, known string) bool { return isLoopback(peerURL) && !isLoopback(known) }
 
 func isLoopback(peerURL string) bool {

@@ -11,7 +11,7 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// configurationStep is one change of raft's configuration.
+// configurationStep is a single change to raft's configuration.
 type configurationStep struct {
 	kind   stepKind
 	server raft.Server
@@ -21,16 +21,16 @@ type stepKind int
 
 const (
 	stepNone     stepKind = iota
-	stepTransfer          // this member was removed, and hands over the leadership first
+	stepTransfer          // transfer leadership, because this member was removed
 	stepRemove
-	stepDemote  // a voter that has moved, see nextStep
-	stepAddress // without a change of its vote
-	stepAdd     // as a non-voter
+	stepDemote  // demote a voter that has moved; see nextStep
+	stepAddress // change an address, but not the suffrage
+	stepAdd     // add a learner
 	stepPromote
-	stepWait // with the removal or demotion of a voter, until the cluster can spare it
+	stepWait // postpone removing or demoting a voter that is needed for quorum
 )
 
-// rackSizes returns for each member how many voters are in its rack.
+// rackSizes returns the number of voters in each member's rack.
 func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
 	racks, voters := map[raft.ServerID]string{}, map[string]int{}
 	for _, l := range labels {
@@ -48,21 +48,20 @@ func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]i
 	return of
 }
 
-// nextStep returns the next change that makes the configuration follow the table of members. Since
-// only the difference between the two decides, a new leader completes what the last one began. An
-// empty table belongs to a cluster that is not set up.
+// nextStep returns the next change needed for the configuration to match the member table. It depends
+// only on the difference between the two, so a new leader resumes where the previous leader stopped. An
+// empty table means that the cluster is not initialized.
 //
-// A member that has moved first loses its vote, and gets it back when it has caught up at the new
-// address. Nobody can know whether the old process has ended or is only cut off. If it runs on, and the
-// new one has a copy of its directory, two disks stand for one vote. Entries that one of them has
-// acknowledged could be lost, because the other one votes for a leader without them. Like this every
-// majority between the two configurations can do without that member. A voter that already votes from its new address,
-// according to at, keeps its vote.
+// A voter that has moved is first demoted, and is promoted again once it has caught up at its new
+// address. The old process may be partitioned rather than stopped. If the new process runs from a copy
+// of its directory, two disks would share one vote, and entries acknowledged by one could be lost when
+// the other votes for a leader that lacks them. Demotion ensures that no quorum depends on that member
+// during the move. A voter that already votes from its new address, according to at, is not demoted.
 //
-// A voter keeps its vote as long as the cluster needs it: until canSpare allows the change. When its removal
-// or move was accepted, enough others answered. But one of them may have been lost with its leader since then.
+// A voter is removed or demoted only if canSpare allows it. The quorum was checked when the change was
+// accepted, but another voter may have failed since.
 //
-// Of several that have caught up, the one with the fewest voters in its rack votes first.
+// If several learners have caught up, the learner whose rack has the fewest voters is promoted first.
 func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int,
 	at func(raft.Server) raft.ServerAddress, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool,
 ) configurationStep {
@@ -76,7 +75,8 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		if i >= 0 {
 			addrs = PeerAddrs(&table[i])
 		}
-		// raft rejects two servers at one address. If two members swap theirs, the first gets a qualified one for a while.
+		// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets a qualified
+		// address.
 		wanted := s.Address
 		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
 			if wanted = addrs[0]; slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
@@ -99,8 +99,8 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 				return configurationStep{stepDemote, s}
 			}
 			waiting = configurationStep{stepWait, s}
-		// A member without client URLs has not started, or has not said so yet. When it votes, the
-		// table must say that it ran: then it cannot come back under its id with an empty disk.
+		// Promote only members that have published their client URLs. The table then records that the member has run,
+		// which prevents it from returning under the same ID with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):
 			if promoted.kind == stepNone || inRack[s.ID] < inRack[promoted.server.ID] {
 				promoted = configurationStep{stepPromote, s}
@@ -112,7 +112,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	}
 	for i := range table {
 		addrs := PeerAddrs(&table[i])
-		// raft refuses two servers at one address. A removed voter may still be where the new member will be.
+		// raft rejects duplicate addresses, and a removed voter may still occupy the new member's address.
 		known := func(s raft.Server) bool { return s.ID == ServerID(table[i].ID) || s.Address == addrs[0] }
 		if len(addrs) > 0 && !slices.ContainsFunc(servers, known) {
 			return configurationStep{stepAdd, raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]}}
@@ -124,7 +124,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	return waiting
 }
 
-// String describes the step for the log.
+// String returns a description of the step for logging.
 func (s configurationStep) String() string {
 	format := map[stepKind]string{
 		stepTransfer: "transferring leadership because this member (%s at %s) was removed",

@@ -10,8 +10,8 @@ import (
 	"holdfast/kernel"
 )
 
-// urlInUse returns the peer URL of another member that has the address of one of m's, or "". raft
-// refuses a configuration in which two servers have one address.
+// urlInUse returns another member's peer URL that has the same address as one of m's peer URLs, or "". raft rejects
+// configurations with duplicate addresses.
 func urlInUse(m *kernel.Member, table []kernel.Member) string {
 	addrs := PeerAddrs(m)
 	for i := range table {
@@ -24,11 +24,12 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 	return ""
 }
 
-// unsafeChange returns why a membership change could cost the cluster its quorum, or "" if it could not.
+// unsafeChange returns the reason why a membership change risks losing quorum, or "" if it is safe.
 //
-// A server is added as a learner, which costs nothing until it votes. But then the quorum is larger, and a cluster that
-// already lacks a voter could not lose the new one. So, as in etcd, the responding voters must also be a majority of the
-// larger cluster. A single voter is exempt.
+// A new server starts as a learner and does not affect the quorum. Its promotion increases the quorum, however, so as
+// in
+// etcd the responding voters must also be a majority of the enlarged cluster. A cluster with a single voter is exempt
+// from this check.
 func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
 	member := c.Target()
 	id, voters := ServerID(member.ID), Voters(servers)
@@ -48,7 +49,7 @@ func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Ser
 	return ""
 }
 
-// whyNeeded returns why the cluster cannot do without the vote of a server, or "" if it can.
+// whyNeeded returns the reason why a server's vote is needed for quorum, or "" if it is not.
 func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.ServerID) bool) string {
 	others := slices.DeleteFunc(Voters(servers), func(s raft.Server) bool { return s.ID == id })
 	if len(others) == 0 {
@@ -57,8 +58,8 @@ func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.Serv
 	return missingQuorum("without this member,", others, len(others), responded)
 }
 
-// missingQuorum is the quorum check of all membership changes. It returns "" if the voters that have responded are a
-// majority of size, and otherwise a reason that begins with the description of the change.
+// missingQuorum is the quorum check shared by all membership changes. It returns "" if the responding voters are a
+// majority of size, and otherwise an explanation prefixed with change.
 func missingQuorum(change string, voters []raft.Server, size int, responded func(raft.ServerID) bool) string {
 	var unresponsive []string
 	for _, s := range voters {

@@ -27,20 +27,20 @@ type Reconciler struct {
 	addresses *AddressBook
 	timeout   time.Duration
 	log       *logs.Logger
-	rounds    map[raft.ServerID]catchUpRound // of the learners
+	rounds    map[raft.ServerID]catchUpRound // catch-up progress of each learner
 }
 
-// NewReconciler returns a reconciler that stops waiting when ctx is done. timeout bounds how long raft may take to
+// NewReconciler returns a reconciler that stops waiting when ctx is done. timeout limits how long raft may take to
 // accept a configuration change.
 func NewReconciler(ctx context.Context, roster *Roster, addresses *AddressBook, timeout time.Duration, log *logs.Logger) *Reconciler {
 	return &Reconciler{ctx, roster, addresses, timeout, log, map[raft.ServerID]catchUpRound{}}
 }
 
-// Interval returns how long the caller should wait before the next Reconcile. settled is the last result.
+// Interval returns the delay before the next call to Reconcile. settled is the result of the previous call.
 func (r *Reconciler) Interval(settled bool) time.Duration {
 	switch {
 	case len(r.rounds) > 0 && r.roster.Raft().State() == raft.Leader:
-		return pollInterval // the sooner a learner votes, the sooner the cluster tolerates another failure
+		return pollInterval // promote learners promptly to restore fault tolerance
 	case settled:
 		return 2 * r.roster.ElectionTimeout
 	}
@@ -63,7 +63,7 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 				return fmt.Errorf("%w: %w", ErrNotLeader, err)
 			}
 			table, _ := r.roster.Table()
-			// If a member was seen at an address, the table's owner of that address has left it.
+			// If the member was seen at this address, the previous owner has vacated it.
 			seen := r.addresses.get(ServerID(member.ID)).to
 			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
 				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
@@ -83,7 +83,7 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	}
 }
 
-// AwaitMove reconciles until a member no longer votes at its old address. It returns false after two election timeouts.
+// AwaitMove reconciles until m is no longer a voter at its old address. It returns false after two election timeouts.
 func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
 	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout); r.votesAtOldAddress(m); r.Reconcile() {
 		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
@@ -93,14 +93,14 @@ func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
 	return true
 }
 
-// Reconcile makes raft's configuration follow the table of members. possible reports whether members can be changed
-// further: nothing is left to do but to promote members that have not caught up, and to remove or move voters that the cluster cannot
-// spare, which may wait for just that change. settled reports that there are no such voters, either.
+// Reconcile updates raft's configuration to match the member table. possible reports whether another membership change
+// can start, which is the case if the only pending steps are promotions of lagging learners, or removals and moves of
+// voters needed for quorum. settled reports whether there are also no such voters.
 func (r *Reconciler) Reconcile() (possible, settled bool) {
 	for {
 		rf := r.roster.Raft()
 		term := rf.CurrentTerm()
-		// The entries of earlier terms are applied, when one of this term is.
+		// Once an entry of this term is applied, all entries of earlier terms are applied too.
 		if rf.State() != raft.Leader || r.roster.LastCommandTerm() != term {
 			return false, false
 		}
@@ -133,8 +133,7 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 	}
 }
 
-// changeConfiguration makes one change and waits until it is committed. raft refuses it if the
-// configuration is no longer the current one.
+// changeConfiguration performs one step and waits until it is committed. raft rejects it if current is out of date.
 func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, current *Configuration) error {
 	s, timeout := step.server, r.timeout
 	switch {
@@ -157,7 +156,8 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 	return rf.Await(rf.AddNonvoter(s.ID, s.Address, current.Index, timeout))
 }
 
-// votesAtOldAddress reports whether the committed configuration has a member as a voter at none of its addresses.
+// votesAtOldAddress reports whether the committed configuration lists m as a voter at an address that is not in m's
+// peer URLs.
 func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
 	current, err := r.roster.Committed()
 	return err != nil || len(PeerAddrs(m)) > 0 && slices.ContainsFunc(current.Servers, func(s raft.Server) bool {
@@ -174,14 +174,14 @@ func (r *Reconciler) canSpare(id raft.ServerID, servers []raft.Server) bool {
 	return r.roster.Await(r.ctx, func() bool { return whyNeeded(id, servers, responded) == "" })
 }
 
-// catchUpRound is an attempt of a non-voter to catch up: it has to acknowledge within an election
-// timeout what was committed when the round began (Raft dissertation, section 4.2.1).
+// catchUpRound is one round of a learner's catch-up. The learner must reach the round's initial commit index within an
+// election timeout (Raft dissertation, section 4.2.1).
 type catchUpRound struct {
 	target uint64
 	began  time.Time
 }
 
-// followerCaughtUp reports whether a non-voter has caught up in this term.
+// followerCaughtUp reports whether a learner has caught up in the given term.
 func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	id := s.ID
 	round, known := r.rounds[id]

@@ -14,24 +14,24 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// The transport tracks the progress of every member. A negative difference does not compile.
+// Compile-time check that the transport can track the progress of every member.
 const _ = uint(raftrpc.MaxProgress - kernel.MaxMembers)
 
-// pollInterval is the pause before a leader checks again whether a membership change is possible.
+// pollInterval is how often a leader rechecks whether a membership change is possible.
 const pollInterval = 20 * time.Millisecond
 
-// ErrNoSuccessor means that no other voter can take over the leadership.
+// ErrNoSuccessor means that no other voter can take over leadership.
 var ErrNoSuccessor = errors.New("no other voter is reachable")
 
 // Raft is a running raft instance.
 type Raft struct {
 	*raft.Raft
-	// Await waits for a future, or until the instance has stopped.
+	// Await waits until a future completes or the instance stops.
 	Await func(raft.Future) error
 }
 
-// Roster is one member's view of the cluster: the table, the configuration and, on the leader, the progress of the
-// followers. All fields are required. Its methods may be called from any goroutine once raft has started.
+// Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower
+// progress. All fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {
 	Self            Server
 	ElectionTimeout time.Duration
@@ -65,7 +65,7 @@ func (r *Roster) IsVoter() bool {
 	return err == nil && current.IsVoter(r.Self.ID)
 }
 
-// Progress returns what a follower has acknowledged to this leader.
+// Progress returns a follower's replication progress, as tracked by this leader.
 func (r *Roster) Progress(id uint64) raftrpc.Progress { return r.Transport.Progress(ServerID(id)) }
 
 // Responsive reports whether a member has responded to this leader within two election timeouts.
@@ -75,14 +75,14 @@ func (r *Roster) Responsive(id uint64) bool {
 
 func (r *Roster) responsive(id raft.ServerID) bool { return r.Responsive(MemberID(id)) }
 
-// Contact is a leader's information about a member.
+// Contact describes the leader's last contact with a member.
 type Contact struct {
-	Since       time.Duration // since its last response; 0 for the leader itself
-	Term, Index uint64        // of the last entry that it has acknowledged
+	Since       time.Duration // time since the last response; 0 for the leader itself
+	Term, Index uint64        // position of the last acknowledged entry
 	Responsive  bool
 }
 
-// Contact returns this leader's information about a member.
+// Contact returns this leader's last contact with the given member.
 func (r *Roster) Contact(id uint64) Contact {
 	if rf := r.Raft(); id == r.Self.ID {
 		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
@@ -91,12 +91,12 @@ func (r *Roster) Contact(id uint64) Contact {
 	return Contact{time.Since(p.Responded), p.Term, p.Match, r.Responsive(id)}
 }
 
-// Poll makes this leader send heartbeats now. The result reports whether a server has accepted a request that was
-// sent after the call. Older responses prove nothing: a voter may have died a moment ago.
+// Poll sends heartbeats immediately. The returned function reports whether a server has acknowledged a request sent
+// after the call. Older responses are ignored, because the voter may have failed since.
 func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
 	since := time.Now()
 	r.Transport.ForceHeartbeats(r.Transport.LastRequestNumber())
-	r.Raft().VerifyLeader() // only for its heartbeats
+	r.Raft().VerifyLeader() // called only to trigger heartbeats
 	return func(id raft.ServerID) bool {
 		return id == ServerID(r.Self.ID) || !r.Transport.Progress(id).Responded.Before(since)
 	}
@@ -112,7 +112,7 @@ func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
 	return true
 }
 
-// Successor returns the responsive voter among servers, other than this leader, that has the longest log.
+// Successor returns the responsive voter with the longest log, excluding this leader.
 func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 	longest := uint64(0)
 	for _, s := range Voters(servers) {
@@ -123,5 +123,5 @@ func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 	return best, ok
 }
 
-// Service has the RPCs between members. Peers with the certificate of a client agent cannot connect to it.
+// Service is the RPC service between members. Peers with a client agent certificate cannot connect to it.
 var Service = peer.Service{Proto: transport.ProtoControl, MaxRequestBytes: 256 << 10, MaxResponseBytes: 4 << 20}

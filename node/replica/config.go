@@ -33,7 +33,7 @@ const (
 	DefaultSnapshotCheck = time.Second
 )
 
-// Server is a server of the raft configuration.
+// Server is a member in the raft configuration.
 type Server = members.Server
 
 // Config configures a replica. Fields are required unless a default is documented.

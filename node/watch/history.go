@@ -4,33 +4,30 @@ import (
 	"holdfast/kernel"
 )
 
-// A watcher that starts in the past, or whose client does not keep up, reads the kernel's event
-// history piece by piece, as fast as its client reads. The history exists anyway. Events that are
-// queued for a watcher take additional memory. Without a limit, clients that stop reading could
-// make it grow for ever.
+// A watcher that starts at a past index, or whose client falls behind, reads the kernel's event history in chunks at
+// the client's pace. Unlike queued events, the history uses no additional memory. Queues must be bounded, or clients
+// that stop reading could exhaust memory.
 const (
-	// maxQueuedEventBytes limits the memory of all queued events together. The hub counts the bytes
-	// of all events and encoded forms that it produces for watchers. When about this many bytes
-	// were produced after a queued event, the event is dropped from the queues, and those watchers
-	// read the history. So all queued events are among the last maxQueuedEventBytes, however many
-	// watchers share them.
+	// maxQueuedEventBytes limits the total memory of queued events. The hub counts the bytes of all events and
+	// encodings that it produces. Once about this many bytes have been produced after a queued event, the event is
+	// dropped, and its watchers fall back to the history. The bound is thus independent of the number of watchers.
 	maxQueuedEventBytes = 16 << 20
-	// chunkBytes is how many bytes of events a receiver gets at a time, unless a single event is larger.
+	// chunkBytes limits the size of the events passed to one Receive call, unless a single event is larger.
 	chunkBytes = 64 << 10
-	// replayBytes is how much of the history a new watch reads at once. The writes of a busy store
-	// may remove the rest from the history before its client has read so far.
+	// replayBytes limits how much history a new watch copies initially. On a busy store, the rest may be evicted before
+	// the client reads it.
 	replayBytes = 1 << 20
 )
 
-// readHistoryFrom makes a watcher read the event history from an index on, after the events that
-// are queued for it. The hub's lock and mu are held.
+// readHistoryFrom switches a watcher to the event history, starting at index once its queue is drained. The caller must
+// hold the hub's lock and mu.
 func (w *Watcher) readHistoryFrom(index kernel.StoreIndex) {
 	w.next, w.readsHistory = index, true
 	w.hub.lagged++
 }
 
-// trimQueues enforces maxQueuedEventBytes. It checks all watchers, so it does not run for every
-// event. The lock is held.
+// trimQueues enforces maxQueuedEventBytes. It scans all watchers, so the work is amortized over many events. The caller
+// must hold mu.
 func (h *Hub) trimQueues() {
 	produced := h.producedBytes.Load()
 	if produced-h.trimmedAfterBytes < maxQueuedEventBytes/8 {
@@ -50,8 +47,7 @@ func (h *Hub) trimQueues() {
 	})
 }
 
-// oldestQueuedDistance returns the number of bytes that were produced since the oldest queued
-// event. The lock is held.
+// oldestQueuedDistance returns the number of bytes produced since the oldest queued event. The caller must hold mu.
 func (h *Hub) oldestQueuedDistance() (bytes uint64) {
 	produced := h.producedBytes.Load()
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {
@@ -67,7 +63,7 @@ func (h *Hub) oldestQueuedDistance() (bytes uint64) {
 	return bytes
 }
 
-// refill reads more events if the queue is empty and the watcher reads the history.
+// refill loads the next chunk from the history if the watcher is lagging and its queue is empty.
 func (w *Watcher) refill() {
 	w.mu.Lock()
 	due := w.readsHistory && !w.ended && len(w.queue) == 0
@@ -89,14 +85,13 @@ func (h *Hub) readHistory(w *Watcher) {
 		return
 	}
 	if err := w.readEvents(k, chunkBytes); err != nil {
-		w.ended = true // when the client resumes from its last index, it gets the error
+		w.ended = true // the client receives the error when it resumes from its last index
 	}
 }
 
-// readEvents queues events from the history, up to a number of bytes, but at least one. Events
-// after the end of the history come from the hub. None can come in between, since the caller holds
-// the lock of the state. The caller also holds the hub's lock and mu, unless the watcher is new and
-// nobody else knows it.
+// readEvents queues up to maxBytes of events from the history, and at least one if any match. Later events come from
+// the hub. The caller must hold the store lock, which prevents a gap between the two, and also the hub's lock and mu
+// unless the watcher is not yet shared.
 func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	size := 0
 	w.readsHistory = false

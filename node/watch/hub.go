@@ -29,17 +29,16 @@ type Store interface {
 	Release()
 }
 
-// Limits of the hub.
+// Hub limits.
 const (
-	// MaxWatchers limits the watchers that wait on one member.
+	// MaxWatchers is the maximum number of waiting watchers per member.
 	MaxWatchers = 65536
-	// MaxQueuedEvents limits the events that are queued for one watcher. After that it reads the
-	// event history, see history.go.
+	// MaxQueuedEvents limits the queue of one watcher. Beyond it, the watcher falls back to the event history; see
+	// history.go.
 	MaxQueuedEvents = 1024
-	// maxHubQueue limits the events that wait for the hub. When the queue is full, the apply loop waits, so
-	// that no event is lost.
+	// maxHubQueue limits the events awaiting dispatch. A full queue blocks the apply loop, so that no event is lost.
 	maxHubQueue = 8192
-	// deliverGroup is how many watchers one goroutine serves.
+	// deliverGroup is the number of watchers served by one delivery goroutine.
 	deliverGroup = 64
 )
 
@@ -47,30 +46,29 @@ const (
 //
 //	apply loop -> hub.queue -> Watcher.queue -> Receiver
 //
-// A watcher that is behind reads the kernel's event history instead. Publish queues events in the
-// order of their indices. A goroutine of the hub matches them with the watchers, so that a thousand
-// watchers do not slow down the apply loop.
+// A lagging watcher reads the kernel's event history instead. Publish queues events in index order.
+// A separate goroutine matches them against the watchers, so that the number of watchers does not
+// slow down the apply loop.
 //
-// Each watcher gets events from the hub from the index Watcher.next on, and earlier ones from the
-// history. It reads the history under the lock of the state, so it misses no event and gets none
-// twice.
+// Each watcher receives events starting at Watcher.next from the hub, and earlier events from the
+// history. The history is read under the store lock, so no event is missed or duplicated.
 type Hub struct {
 	store Store
 	term  func() uint64
 
 	mu                sync.Mutex
-	watchers          btree.Map[string, []*Watcher] // by path
-	count             int                           // of watchers
+	watchers          btree.Map[string, []*Watcher] // keyed by path
+	count             int                           // total number of watchers
 	deliverable       []*Watcher                    // watchers with events to deliver; only the hub's goroutine uses it
-	rejected          uint64                        // watchers beyond MaxWatchers
-	lagged            uint64                        // how often a watcher had to read the history
+	rejected          uint64                        // watches rejected because of MaxWatchers
+	lagged            uint64                        // number of fallbacks to the event history
 	ended             bool
 	expiry            tokenExpiry
-	producedBytes     atomic.Int64 // bytes of events and encoded forms for watchers since the start
+	producedBytes     atomic.Int64 // cumulative size of the events and encodings produced for watchers
 	trimmedAfterBytes int64        // value of producedBytes when trimQueues last ran
 
 	queueMu sync.Mutex
-	notFull sync.Cond // on queueMu
+	notFull sync.Cond // uses queueMu
 	queue   []*kernel.Event
 	closed  bool
 	wake    chan struct{}
@@ -85,14 +83,14 @@ func NewHub(store Store, term func() uint64) *Hub {
 	return h
 }
 
-// endWatchers is the marker that PublishReset queues.
+// endWatchers is a nil sentinel that PublishReset queues to terminate all watches.
 var endWatchers *kernel.Event
 
-// PublishReset queues events, and ends all watches after their delivery. Call it when an archive has replaced the
-// store, because clients could no longer find these events in the history.
+// PublishReset queues events, and terminates all watches after their delivery. Call it when an archive has replaced the
+// store, because these events are then no longer in the history.
 func (h *Hub) PublishReset(events []*kernel.Event) { h.Publish(append(events, endWatchers)) }
 
-// Publish queues events. It waits while the queue is full.
+// Publish queues events for dispatch. It blocks while the queue is full.
 func (h *Hub) Publish(events []*kernel.Event) {
 	if len(events) == 0 {
 		return
@@ -115,8 +113,8 @@ func (h *Hub) run() {
 		closed := h.closed
 		h.notFull.Broadcast()
 		h.queueMu.Unlock()
-		// mu is released after each event: a new watcher waits for mu while it holds the lock of
-		// the state, which blocks the apply loop.
+		// Release mu after each event, because a new watcher waits for mu while holding the store lock, which blocks
+		// the apply loop.
 		for i, e := range batch {
 			if e == endWatchers {
 				h.deliver()
@@ -144,8 +142,8 @@ func (h *Hub) run() {
 	}
 }
 
-// deliver starts goroutines that deliver to the watchers in deliverable. One goroutine for each
-// watcher would cost more than its work.
+// deliver starts one goroutine per group of deliverable watchers. A goroutine per watcher would cost more than the
+// delivery itself.
 func (h *Hub) deliver() {
 	for group := range slices.Chunk(h.deliverable, deliverGroup) {
 		go deliver(slices.Clone(group))
@@ -154,8 +152,8 @@ func (h *Hub) deliver() {
 	h.deliverable = h.deliverable[:0]
 }
 
-// dispatch queues an event for its watchers: those of its path, of each directory above it, and, if a directory
-// was removed, of all paths below. Event.Matches decides for each.
+// dispatch offers an event to the watchers of its path, of every ancestor and, if a directory was removed, of every
+// descendant. Event.Matches does the final filtering.
 func (h *Hub) dispatch(e *kernel.Event) {
 	if e.Node == nil || e.Refresh {
 		return
@@ -216,7 +214,7 @@ func (h *Hub) keep(path string, list []*Watcher) {
 	h.watchers.Set(path, list)
 }
 
-// add adds a watcher. a has the current permissions.
+// add registers a watcher. a holds the current permissions.
 func (h *Hub) add(w *Watcher, a *kernel.Access) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -227,7 +225,7 @@ func (h *Hub) add(w *Watcher, a *kernel.Access) error {
 		h.rejected++
 		return ErrTooManyWatchers
 	}
-	if w.allowed != nil && !w.isAllowed(a) { // its token has just expired, and expireTokens may have run already
+	if w.allowed != nil && !w.isAllowed(a) { // the token has just expired, and expireTokens may already have run
 		return ErrForbidden
 	}
 	list, _ := h.watchers.Get(w.path)
@@ -247,7 +245,7 @@ func (h *Hub) remove(w *Watcher) {
 	h.unlist(w)
 }
 
-// unlist removes a watcher. mu is held.
+// unlist removes a watcher from the index. The caller must hold mu.
 func (h *Hub) unlist(w *Watcher) {
 	if !w.listed {
 		return
@@ -260,7 +258,7 @@ func (h *Hub) unlist(w *Watcher) {
 	}
 }
 
-// Stats is the load of a hub.
+// Stats describes the load on a hub.
 type Stats struct {
 	// Watchers is the number of waiting watchers. Rejected counts the watches beyond MaxWatchers.
 	Watchers, Rejected uint64
@@ -272,7 +270,7 @@ type Stats struct {
 	Pending, PendingLimit uint64
 }
 
-// Stats returns the current load.
+// Stats returns the hub's current queue sizes and counters.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()
 	s := Stats{
@@ -293,8 +291,8 @@ func (h *Hub) Len() int {
 	return h.count
 }
 
-// EndAll ends every watcher without an error. This happens when the member stops (final), and after a restore,
-// since watchers would miss the events in between.
+// EndAll terminates all watches without an error. It is called after a restore, since watchers would miss events, and
+// with final set at shutdown.
 func (h *Hub) EndAll(final bool) {
 	h.mu.Lock()
 	h.ended = h.ended || final
@@ -310,14 +308,14 @@ func (h *Hub) EndAll(final bool) {
 	h.mu.Unlock()
 }
 
-// AccessChanged ends the watchers that a does not allow.
+// AccessChanged terminates the watches that the new permissions no longer allow.
 func (h *Hub) AccessChanged(a *kernel.Access) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.endForbidden(a)
 }
 
-// endForbidden ends the watchers that have lost their permission, without an error. mu is held.
+// endForbidden terminates the watches that have lost their permission, without an error. The caller must hold mu.
 func (h *Hub) endForbidden(a *kernel.Access) {
 	h.scheduleExpiry(a)
 	var ended []*Watcher
@@ -335,7 +333,7 @@ func (h *Hub) endForbidden(a *kernel.Access) {
 	}
 }
 
-// Close ends all watches and stops the hub. It may be called more than once.
+// Close terminates all watches and stops the hub. It may be called more than once.
 func (h *Hub) Close() {
 	h.EndAll(true)
 	h.queueMu.Lock()

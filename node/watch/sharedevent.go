@@ -7,18 +7,17 @@ import (
 	"holdfast/kernel"
 )
 
-// SharedEvent is an event that many watchers share, with its encoding.
+// SharedEvent is an event shared between watchers. It caches its encoded form.
 type SharedEvent struct {
 	*kernel.Event
 	once    sync.Once
 	encoded []byte
 
-	producedBytes    *atomic.Int64 // the hub's producedBytes; nil without a hub
-	queuedAfterBytes int64         // value of producedBytes when the event was first queued; 0: not queued yet
+	producedBytes    *atomic.Int64 // points to Hub.producedBytes; nil if there is no hub
+	queuedAfterBytes int64         // value of producedBytes when the event was first queued, or 0
 }
 
-// Encoded returns the event as encoded by encode. It calls encode only the first time. The result is shared
-// and must not be changed.
+// Encoded returns the result of encode, which is called at most once per event. The result must not be modified.
 func (shared *SharedEvent) Encoded(encode func(*kernel.Event) []byte) []byte {
 	shared.once.Do(func() {
 		shared.encoded = encode(shared.Event)
@@ -32,7 +31,7 @@ func (shared *SharedEvent) Encoded(encode func(*kernel.Event) []byte) []byte {
 // eventBytes is the size of a queued event without its paths and values.
 const eventBytes = 128
 
-// size estimates the memory of the event.
+// size estimates the memory used by the event.
 func (shared *SharedEvent) size() int {
 	size := eventBytes
 	for _, node := range []*kernel.Node{shared.Node, shared.Prev} {
@@ -43,7 +42,7 @@ func (shared *SharedEvent) size() int {
 	return size
 }
 
-// countQueued counts the size of an event when it is queued for its first watcher.
+// countQueued adds an event's size to producedBytes the first time it is queued.
 func (h *Hub) countQueued(shared *SharedEvent) {
 	if shared.queuedAfterBytes == 0 {
 		shared.queuedAfterBytes = h.producedBytes.Add(int64(shared.size()))

@@ -6,14 +6,14 @@ import (
 	"holdfast/kernel"
 )
 
-// maxExpirySeconds is how long the hub relies on its timer, which does not notice that the wall clock was set.
+// maxExpirySeconds caps the expiry timer, because timers do not follow changes of the wall clock.
 const maxExpirySeconds = 60
 
-// tokenExpiry makes the hub check its watches when a token expires. One timer serves all watches. The hub's lock
-// guards it.
+// tokenExpiry reauthorizes watches when a token expires, using one timer for all watches. It is guarded by the hub's
+// lock.
 type tokenExpiry struct {
-	access *kernel.Access // the one with these tokens
-	next   uint64         // when the next of them expires, in Unix time; 0 for never
+	access *kernel.Access // source of the tokens
+	next   uint64         // next token expiry in Unix time, or 0 if there is none
 	timer  *time.Timer
 }
 
@@ -21,7 +21,7 @@ type tokenExpiry struct {
 func (h *Hub) scheduleExpiry(a *kernel.Access) {
 	e := &h.expiry
 	if e.access, e.next = a, 0; !a.Enabled || h.ended {
-		return // if the timer is still set, it finds nothing to do
+		return // a pending timer fires harmlessly
 	}
 	now := time.Now()
 	if e.next = a.NextExpiry(uint64(now.Unix())); e.next == 0 {
@@ -36,7 +36,7 @@ func (h *Hub) scheduleExpiry(a *kernel.Access) {
 	e.timer.Reset(wait)
 }
 
-// expireTokens ends the watches whose token has expired.
+// expireTokens terminates the watches whose token has expired.
 func (h *Hub) expireTokens() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -8,51 +8,50 @@ import (
 	"holdfast/kernel"
 )
 
-// Receiver takes the events of a [Watcher]. In package httpd it is the connection of a client.
+// Receiver consumes the events of a [Watcher], typically by writing them to a client connection.
 type Receiver interface {
-	// Receive gets events in order, oldest first. ended says that the watch has ended and nothing
-	// more will come, for one of these reasons:
+	// Receive is called with events in order. ended marks the final call, which happens when:
 	//
-	//   - It was a long poll, and events contains its event.
-	//   - The client read so slowly that the next events are no longer in the event history.
-	//   - This member has installed a snapshot, or it stops.
+	//   - the watch is a long poll, and events contains its event;
+	//   - the client is so slow that the next events have left the event history; or
+	//   - this member has installed a snapshot or is stopping.
 	//
-	// A Watcher never makes two calls at the same time. A call has at most chunkBytes of events, or
-	// one event. The receiver may clear the slice, but not keep it.
+	// Calls for one Watcher are never concurrent. Each delivers at most chunkBytes of events, or a
+	// single event. The receiver may clear the slice, but must not retain it.
 	//
-	// Unless mayWait is set, Receive delays other watches and must not block. If it cannot finish
-	// without blocking, it returns false. Then it is called again with the same events and mayWait.
+	// Unless mayWait is set, Receive must not block, because that would delay other watches. It returns
+	// false if it would block, and is then called again with the same events and mayWait set.
 	Receive(events []*SharedEvent, ended, mayWait bool) (done bool)
 }
 
-// Watcher is one watch. It selects the events and queues them until its [Receiver] takes them.
+// Watcher is a single watch. It filters events and queues them for its [Receiver].
 type Watcher struct {
 	path      string
 	recursive bool
-	dirOnly   bool // skip events that show a key at path
+	dirOnly   bool // skip events for a non-directory key at path
 	stream    bool // false for a long poll, which ends with its first event
 	listed    bool // guarded by the hub's lock
-	// next is a store index. Events from there on come from the hub or, while readsHistory is set,
-	// from the event history. Guarded by the hub's lock.
+	// next is the store index of the next event, which comes from the hub or, while readsHistory is set, from the event
+	// history. It is guarded by the hub's lock.
 	next kernel.StoreIndex
 	hub  *Hub
-	// allowed is that of Watch.
+	// allowed is Request.Allowed.
 	allowed func(*kernel.Access) bool
 
-	// Index, LogIndex and Term are the store index, the raft log index and the raft term when the watch began.
-	// They are for the headers of the answer.
+	// Index, LogIndex and Term are the store index, raft log index and raft term at the start of the watch, for use in
+	// response headers.
 	Index    kernel.StoreIndex
 	LogIndex kernel.LogIndex
 	Term     uint64
 
 	mu           sync.Mutex
 	queue        []*SharedEvent
-	first        [1]*SharedEvent // memory for a queue of one event
+	first        [1]*SharedEvent // inline storage for a single-event queue
 	to           Receiver        // nil before Deliver and after the last event
-	delivering   bool            // a goroutine delivers the queue
+	delivering   bool            // a goroutine is draining the queue
 	ended        bool
-	readsHistory bool // it reads the event history, and gets nothing from the hub
-	begun        bool // Take or Deliver was called: from now on trimQueues may empty the queue
+	readsHistory bool // events come from the event history instead of the hub
+	begun        bool // Take or Deliver was called, so trimQueues may empty the queue
 }
 
 // Request describes a watch.
@@ -115,9 +114,8 @@ func (w *Watcher) isAllowed(a *kernel.Access) bool {
 	return !a.Enabled || w.allowed != nil && w.allowed(a)
 }
 
-// push queues an event. If a delivery has to be started, push adds the watcher to the hub's
-// deliverable ones. It returns false if the watcher needs no further events. The hub's lock is
-// held.
+// push queues an event, and adds the watcher to Hub.deliverable if no delivery is running. It returns false if the
+// watcher needs no further events. The caller must hold the hub's lock.
 func (w *Watcher) push(shared *SharedEvent) (more bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,14 +135,15 @@ func (w *Watcher) push(shared *SharedEvent) (more bool) {
 	return !w.ended
 }
 
-// wake starts a goroutine that delivers, unless one does. mu is held.
+// wake starts a delivery goroutine unless one is running. The caller must hold mu.
 func (w *Watcher) wake() {
 	if w.startDelivery() {
 		go deliver([]*Watcher{w})
 	}
 }
 
-// startDelivery reports whether the caller has to start the delivery. mu is held.
+// startDelivery marks the watcher as delivering, and reports whether the caller must start the delivery. The caller
+// must hold mu.
 func (w *Watcher) startDelivery() bool {
 	if w.to == nil || w.delivering {
 		return false
@@ -153,14 +152,14 @@ func (w *Watcher) startDelivery() bool {
 	return true
 }
 
-// deliver delivers to several watchers in turns, so that none with many events delays the others.
+// deliver serves the watchers round-robin, so that a large backlog does not delay the other watchers.
 func deliver(watchers []*Watcher) {
 	for len(watchers) > 0 {
 		watchers = slices.DeleteFunc(watchers, func(w *Watcher) bool { return !w.deliver() })
 	}
 }
 
-// chunk contains the arguments of one call of Receive.
+// chunk holds the arguments for one call to Receive.
 type chunk struct {
 	to     Receiver // nil if the watcher was closed
 	events []*SharedEvent
@@ -169,8 +168,8 @@ type chunk struct {
 
 func (c *chunk) empty() bool { return len(c.events) == 0 && !c.ended }
 
-// deliver delivers one chunk and reports whether there is more. It never blocks: for a receiver that has to wait it
-// starts a goroutine.
+// deliver delivers one chunk and reports whether more remain. If the receiver would block, delivery continues in a new
+// goroutine.
 func (w *Watcher) deliver() (more bool) {
 	c := w.nextChunk()
 	if c.to != nil && !c.empty() && !c.to.Receive(c.events, c.ended, false) {
@@ -205,7 +204,7 @@ func (w *Watcher) nextChunk() chunk {
 	return chunk{to, events, ended}
 }
 
-// takeQueued takes the events of one chunk from the queue. ended reports that they are the last. mu is held.
+// takeQueued dequeues one chunk of events. ended reports whether it is the final chunk. The caller must hold mu.
 func (w *Watcher) takeQueued() (events []*SharedEvent, ended bool) {
 	n, size := 0, 0
 	for n < len(w.queue) && (n == 0 || size+w.queue[n].size() <= chunkBytes) {
@@ -220,8 +219,8 @@ func (w *Watcher) takeQueued() (events []*SharedEvent, ended bool) {
 	return events, w.ended && len(w.queue) == 0
 }
 
-// afterChunk is called after a chunk was received. It reuses the memory of the chunk for the queue,
-// and reports whether there is more to deliver. If not, the delivery ends.
+// afterChunk recycles a delivered chunk's buffer, and reports whether there is more to deliver. If not, it marks the
+// delivery as finished.
 func (w *Watcher) afterChunk(c chunk) (more bool) {
 	clear(c.events)
 	w.mu.Lock()
@@ -233,10 +232,10 @@ func (w *Watcher) afterChunk(c chunk) (more bool) {
 	return w.delivering
 }
 
-// hasMore reports whether there is something to deliver. mu is held.
+// hasMore reports whether there is anything to deliver. The caller must hold mu.
 func (w *Watcher) hasMore() bool { return len(w.queue) > 0 || w.ended || w.readsHistory }
 
-// keptQueueEvents is the capacity of the largest queue whose memory is reused.
+// keptQueueEvents is the maximum capacity of a queue buffer that is reused.
 const keptQueueEvents = 64
 
 func (w *Watcher) end() {
@@ -246,8 +245,8 @@ func (w *Watcher) end() {
 	w.mu.Unlock()
 }
 
-// Take returns the first events that a new watch already has, from the event history. ended reports
-// that the watch has ended with them.
+// Take returns the events that a new watch has already replayed from the event history. ended reports whether they
+// complete the watch.
 func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -255,7 +254,7 @@ func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
 	return w.takeQueued()
 }
 
-// Deliver starts to deliver events as they come. It must be called at most once, and not after Take has returned
+// Deliver starts delivering events to the receiver. It must be called at most once, and not after Take has returned
 // ended.
 func (w *Watcher) Deliver(to Receiver) {
 	w.mu.Lock()
@@ -266,8 +265,7 @@ func (w *Watcher) Deliver(to Receiver) {
 	}
 }
 
-// Close ends the watch. A call of Receive may still be running, but no other will follow. Close may be called more
-// than once.
+// Close stops the watch. A call to Receive may still be in progress, but no new call is made. Close is idempotent.
 func (w *Watcher) Close() {
 	w.mu.Lock()
 	w.ended, w.to, w.queue = true, nil, nil

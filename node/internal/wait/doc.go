@@ -1,2 +1,2 @@
-// Package wait has small helpers for goroutines that sleep, poll or wake each other.
+// Package wait provides helpers for sleeping, polling and signaling between goroutines.
 package wait
