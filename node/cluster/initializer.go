@@ -17,8 +17,7 @@ import (
 const (
 	// retryPause is the delay before retrying an initialization step or a peer query.
 	retryPause = 20 * time.Millisecond
-	// featureLevelInterval is the pause before the leader asks again whether all members have been
-	// upgraded.
+	// featureLevelInterval is how often the leader checks whether all members have been upgraded.
 	featureLevelInterval = 2 * time.Second
 )
 
@@ -195,7 +194,7 @@ func (in *initializer) labelCommand() kernel.Command {
 	return nil
 }
 
-// clearPendingLabels removes what was to be published from raft/id, since the log has it. It returns false if that fails.
+// clearPendingLabels removes the published labels and UID from raft/id, and reports whether it succeeded.
 func (in *initializer) clearPendingLabels() bool {
 	if id := in.identity.get(); len(id.Labels) == 0 && id.UID == 0 {
 		return true

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// rejoinInterval is the pause between two attempts of a node that knows no cluster. reconnectInterval is that of
-	// one that lacks only some nodes.
+	// rejoinInterval is the delay between join attempts while no cluster is known. reconnectInterval applies if only
+	// some nodes are missing.
 	rejoinInterval    = time.Second
 	reconnectInterval = 10 * time.Second
 	// settleTimeout limits how long Join waits until the cluster has added the servers.

@@ -13,7 +13,7 @@ import (
 	"holdfast/transport"
 )
 
-// moveRetryInterval is the pause before a member that has moved tells the others again.
+// moveRetryInterval is the delay between announcements of a new address.
 const moveRetryInterval = 500 * time.Millisecond
 
 // quietMoveAttempts is the number of announcements before a failure is logged. Early failures are normal, because the
@@ -70,8 +70,8 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	}
 }
 
-// probeMembers returns the members that respond, the members at whose configured address another node responds, the
-// addresses in the member lists, and whether a member has a leader. addrs, gossip and flags only suggest where to look.
+// probeMembers returns the responding members, the members whose configured address is used by another node, the
+// addresses in their member lists, and whether any member has a leader. addrs, gossip and flags are only hints.
 func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
 	for _, i := range p.cfg.Initial {

@@ -266,7 +266,7 @@ func (d *DataDir) adopt(r *Recovery) error {
 	return d.replaceDiskLock(r.lock)
 }
 
-// replaceDiskLock keeps the lock of the directory in which raft/ is now, and frees that of the last one.
+// replaceDiskLock stores the lock for the new location of raft/, and releases the previous lock.
 func (d *DataDir) replaceDiskLock(lock io.Closer) error {
 	old := d.disk
 	d.disk = lock

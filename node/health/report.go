@@ -55,7 +55,7 @@ type MemberState string
 // Member states.
 const (
 	MemberAlive   MemberState = "alive"
-	MemberLagging MemberState = "lagging" // it answers, but lacks what was committed lagThreshold ago
+	MemberLagging MemberState = "lagging" // responding, but at least lagThreshold behind
 	MemberFailed  MemberState = "failed"  // not responding
 )
 
@@ -80,7 +80,7 @@ func (m *Member) Label() string {
 }
 
 const (
-	// lagThreshold is how far a member may lag behind before it counts as lagging.
+	// lagThreshold is how far a member may fall behind before it is reported as lagging.
 	lagThreshold = 5 * time.Second
 	// cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs
 	// between members.

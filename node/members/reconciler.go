@@ -193,7 +193,7 @@ func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	return p.Term == term && p.Addr == s.Address && p.Match >= round.target && r.roster.responsive(id)
 }
 
-// pruneRounds forgets the rounds of all but the non-voters among servers.
+// pruneRounds deletes the catch-up rounds of servers that are no longer learners.
 func (r *Reconciler) pruneRounds(servers []raft.Server) {
 	maps.DeleteFunc(r.rounds, func(id raft.ServerID, _ catchUpRound) bool {
 		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter })

@@ -14,8 +14,8 @@ import (
 	"holdfast/transport"
 )
 
-// initialProbeDelay is the pause after the first check whether the leader still listens. It doubles with
-// each check. A process that exits may close its connections before its listener.
+// initialProbeDelay is the first delay between probes of the leader's port, and doubles after each probe. Retries are
+// needed because an exiting process may close its connections before its listener.
 const initialProbeDelay = 5 * time.Millisecond
 
 // exitDetector starts an election early when the leader's process has exited.
@@ -33,18 +33,16 @@ type exitDetector struct {
 // complete.
 func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
 
-// onPeerDisconnect is called when a connection on which peer sent AppendEntries has ended, whichever
-// side closed it. If the leader's process has exited, the voters need not wait for the election
-// timeout.
+// onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
+// requests. If the leader's process has exited, the voters need not wait for the election timeout.
 //
-// raft would wait until nothing was heard from the leader for an election timeout, and then for a
-// second voter to notice: no voter grants a vote while it has a leader. But when a process exits,
-// its system closes its connections, and refuses new ones. Then the other voters stand for election
-// one after the other, in the order of their ids. They use raft's leadership transfer (Raft
-// dissertation, section 3.10), which voters accept although they still know a leader.
+// raft would wait for one election timeout, and then for a second voter to time out, because a voter
+// denies votes while it has a leader. When a process exits, however, the operating system closes its
+// connections and refuses new ones. The remaining voters then campaign in ID order, using raft's
+// leadership transfer (Raft dissertation, section 3.10), which voters accept even with a known leader.
 //
-// A wrong guess costs one election and nothing else, since votes decide as always. For a leader
-// that hangs or is cut off, voters wait as usual: its connections do not end.
+// A false positive only costs an election, since the voting rules are unchanged. A hung or partitioned
+// leader keeps its connections open, so the normal timeout applies.
 func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 	rf := d.raft.Load()
 	if rf == nil { // raft is still starting
@@ -81,8 +79,8 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	}
 }
 
-// successorRank returns this member's place, from 0, among the voters other than the leader,
-// by id. votes is false if this member is not a voter.
+// successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID. votes
+// is false if this member is not a voter.
 func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
 	var successors []uint64
 	for _, s := range members.Voters(members.Latest(rf)) {

@@ -15,7 +15,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// ErrOldAddressInUse says that a member answers at the address that another copy of it says it has left.
+// ErrOldAddressInUse means that a member that announced a move is still responding at its old address.
 var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
 
 // Mover announces this member's new address to the cluster, and handles announcements from other members.

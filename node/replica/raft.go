@@ -195,7 +195,7 @@ func (r *Replica) restartRaftIfStuck() error {
 	return nil
 }
 
-// installCheckInterval is how often AwaitProgress looks whether raft takes over a snapshot.
+// installCheckInterval is how often AwaitProgress checks whether a snapshot is being installed.
 const installCheckInterval = time.Second
 
 // AwaitProgress is a liveness check. It returns once the state lock can be acquired and raft's main loop

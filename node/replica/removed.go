@@ -14,7 +14,7 @@ import (
 // ErrRemoved means that this member was removed from its cluster.
 var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
 
-// errStoppedByRemoval is the error for requests to a member that knows that it was removed.
+// errStoppedByRemoval is returned for requests to a member that has detected its own removal.
 var errStoppedByRemoval = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
 
 // A member without a leader checks whether it was removed after two ticks of changeQueue.run (one election timeout),

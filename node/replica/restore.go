@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// restoreStepTimeout is how long one command of a restore is tried, through changes of the leader.
+	// restoreStepTimeout limits how long one restore command is retried across leader changes.
 	restoreStepTimeout = time.Minute
 	// restoreRetryPause is the delay between attempts.
 	restoreRetryPause = 100 * time.Millisecond
-	// restoreIdleTimeout is the cluster time for which a restore may make no progress before the leader gives it up: the member
-	// that carries it out tries each step for a shorter time.
+	// restoreIdleTimeout is how long, in cluster time, a restore may stall before the leader aborts it. It must exceed
+	// restoreStepTimeout.
 	restoreIdleTimeout = 2 * restoreStepTimeout
 )
 

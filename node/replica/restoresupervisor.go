@@ -22,7 +22,7 @@ type restoreSupervisor struct {
 	ownJob  chan struct{} // see Replica.OwnRestoreJob
 }
 
-// onJobChanged is called when the state may have another job.
+// onJobChanged signals ownJob if a running job is assigned to this member.
 func (s *restoreSupervisor) onJobChanged(job *kernel.RestoreJob) {
 	if !job.Running() || job.Member != s.cfg.ID {
 		return
@@ -52,8 +52,8 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 }
 
 // supervise runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
-// that has staged nothing for restoreIdleTimeout, which frees its memory and allows the next one. The age is replicated, so a
-// new leader does not start over.
+// that has been idle for restoreIdleTimeout, to free its memory and unblock other restores. The idle time is
+// replicated, so it survives leader changes.
 func (s *restoreSupervisor) supervise() {
 	s.state.mu.Lock()
 	staged, idle, job := s.state.kernel.Restoring(), s.state.kernel.StagingIdle(), s.state.kernel.Job()

@@ -17,7 +17,7 @@ type tokenExpiry struct {
 	timer  *time.Timer
 }
 
-// scheduleExpiry sets the timer for the next token of a that expires. mu is held.
+// scheduleExpiry sets the timer for the next token expiry in a. The caller must hold mu.
 func (h *Hub) scheduleExpiry(a *kernel.Access) {
 	e := &h.expiry
 	if e.access, e.next = a, 0; !a.Enabled || h.ended {

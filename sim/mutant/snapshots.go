@@ -90,8 +90,8 @@ var snapshots = []Mutant{
 			},
 			{
 				File: "node/replica/backup.go",
-				Old:  "// Backup is a member's whole state",
-				New:  "var copied struct {\n	*Backup\n	at time.Time\n}\n\n// Backup is a member's whole state",
+				Old:  "// Backup is a point-in-time",
+				New:  "var copied struct {\n	*Backup\n	at time.Time\n}\n\n// Backup is a point-in-time",
 			},
 		},
 	},
