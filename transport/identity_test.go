@@ -20,7 +20,7 @@ func TestIdentityCheck(t *testing.T) {
 	for _, tt := range []struct {
 		name             string
 		self, peer       ClusterIdentity
-		raft, notForRaft bool // served
+		raft, notForRaft bool // whether the peer is accepted
 	}{
 		{"new members", ClusterIdentity{Cluster: c1}, ClusterIdentity{Cluster: c1}, true, true},
 		{"new members of two clusters", ClusterIdentity{Cluster: c1}, ClusterIdentity{Cluster: c2}, false, false},
@@ -46,7 +46,7 @@ func TestIdentityCheck(t *testing.T) {
 	}
 }
 
-// Both ends get the other's identity, also when they belong to different clusters.
+// Both ends receive the other's identity, even if they belong to different clusters.
 func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)

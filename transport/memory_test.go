@@ -86,8 +86,7 @@ func TestMemoryCut(t *testing.T) {
 	}
 }
 
-// What is sent while a link is cut arrives when it is healed, the end of the connection included,
-// and wakes a waiting reader.
+// Data and EOF sent while a link is cut are delivered when it is healed, and wake a blocked reader.
 func TestMemoryHealDeliversWhatWaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory()
@@ -170,8 +169,7 @@ func TestMemoryHosts(t *testing.T) {
 	again.Close()
 }
 
-// The queue of a listener that accepts nothing is limited, and its connections are closed with the
-// listener.
+// A listener's accept queue is bounded, and queued connections are closed with the listener.
 func TestMemoryAcceptQueue(t *testing.T) {
 	m := NewMemory()
 	l, err := m.Host("n2").Listen(":1")

@@ -156,7 +156,7 @@ func TestMuxEvictsFromTheLargestAddress(t *testing.T) {
 	})
 }
 
-// Any number of connections without a preamble cannot keep out one that sends its preamble.
+// Idle connections cannot lock out a peer that sends its preamble.
 func TestMuxEvictsTheOldestSilentConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
@@ -204,7 +204,7 @@ func TestMuxQueueIsBounded(t *testing.T) {
 	})
 }
 
-// Close ends a waiting Accept, and closes connections without a preamble and queued ones.
+// Close unblocks Accept, and closes pending and queued connections.
 func TestMuxClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)

@@ -125,7 +125,7 @@ func TestNetworkDeadlines(t *testing.T) {
 
 		require.NoError(t, a.SetWriteDeadline(soon()))
 		block := make([]byte, 1<<20)
-		for err = nil; err == nil; { // nobody reads, so the buffers fill up
+		for err = nil; err == nil; { // there is no reader, so the buffers fill up
 			_, err = a.Write(block)
 		}
 		requireTimeout(t, err)

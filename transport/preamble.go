@@ -86,7 +86,7 @@ func appendPreamble(b []byte, p Proto, self ClusterIdentity) []byte {
 
 var errPeerVersion = errors.New("incompatible version")
 
-// preamble is a decoded preamble.
+// preamble holds the protocol and cluster identity that a peer sent.
 type preamble struct {
 	proto Proto
 	peer  ClusterIdentity

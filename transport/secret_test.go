@@ -26,7 +26,7 @@ func init() {
 
 func withKeys(nw Network, keys ...[]byte) Network { return Secret(nw, SecretConfig{Keys: keys}) }
 
-// keyedPort is a peer port that wants a proof.
+// keyedPort is a peer port that requires shared-key authentication.
 type keyedPort struct {
 	*Mux
 	refused chan error
@@ -46,8 +46,8 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 	return p
 }
 
-// Two nodes talk to each other if the listener accepts what the dialer proves. If not, each side says what the other
-// has. Who does not prove the listener's first key is reported, so that an operator knows who is left.
+// Two nodes connect if the listener accepts the dialer's key. Otherwise both sides report the mismatch. Peers that do
+// not use the first key are reported, so that an operator can track a key change.
 func TestSecrets(t *testing.T) {
 	for _, row := range []struct {
 		name              string
@@ -83,7 +83,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// What a node has said cannot be used again, neither by who has recorded it nor by who sends it back.
+// Authentication messages cannot be replayed or reflected.
 func TestSecretReplayed(t *testing.T) {
 	m := NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
@@ -126,7 +126,7 @@ func TestSecretReplayed(t *testing.T) {
 	require.ErrorIs(t, err, ErrOtherSecret)
 }
 
-// recordingNetwork records what its dialled connections send.
+// recordingNetwork records the data sent on its outbound connections.
 type recordingNetwork struct {
 	Network
 	sent bytes.Buffer
@@ -147,12 +147,12 @@ func (c recordingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// A stranger whom a node dials, for example at the address of a former member, cannot pass the proof on to another
-// node. If the network itself leads to him, only TLS protects. There he is refused whatever certificates he has.
+// An attacker that a node dials, for example at a former member's address, cannot relay the proof to another node. If
+// the attacker intercepts the traffic, only TLS prevents this, regardless of the attacker's certificates.
 func TestSecretPassedOn(t *testing.T) {
 	for _, row := range []struct {
 		name    string
-		address string // of who is in the middle
+		address string // the attacker's address
 		over    func(Network) Network
 		want    error
 	}{
@@ -195,7 +195,7 @@ func selfSigned(nw Network) Network {
 	return TLS(nw, TLSConfig{Server: store.Server, Client: store.Client})
 }
 
-// passOn connects the next connection of l with n1, and copies all that both say.
+// passOn relays the next connection on l to n1.
 func passOn(ctx context.Context, l net.Listener, to Network) {
 	from, err := l.Accept()
 	if err != nil {
@@ -217,7 +217,7 @@ func passOn(ctx context.Context, l net.Listener, to Network) {
 	<-back
 }
 
-// A node with TLS is told that the other one does not use it.
+// A node that uses TLS gets a clear error from a plaintext peer.
 func TestTLSOnAPlainPort(t *testing.T) {
 	m := NewMemory()
 	listenWithKeys(t, m.Host("n1"))
@@ -226,7 +226,7 @@ func TestTLSOnAPlainPort(t *testing.T) {
 	require.True(t, IsSettingsError(err))
 }
 
-// Whatever a stranger sends, he is not let in, and no more than the messages of the proof is read of him.
+// No input admits an unauthenticated peer, and only the authentication messages are read.
 func FuzzForeignPeer(f *testing.F) {
 	f.Add(appendSecretMessage(nil, make([]byte, 3*secretBytes)))
 	f.Add(appendPreamble(nil, ProtoMember, ClusterIdentity{Cluster: 1}))
@@ -242,7 +242,7 @@ func FuzzForeignPeer(f *testing.F) {
 	})
 }
 
-// scripted is a connection whose peer says the same whatever it gets.
+// scripted is a connection that returns fixed data and ignores writes.
 type scripted struct {
 	net.Conn
 	in *bytes.Reader

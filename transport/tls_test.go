@@ -45,7 +45,7 @@ func secured(nw Network) Network {
 	return TLS(nw, TLSConfig{Server: func() *tls.Config { return server }, Client: func() *tls.Config { return client }})
 }
 
-// shaking is a network whose Accept makes the handshake, as the first Read of a server does.
+// shaking is a network whose Accept performs the handshake, like a server's first Read.
 type shaking struct{ Network }
 
 func (s shaking) Listen(addr string) (net.Listener, error) {
@@ -63,8 +63,7 @@ func (l shakingListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// While a peer does not read, a try writes what fits, and does not wait. What follows continues where the try has
-// ended.
+// TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
 func TestTLSSlowReader(t *testing.T) {
 	nw := shaking{secured(NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
@@ -96,8 +95,8 @@ func TestTLSSlowReader(t *testing.T) {
 	require.True(t, bytes.Equal(want, got))
 }
 
-// The goroutine that reads answers messages of TLS itself, with a lock that a try needs. So that must not wait for
-// the peer either. A peer that sends such messages and reads nothing is cut off.
+// The reading goroutine responds to TLS control messages while holding a lock that TryWrite needs, so it must not
+// block. A peer that sends such messages without reading is disconnected.
 func TestTLSAnswersDoNotWait(t *testing.T) {
 	nw := NewMemory().Host("n1")
 	l, err := nw.Listen("n1:0")
@@ -113,7 +112,7 @@ func TestTLSAnswersDoNotWait(t *testing.T) {
 	require.ErrorIs(t, err, errUnreadResponse)
 }
 
-// The name of a verified certificate is known after the handshake. Without TLS there is none.
+// PeerName returns the verified certificate's name after the handshake, and "" without TLS.
 func TestPeerName(t *testing.T) {
 	nw := shaking{secured(NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
@@ -164,7 +163,7 @@ func TestCertificateKinds(t *testing.T) {
 	}
 }
 
-// A client that speaks HTTP without TLS gets the answer that etcd gives, and the server is told.
+// A plaintext HTTP client gets the same response as from etcd, and the server's callback is called.
 func TestPlainHTTPOnATLSPort(t *testing.T) {
 	m := NewMemory()
 	n := secured(m.Host("n1")).(*tlsNetwork)
@@ -192,7 +191,7 @@ func TestPlainHTTPOnATLSPort(t *testing.T) {
 	require.ErrorIs(t, <-refused, errPlainHTTP)
 }
 
-// A member without TLS is told that it needs it, and the other one logs what to do.
+// A plaintext member gets ErrNeedsTLS, and the TLS member logs a suggested fix.
 func TestPlainMemberOnATLSPort(t *testing.T) {
 	m := NewMemory()
 	cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
@@ -207,11 +206,10 @@ func TestPlainMemberOnATLSPort(t *testing.T) {
 	require.ErrorIs(t, <-refused, errPlainMember)
 }
 
-// Members that begin to use TLS reach those that do not yet, and are reached by them. Between two that use it, it is
-// used.
+// With optional TLS, members with and without TLS can connect in both directions. Two members with TLS use it.
 func TestOptionalTLS(t *testing.T) {
 	for _, row := range []struct {
-		listener, dialer bool // use TLS
+		listener, dialer bool // whether each end uses TLS
 		name             string
 	}{{true, true, "holdfast"}, {true, false, ""}, {false, true, ""}, {false, false, ""}} {
 		m := NewMemory()

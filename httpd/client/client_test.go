@@ -143,8 +143,8 @@ func TestWatchLeavesSilentServer(t *testing.T) {
 	assert.True(t, errors.Is(err, context.DeadlineExceeded))
 }
 
-// A server that answers every watch with an error, for example a gateway without a store, does
-// not count as connected. So the watch ends with an error.
+// A server that rejects every watch, such as a gateway without a store, does not count as connected, so the watch
+// fails.
 func TestWatchLeavesRefusingServer(t *testing.T) {
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "bad gateway", http.StatusBadGateway)

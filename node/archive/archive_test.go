@@ -109,8 +109,8 @@ func TestSameBytes(t *testing.T) {
 	require.Equal(t, write(t, s), write(t, s))
 }
 
-// tar and sha256sum can unpack and check an archive, in case holdfast is not available. What tar packs again,
-// with zeros at its end, is an archive.
+// tar and sha256sum can unpack and check an archive without holdfast. An archive repacked by tar, with its zero
+// padding, is still valid.
 func TestSystemTools(t *testing.T) {
 	s := someState(t)
 	dir := t.TempDir()
@@ -135,9 +135,8 @@ func TestSystemTools(t *testing.T) {
 	require.EqualValues(t, len(state), fields["Size"])
 }
 
-// The test truncates an archive at each length and flips each byte. The result must be refused,
-// or have the same contents: some bytes of the gzip header are ignored, and a run of zeros can
-// be copied from more than one place.
+// The test truncates an archive at each length and flips each byte. The result must be rejected or have the same
+// contents, because some gzip header bytes are ignored and a run of zeros has several encodings.
 func TestVerifyFindsDamage(t *testing.T) {
 	good := write(t, someState(t))
 	same := 0
@@ -186,7 +185,7 @@ func parts(t testing.TB, archive []byte) (list []part) {
 	}
 }
 
-// pack makes an archive of any files, with a valid gzip stream and tar.
+// pack creates a valid gzipped tar of arbitrary files.
 func pack(t testing.TB, list []part, behind ...byte) []byte {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
@@ -209,8 +208,7 @@ func summed(list []part) []part {
 	return append(list[:2:2], part{sumsFile, sums})
 }
 
-// An archive that Write cannot have written is refused, even if gzip and tar find nothing
-// wrong. The error names the file.
+// An invalid archive is rejected even if its gzip and tar encodings are valid. The error identifies the file.
 func TestVerifyInvalidArchives(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
 	other := parts(t, write(t, stateOf(t, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/x", Value: "y"})))
@@ -279,8 +277,8 @@ func verify(archive []byte) error {
 	return err
 }
 
-// A changed description is accepted with its correct checksum and refused with the old one. So
-// the checksums in TestVerifyInvalidArchives matter.
+// Modified metadata is accepted with an updated checksum and rejected with the old one, so the checksums in
+// TestVerifyInvalidArchives matter.
 func TestChecksumsAreChecked(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
 	whole[0].content = bytes.Replace(whole[0].content, []byte(`"c1"`), []byte(`"c2"`), 1)
@@ -307,8 +305,7 @@ func TestReaderErrors(t *testing.T) {
 	require.ErrorContains(t, err, "unexpected trailing data", "a state that nobody read")
 }
 
-// Write ends with the writer's error, wherever it occurs. When stop is closed, before or during
-// the writing, it ends with ErrStopped.
+// Write returns the writer's error wherever it occurs, and ErrStopped if stop is closed before or during the write.
 func TestWriteErrors(t *testing.T) {
 	s := someState(t)
 	sn := s.Snapshot()

@@ -22,8 +22,8 @@ func basic(name, password string) []byte {
 
 var client = fair.Client{Host: "127.0.0.1"}
 
-// A user is known by name and password, and no longer once he has another password or is gone. The second time
-// nothing is computed.
+// A user authenticates by name and password until the password changes or the user is deleted. The second check uses
+// the cache.
 func TestUser(t *testing.T) {
 	c := NewChecker()
 	hash, err := c.Hash("a:b", client)
@@ -54,7 +54,7 @@ func TestUser(t *testing.T) {
 	}
 }
 
-// Clients that begin together with the same password need one check, however many they are.
+// Any number of concurrent requests with the same password share one check.
 func TestOnePasswordIsCheckedOnce(t *testing.T) {
 	c := NewChecker()
 	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashOf("secret")})
@@ -101,7 +101,7 @@ func FuzzParseBasic(f *testing.F) {
 	})
 }
 
-// A token gives the rights of its role until it expires or is revoked. Its text needs no escape in a query.
+// A token grants its role's permissions until it expires or is revoked. Its text needs no URL escaping.
 func TestToken(t *testing.T) {
 	c := NewChecker()
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
@@ -124,8 +124,8 @@ func TestToken(t *testing.T) {
 	}
 }
 
-// Only who has written the file of this member is its owner, and only until the file is removed. Who can read the file
-// learns nothing, and a link that somebody else has put there is not followed.
+// Only the writer of the proof file is the owner, and only until the file is removed. Reading the file reveals nothing,
+// and a planted symlink is not followed.
 func TestOwner(t *testing.T) {
 	file, victim := filepath.Join(t.TempDir(), "owner"), filepath.Join(t.TempDir(), "victim")
 	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
@@ -150,12 +150,12 @@ func TestOwner(t *testing.T) {
 	assert.Error(t, err)
 }
 
-// A token is named by its id or as a whole.
+// TokenID accepts an ID or a complete token.
 func TestTokenID(t *testing.T) {
 	created, text := NewToken("ann", time.Time{})
 	assert.Equal(t, created.ID, TokenID(text))
 	assert.Equal(t, created.ID, TokenID(created.ID))
-	const id = "YWI6Y2Rl" // which is also base64, of a text with a colon
+	const id = "YWI6Y2Rl" // also valid base64 for text that contains a colon
 	assert.Equal(t, id, TokenID(id))
 }
 

@@ -73,8 +73,8 @@ func (f *fixture) createAs(member string, v *kernel.View) error {
 
 const viewFiles = 9 // in a backup of someView
 
-// A backup whose member was killed can be repeated at once, by the same member or another. Then nothing is left
-// of the first attempt, and files of other backups are as they were.
+// After a member is killed, any member can retry the backup immediately. The first attempt's files are removed, and
+// other backups are unaffected.
 func TestRepeatedAfterAKill(t *testing.T) {
 	v := someView(t)
 	for files := range viewFiles + 1 {
@@ -100,8 +100,8 @@ func TestRepeatedAfterAKill(t *testing.T) {
 	}
 }
 
-// Of a member that makes the same backup at the same time nothing is removed before the backup is complete. Then the
-// other one is refused, and takes away nothing but its own files.
+// A concurrent attempt's files are kept until the backup is complete. That attempt is then rejected and removes only
+// its own files.
 func TestTwoWriters(t *testing.T) {
 	v, later := someView(t), viewOf(t, set("/users/a", "later"))
 	for files := 1; files <= viewFiles; files++ {
@@ -125,8 +125,8 @@ func TestTwoWriters(t *testing.T) {
 	}
 }
 
-// A member that was killed between the manifest and the end has made a backup. Its first file is removed by whoever
-// is told so.
+// A backup is complete once its manifest exists, even if the member is then killed. The next attempt removes the
+// leftover attempt file.
 func TestKilledAfterTheManifest(t *testing.T) {
 	f := newFixture(t)
 	require.NoError(t, f.createAs("a", someView(t)))
@@ -140,7 +140,7 @@ func TestKilledAfterTheManifest(t *testing.T) {
 	assert.Equal(t, files, f.files())
 }
 
-// After too many attempts that were broken off the operator has to look. Damaged first files count, too.
+// Too many interrupted attempts require operator action. Corrupt attempt files also count.
 func TestTooManyAttempts(t *testing.T) {
 	f := newFixture(t)
 	for number := 1; number <= maxAttempts; number++ {
@@ -165,7 +165,7 @@ func TestRenameReplacesNothing(t *testing.T) {
 	assert.Equal(t, map[string]string{"new": "a", "b": "b", "taken": "taken"}, f.files())
 }
 
-// deaf is a storage that creates the nth file, and says that it failed. With gone it then answers nothing more.
+// deaf is a storage that creates the nth file but reports a failure. If gone is set, all later requests fail.
 type deaf struct {
 	*directory
 	left int
@@ -191,8 +191,8 @@ func (s *deaf) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	return s.directory.Open(ctx, name)
 }
 
-// If nobody knows whether a file was created, the backup is complete in the end, or nothing of it is left. If not
-// even that can be found out about the manifest, its files stay.
+// If a file's creation has an unknown outcome, the backup either completes or is removed entirely. If the manifest's
+// existence cannot be determined, the files are kept.
 func TestUnknownOutcome(t *testing.T) {
 	v := someView(t)
 	for files := 1; files <= viewFiles; files++ {

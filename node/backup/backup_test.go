@@ -51,7 +51,7 @@ func someView(t testing.TB) *kernel.View {
 		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/empty", Dir: true})
 }
 
-// fixture makes backups in a directory.
+// fixture creates backups in a directory.
 type fixture struct {
 	*Backups
 	t        testing.TB
@@ -109,7 +109,7 @@ func allNodes(v *kernel.View) (nodes []kernel.Node) {
 	return nodes
 }
 
-// What is read is what was written, whatever the names and sizes are.
+// Keys survive a round trip regardless of their names and sizes.
 func TestRoundTrip(t *testing.T) {
 	large := strings.Repeat("v", kernel.MaxValueBytes)
 	var manyShards []kernel.Command
@@ -120,7 +120,7 @@ func TestRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		view  *kernel.View
-		files []string // some of them
+		files []string // a subset of the expected files
 	}{
 		{"nothing", viewOf(t), []string{"n-cluster-metadata.json", "_root-n-metadata.json", "shard-1-_root-n.tar.zst"}},
 		{"some tables", someView(t), []string{"shard-1-a-b-n.tar.zst", "a-b-n-metadata.json", "shard-1-users-n.tar.zst"}},
@@ -144,7 +144,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// No directory can have a name that makes files of a backup collide with others of it.
+// No directory name causes file names within a backup to collide.
 func TestFilesOfOneBackupDiffer(t *testing.T) {
 	long := strings.Repeat("l", 300)
 	sum := sha256.Sum256([]byte(long))
@@ -164,7 +164,7 @@ func TestFilesOfOneBackupDiffer(t *testing.T) {
 	}
 }
 
-// A backup may have some tables only. A table that does not exist does not keep the others from being saved.
+// A backup can include a subset of the tables. A missing table does not prevent the others from being saved.
 func TestNamedTables(t *testing.T) {
 	f := newFixture(t)
 	result, err := f.create("n", someView(t), "users", "none", "_root", "none")
@@ -178,7 +178,7 @@ func TestNamedTables(t *testing.T) {
 	assert.Equal(t, "n", f.Progress().BackupID, "a refused backup is none")
 }
 
-// No file is ever replaced, also one of another backup whose name collides.
+// Files are never overwritten, even if another backup has colliding names.
 func TestNothingIsOverwritten(t *testing.T) {
 	for _, taken := range []string{"b-c-cluster-metadata.json", "a-b-c-metadata.json", "shard-1-users-b-c.tar.zst"} {
 		t.Run(taken, func(t *testing.T) {
@@ -225,11 +225,11 @@ type writerFunc func([]byte) (int, error)
 // Write implements io.Writer.
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// Wherever a backup fails, or is broken off by its client, nothing of it is left.
+// A failed or canceled backup leaves no files behind.
 func TestFailureLeavesNothing(t *testing.T) {
-	const files = 9 // of someView
+	const files = 9 // in a backup of someView
 	v := someView(t)
-	for _, n := range []int{0, 1, 4, files} { // the first file is removed at the end
+	for _, n := range []int{0, 1, 4, files} { // the attempt file is removed last
 		f := newFixture(t)
 		require.NoError(t, os.Mkdir(filepath.Join(f.dir, "d"), 0o700))
 		f.Locations.S3 = func(ctx context.Context, _, _ string) (Storage, error) {
@@ -256,7 +256,7 @@ func TestFailureLeavesNothing(t *testing.T) {
 	}
 }
 
-// cancelling is a storage whose client leaves before the nth file.
+// cancelling is a storage that cancels the request before the nth file.
 type cancelling struct {
 	Storage
 	left   int
@@ -271,7 +271,7 @@ func (s *cancelling) Create(ctx context.Context, name string, write func(io.Writ
 	return s.Storage.Create(ctx, name, write)
 }
 
-// A location with credentials is refused, and nothing shows them.
+// A location with credentials is rejected without exposing them.
 func TestCredentialsInLocation(t *testing.T) {
 	f := newFixture(t)
 	f.Locations.S3 = func(context.Context, string, string) (Storage, error) { return nil, errors.New("opened") }
@@ -293,7 +293,7 @@ func TestCredentialsInLocation(t *testing.T) {
 	assert.ErrorContains(t, err, "location s3://bucket/a@b: opened")
 }
 
-// A member makes one backup at a time.
+// A member runs one backup at a time.
 func TestOneAtATime(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.Create(t.Context(), "", Request{BackupID: "one", Location: f.location}, func(context.Context) (*kernel.View, error) {
@@ -305,8 +305,7 @@ func TestOneAtATime(t *testing.T) {
 	assert.Equal(t, "one", f.Progress().BackupID)
 }
 
-// Every changed bit of a shard or the manifest is found, and so are files of another backup and in the
-// place of another.
+// Any flipped bit in a shard or manifest is detected, as are misplaced files and files from another backup.
 func TestDamage(t *testing.T) {
 	f := newFixture(t)
 	v := someView(t)
@@ -323,7 +322,7 @@ func TestDamage(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 		nodes, err := f.read("n")
 		if err == nil {
-			// The name of a field may be written with capitals, and there may be blanks.
+			// JSON field names are case-insensitive, and whitespace is ignored.
 			require.Equal(t, manifestName("n"), name)
 			require.Equal(t, whole, nodes, "%s", content)
 		} else {
@@ -345,7 +344,7 @@ func TestDamage(t *testing.T) {
 	}
 	damaged("shard-1-users-n.tar.zst", files["shard-1-a-n.tar.zst"])
 	damaged("shard-1-users-n.tar.zst", files["shard-1-users-other.tar.zst"])
-	// A manifest that names the files of another backup, table or moment is not believed either.
+	// A manifest that lists files from another backup, table or index is also rejected.
 	for name, change := range map[string]func(*Manifest){
 		"other files":    func(m *Manifest) { m.Tables[1].Shards = m.Tables[2].Shards },
 		"another table":  func(m *Manifest) { m.Tables[1].Name = "none" },
@@ -372,7 +371,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// A location is within the directories that are allowed, also after its links were followed.
+// A location must be inside the allowed directories, even after resolving symlinks.
 func TestLocations(t *testing.T) {
 	f := newFixture(t)
 	outside := t.TempDir()
@@ -422,7 +421,7 @@ func TestLocations(t *testing.T) {
 	assert.ErrorContains(t, err, "start it with --backup-dirs "+f.dir)
 }
 
-// A location is refused only if its name is wrong. If its disk fails, another member or a later request may succeed.
+// A location is rejected only if its path is invalid. After a disk error, a retry or another member may succeed.
 func TestNameIsWrong(t *testing.T) {
 	f := newFixture(t)
 	require.NoError(t, os.Symlink("loop", filepath.Join(f.dir, "loop")))
@@ -433,7 +432,7 @@ func TestNameIsWrong(t *testing.T) {
 		_, err := root.Stat(name)
 		assert.True(t, isInvalidPath(err), "%s: %v", name, err)
 	}
-	// A directory that leads nowhere does not keep anybody from the others.
+	// A broken directory does not block access to the others.
 	s, err := (&Locations{Dirs: []string{filepath.Join(f.dir, "loop"), f.dir}}).open(t.Context(), f.location, "")
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
@@ -461,7 +460,7 @@ func TestListIsComplete(t *testing.T) {
 	assert.Equal(t, "1099", list.Backups[count-1].BackupID)
 }
 
-// List finds backups in the directories below, each with its own location. It skips what is none.
+// List finds backups in subdirectories, each with its own location, and skips other files.
 func TestList(t *testing.T) {
 	f := newFixture(t)
 	top := f.location
@@ -492,7 +491,7 @@ func TestList(t *testing.T) {
 	assert.ErrorContains(t, err, "no such file or directory")
 }
 
-// An id is a part of file names.
+// Backup IDs must be usable in file names.
 func TestIDs(t *testing.T) {
 	f := newFixture(t)
 	for id, ok := range map[string]bool{"": false, strings.Repeat("x", 200): true, strings.Repeat("x", 201): false, strings.Repeat("ä", 34): false, "../../x": true, ".": true} {

@@ -83,7 +83,7 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 	}
 	var rejection *kernel.Error
 	if err != nil && !errors.As(err, &rejection) {
-		_ = s.do(&kernel.AbortRestore{RestoreID: id}) // there may be nothing to end
+		_ = s.do(&kernel.AbortRestore{RestoreID: id}) // there may be nothing to abort
 	}
 	return err
 }
@@ -117,7 +117,7 @@ func states(p *RestoreProgress) string {
 	return p.Status + ": " + strings.Join(list, ", ")
 }
 
-// Each mode treats the tables that exist as it says, and leaves all others alone.
+// Each mode handles existing tables as documented, and leaves other tables unchanged.
 func TestRestoreModes(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -155,8 +155,8 @@ func TestRestoreModes(t *testing.T) {
 	assert.Len(t, allNodes(s.state.View()), whole+2, "with /other/x")
 }
 
-// The directory /_root is another table than the keys directly below /. Names that JSON cannot have come
-// back, too.
+// The directory /_root is distinct from the table of keys directly under /. Names that are not valid UTF-8 are also
+// restored.
 func TestRestoreOddTables(t *testing.T) {
 	commands := []kernel.Command{set("/_root/x", "1"), set("/y", "2"), set("/\xff/z", "3")}
 	f, s := newFixture(t), newStore(t)
@@ -168,7 +168,7 @@ func TestRestoreOddTables(t *testing.T) {
 	assert.Equal(t, allNodes(viewOf(t, commands...)), allNodes(s.state.View()))
 }
 
-// What can be known before is refused before anything changes.
+// Detectable problems are rejected before anything changes.
 func TestRestoreRefused(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -219,7 +219,7 @@ func TestRestoreRefused(t *testing.T) {
 	assert.Zero(t, s.restores)
 }
 
-// A table that fails leaves the others, and what was there before. Its reason stays to be read.
+// A failed table keeps its previous contents and does not affect other tables. Its error is recorded.
 func TestRestoreFails(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -229,7 +229,7 @@ func TestRestoreFails(t *testing.T) {
 		if number++; number == 2 {
 			return errors.New("no quorum")
 		}
-		if number == 4 { // after the check, another client makes the table
+		if number == 4 { // after the check, another client creates the table
 			c := set("/a-b/old", "")
 			return s.apply(c)
 		}
@@ -247,8 +247,8 @@ func TestRestoreFails(t *testing.T) {
 	assert.Zero(t, s.state.Restoring())
 }
 
-// A member is killed before each command of a restore in turn. When it is back, or another takes its place,
-// the rest is restored, and no table twice.
+// A member is killed before each command of a restore in turn. After a restart or takeover, the remaining tables are
+// restored exactly once.
 func TestRestoreIsCarriedOn(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -283,8 +283,7 @@ func (s *endingStore) View(ctx context.Context) (*kernel.View, error) {
 	return s.singleStore.View(ctx)
 }
 
-// Whoever reads the last table of a restore can begin the next one, also if the steps that end the first one
-// still have to be made.
+// A client that sees the last table of a restore can start the next restore, even if the final steps are still pending.
 func TestRestoreAfterRestore(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -311,7 +310,7 @@ func TestRestoreAfterRestore(t *testing.T) {
 	assert.Equal(t, 2, waited, "before the step of the last table, and before the last step")
 }
 
-// A restore that was cancelled leaves the tables alone that it has not reached, and another can begin.
+// A canceled restore leaves the remaining tables unchanged, and another restore can start.
 func TestCancel(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
@@ -432,7 +431,7 @@ func (s *lateStore) RestoreStep(ctx context.Context, step kernel.Command) error 
 	return s.singleStore.RestoreStep(ctx, step)
 }
 
-// A restore has begun, also if its first step was repeated when tables were restored already.
+// Start succeeds even if its first step is retried after some tables were restored.
 func TestRestoreBeginsLate(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))

@@ -15,7 +15,7 @@ func place(uid uint64, rack string, override bool) *Request {
 	return r
 }
 
-// A node finds its place in the cluster, or is told which one it can take.
+// A joining node is either accepted or told which node to replace.
 func TestPlaces(t *testing.T) {
 	info := &clusterInfo{RackAware: true, Members: []memberInfo{
 		{UID: 1, Name: "a", RackID: "r1", Voter: true}, {UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true}, {UID: 3, Name: "c", RackID: "R3", Voter: true, Failed: true},

@@ -11,7 +11,7 @@ type Host interface {
 // HostInfo holds the host fields of the Redis Enterprise node object. Sizes are in bytes. Unknown values are omitted.
 type HostInfo struct {
 	Cores              int     `json:"cores,omitempty"`
-	TotalMemory        uint64  `json:"total_memory,omitempty"` // or the cgroup memory limit
+	TotalMemory        uint64  `json:"total_memory,omitempty"` // physical memory, or the cgroup limit
 	UptimeSeconds      uint64  `json:"uptime,omitempty"`
 	OSVersion          string  `json:"os_version,omitempty"`
 	OSName             string  `json:"os_name,omitempty"`

@@ -20,7 +20,7 @@ func causeOf(t *testing.T, err error) Cause {
 	return refusal.Cause
 }
 
-// A secret can be stored, replaced and deleted. The state has only ciphertext, and the list no values.
+// A secret can be stored, replaced and deleted. The state contains only ciphertext, and List returns no values.
 func TestSecrets(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "b", "first value")
@@ -54,7 +54,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// The environment has what is not stored. Its variables have Antfly's names.
+// Secrets that are not stored come from environment variables with Antfly's names.
 func TestEnvironment(t *testing.T) {
 	for name, variable := range map[string]string{
 		"openai.api_key": "OPENAI_API_KEY", "my-db.Key": "MY_DB_KEY",
@@ -103,8 +103,8 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// Without the right key a member lists all names, says what is wrong, changes no secret, and can still delete them.
-// A second line of the key file is enough to read them.
+// Without the right key, a member can list and delete secrets but not change them, and reports the problem. Adding the
+// key as a second line of the key file makes them readable.
 func TestWrongKey(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "a.b", "value")
@@ -144,7 +144,7 @@ func TestWrongKey(t *testing.T) {
 	k.set(t, "a.b", "value")
 }
 
-// Nobody who can write to the log can exchange values, or alter anything of them.
+// Write access to the log is not enough to swap or modify secrets.
 func TestAuthenticated(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "a", "one")
@@ -164,7 +164,7 @@ func TestAuthenticated(t *testing.T) {
 	}
 }
 
-// With several voters nothing can be changed, and the error says what to do. What was stored is listed by all.
+// With several voters, changes are rejected with a suggested fix. All members list the stored secrets.
 func TestSeveralVoters(t *testing.T) {
 	for _, k := range start(t, 3) {
 		_, err := k.Set(background, "db.key", "value")

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// interrupted is a context that ends when it is asked for the nth time whether it has.
+// interrupted is a context that is canceled the nth time it is checked.
 type interrupted struct {
 	context.Context
 	left atomic.Int32
@@ -55,7 +55,7 @@ func TestRotateInterrupted(t *testing.T) {
 		list, err := readKeys(k.file)
 		require.NoError(t, err)
 		for _, s := range k.replica.Load().Applied().Secrets {
-			if _, err := k.decrypt(s, list[:1]); err != nil { // the planted fault: only the new key is left
+			if _, err := k.decrypt(s, list[:1]); err != nil { // the injected bug: only the new key is left
 				halfway++
 				break
 			}
@@ -71,7 +71,7 @@ func TestRotateInterrupted(t *testing.T) {
 	assert.NoError(t, k.Check())
 }
 
-// If the key file is a link, the file that it leads to gets the new key.
+// If the key file is a symlink, its target receives the new key.
 func TestRotateLinkedKeyFile(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "s", "value")

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// authority makes an authority with the files NAME.crt and NAME.key.
+// authority creates a CA in the files NAME.crt and NAME.key.
 func authority(t *testing.T, dir, name string) *Authority {
 	t.Helper()
 	cert, key := filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")
@@ -30,7 +30,7 @@ func authority(t *testing.T, dir, name string) *Authority {
 func (a *Authority) issueFiles(t *testing.T, dir, name string) Options {
 	t.Helper()
 	o := Options{CertFile: filepath.Join(dir, name+".crt"), KeyFile: filepath.Join(dir, name+".key")}
-	var hosts []string // a client has none
+	var hosts []string // empty for a client
 	if name != "user" {
 		hosts = []string{"127.0.0.1", "localhost"}
 	}
@@ -47,7 +47,7 @@ func open(t *testing.T, o Options) *Store {
 	return s
 }
 
-// shake makes a handshake. Both errors are nil if both sides accept the other.
+// shake performs a handshake and returns each side's error.
 func shake(server, client *tls.Config) (atServer, atClient error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -70,13 +70,13 @@ func shake(server, client *tls.Config) (atServer, atClient error) {
 	client.ServerName = "127.0.0.1"
 	c, atClient := tls.Dial("tcp", ln.Addr().String(), client)
 	if atClient == nil {
-		_, atClient = c.Read(make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
+		_, atClient = c.Read(make([]byte, 1)) // with TLS 1.3, a rejection arrives after the handshake
 		_ = c.Close()
 	}
 	return <-done, atClient
 }
 
-// A port refuses who has no valid certificate of its authority, and a client refuses such a port.
+// Both servers and clients reject a peer without a valid certificate from their CA.
 func TestForeignCertificates(t *testing.T) {
 	dir := t.TempDir()
 	ours, theirs := authority(t, dir, "ca"), authority(t, dir, "other-ca")
@@ -130,7 +130,7 @@ func TestForeignCertificates(t *testing.T) {
 	}
 }
 
-// Wrong files are refused with the name of the file and what to do.
+// Invalid files are rejected with an error that includes the file name and a suggested fix.
 func TestWrongFiles(t *testing.T) {
 	dir := t.TempDir()
 	ours, other := authority(t, dir, "ca"), authority(t, dir, "other-ca")
@@ -172,7 +172,7 @@ func TestWrongFiles(t *testing.T) {
 	require.ErrorContains(t, issued.Save(path("ca.crt"), path("ca.key")), "file already exists")
 }
 
-// Changed files are in use from the next connection on. While they do not fit together, those from before are.
+// Changed files take effect on the next connection. While they are inconsistent, the previous certificates stay in use.
 func TestChangedFiles(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")

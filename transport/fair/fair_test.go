@@ -39,7 +39,7 @@ func TestLargest(t *testing.T) {
 	assert.Zero(t, s.Total()+s.root.children.Len()+len(s.root.named), "nothing is left of former clients")
 }
 
-// Neither many requests nor many claimed origins keep another client from getting one of the next turns.
+// A client cannot starve others by sending many requests or claiming many origins.
 func TestQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &Queue{Running: 1, Waiting: 5, WaitingPerClient: 2}

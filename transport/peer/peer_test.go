@@ -89,7 +89,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// A host that opens too many calls loses its own oldest, and the timeout ends the rest.
+// If a host opens too many calls, its oldest is closed, and the rest time out.
 func TestCallsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, network := serve(t)

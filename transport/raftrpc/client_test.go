@@ -103,7 +103,7 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 	})
 }
 
-// An answer to another request or of another kind is not accepted.
+// A response with the wrong request number or kind is rejected.
 func TestAnswersArePaired(t *testing.T) {
 	yes := appendAppendResponse(nil, &raft.AppendEntriesResponse{Term: 1, Success: true})
 	tests := []struct {
@@ -158,8 +158,7 @@ func flip(b []byte, i int) []byte {
 	return b
 }
 
-// Close, Retire and a new raft instance end all outbound RPCs, those that are still dialling
-// included. Later RPCs fail as well.
+// Close, Retire and a new raft instance abort all outbound RPCs, including those still dialing. Later RPCs also fail.
 func TestCloseEndsOutboundRPCs(t *testing.T) {
 	for name, end := range map[string]func(*Transport){
 		"close":  func(tr *Transport) { tr.Close() },

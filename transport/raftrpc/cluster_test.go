@@ -98,7 +98,7 @@ type member struct {
 	store   monotonicStore
 	snaps   *raft.InmemSnapshotStore
 	raft    *raft.Raft
-	running atomic.Pointer[raft.Raft] // the same, for the transport's goroutines
+	running atomic.Pointer[raft.Raft] // the instance, for access from the transport's goroutines
 }
 
 // newMember prepares a member; change may alter its transport's configuration.
@@ -122,7 +122,7 @@ func (m *member) config() *raft.Config {
 	c.Logger = hclog.NewNullLogger()
 	c.MaxAppendEntries = 16
 	c.TrailingLogs = 1
-	c.SnapshotThreshold = 1 << 40 // only when a test asks for a snapshot
+	c.SnapshotThreshold = 1 << 40 // snapshot only on request
 	return c
 }
 
@@ -225,8 +225,7 @@ func (c *cluster) agrees(t *testing.T, last string) {
 	})
 }
 
-// A cluster elects a leader, replicates, gets over a partition of its leader, and transfers the
-// leadership.
+// A cluster elects a leader, replicates, recovers from a leader partition, and transfers leadership.
 func TestClusterElectsAndReplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -291,7 +290,7 @@ func TestClusterConfirmsReads(t *testing.T) {
 		eventually(t, "both followers to confirm", func() bool { return confirmedBy(s) == 2 })
 
 		for _, f := range c.followers(leader) {
-			c.network.CutOneWay(f.id, leader.id) // requests arrive, answers do not
+			c.network.CutOneWay(f.id, leader.id) // requests arrive, but responses do not
 		}
 		s = leader.t.LastRequestNumber()
 		time.Sleep(5 * time.Second)

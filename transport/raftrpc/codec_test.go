@@ -74,7 +74,7 @@ func drawAppend(t *rapid.T) *raft.AppendEntriesRequest {
 	return r
 }
 
-// Every message is decoded to what was encoded.
+// Every message survives an encode and decode round trip.
 func TestCodecRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e, h := drawEnvelope(t), drawHeader(t)

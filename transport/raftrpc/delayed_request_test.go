@@ -13,15 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// unresponsivePair is a pair whose called server has stopped answering, and the result of an
-// AppendEntries that was sent to it.
+// unresponsivePair is a pair whose server has stopped responding, with the result of an AppendEntries sent to it.
 type unresponsivePair struct {
 	*pair
-	needed   atomic.Bool // what Config.Replicates says
+	needed   atomic.Bool // the result of Config.Replicates
 	request  *raft.AppendEntriesRequest
 	answer   raft.AppendEntriesResponse
 	result   chan error
-	received atomic.Pointer[raft.AppendEntriesRequest] // the last one that s2 got
+	received atomic.Pointer[raft.AppendEntriesRequest] // the last request that s2 received
 }
 
 func newUnresponsivePair(t *testing.T) *unresponsivePair {
@@ -52,7 +51,7 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 	return p
 }
 
-// ended waits for the result of the request, for no longer than its peer needs to answer.
+// ended waits for the request's result, for at most the time that the peer needs to respond.
 func (p *unresponsivePair) ended(t *testing.T) error {
 	began := time.Now()
 	err := <-p.result
@@ -92,8 +91,7 @@ func TestAppendToAnUnresponsivePeerIsDelayed(t *testing.T) {
 	}
 }
 
-// A delayed request that raft no longer needs ends with an error, and without an answer that the peer
-// did not give.
+// An obsolete delayed request fails without a fabricated response.
 func TestDelayedRequestEndsWhenRaftDoesNotNeedIt(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *unresponsivePair){
 		"the term is over, or the peer removed": func(_ *testing.T, p *unresponsivePair) {
@@ -119,12 +117,12 @@ func TestDelayedRequestEndsWhenRaftDoesNotNeedIt(t *testing.T) {
 	}
 }
 
-// A peer that comes and goes causes no failure in raft: each would make its next back-off longer.
+// A flapping peer causes no failures in raft, which would lengthen its backoff.
 func TestDelayedRequestOutlastsAFlappingPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newUnresponsivePair(t)
 		for range 20 {
-			p.caller.onPeerStarted("s2") // and is gone again
+			p.caller.onPeerStarted("s2") // the peer goes down again
 			time.Sleep(10 * time.Second)
 			require.Empty(t, p.result)
 		}
@@ -165,9 +163,8 @@ func TestInstallOnAnUnresponsivePeerIsDelayed(t *testing.T) {
 	})
 }
 
-// When a peer announces its start, the requests sent to it before are lost, an install included, and
-// are closed. An answered heartbeat closes no install: a peer that restores a snapshot may have been
-// unresponsive only for that reason.
+// A start announcement aborts earlier requests, including installs. A heartbeat response does not abort an install,
+// because the peer may have been busy restoring the snapshot.
 func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		blocked := make(chan struct{})

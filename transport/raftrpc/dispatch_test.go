@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The newest raft instance gets the RPCs. While there is none, they are answered with an error.
+// The newest raft instance receives the RPCs. Without an instance, they fail.
 func TestNewInstanceReplacesTheOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		_, err := p.append(heartbeat(1))
 		require.ErrorContains(t, err, ErrNoRaft.Error(), "none attached yet")
 
-		first := p.called.Raft() // attached, but nobody reads from Consumer, as after a shutdown
+		first := p.called.Raft() // attached, but Consumer is not read, as after a shutdown
 		begin := time.Now()
 		failed := make(chan error, 1)
 		go func() {
@@ -182,7 +182,7 @@ func TestHandleLocallyWithoutRaft(t *testing.T) {
 	})
 }
 
-// Close returns although raft has not answered an RPC yet, and the late answer does no harm.
+// Close does not wait for raft to respond to an RPC, and the late response is harmless.
 func TestCloseDoesNotWaitForRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
@@ -205,7 +205,7 @@ func TestCloseDoesNotWaitForRaft(t *testing.T) {
 	})
 }
 
-// If raft answers with a value of an unexpected type, the peer gets an error.
+// If raft's response has an unexpected type, the peer gets an error.
 func TestUnexpectedAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return 42, nil })

@@ -16,8 +16,8 @@ import (
 
 // These tests show what goes wrong in a raft v1.8.0 follower without the transport's checks.
 
-// A repeated install must not set the follower back nor delete what it has acknowledged since. With
-// the check switched off (blind), raft v1.8.0 does both.
+// A repeated install must not roll back the follower or delete acknowledged entries. With the check disabled (blind),
+// raft v1.8.0 does both.
 func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 	for _, blind := range []bool{false, true} {
 		for _, commit := range []uint64{100, 103} {
@@ -166,9 +166,8 @@ func TestSkipSnapshottedLeavesImpossibleRequests(t *testing.T) {
 	require.Len(t, r.Entries, 1)
 }
 
-// An entry of which only index and term are left is not sent, and not accepted from a peer. A
-// leader reads such an entry if a snapshot removes a part of the log while it builds a request. A
-// follower would acknowledge it, and the command would be missing on that member.
+// A TermOnly entry is neither sent nor accepted. A leader can read one if the log is compacted while it builds a
+// request. A follower that acknowledged it would be missing the command.
 func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewMemory()
@@ -188,7 +187,7 @@ func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 	})
 }
 
-// A deposed leader sends nothing in its old term: its log and its snapshot may be those of the next leader by now.
+// A deposed leader sends nothing in its old term, because its log and snapshot may already come from the next leader.
 func TestDeposedLeaderSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, term := transport.NewMemory(), uint64(2)

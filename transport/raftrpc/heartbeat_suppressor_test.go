@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A heartbeat is not sent to a peer that has just answered a replication request with success. It is
-// sent if that request is too old, was of another term, was rejected, or came before ForceHeartbeats.
+// A heartbeat is skipped if the peer has just acknowledged a replication request. It is sent if that request is too
+// old, belongs to another term, was rejected, or preceded ForceHeartbeats.
 func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 	const window = DefaultHeartbeatTimeout / suppressDivisor
 	for _, c := range []struct {
@@ -112,7 +112,7 @@ func acceptSome(rpc raft.RPC) (any, error) {
 	return agree(rpc)
 }
 
-// mustAppend sends a request that gets an answer, whatever the answer is.
+// mustAppend sends a request and fails the test if there is no response.
 func (p *pair) mustAppend(req *raft.AppendEntriesRequest) {
 	if _, err := p.append(req); err != nil {
 		panic(err)

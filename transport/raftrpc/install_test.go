@@ -64,8 +64,8 @@ func TestInstallStreams(t *testing.T) {
 	}
 }
 
-// The install of a snapshot that has been applied already does not reach raft. It gets the answer
-// of raft to an AppendEntries without entries, of the same term and leader.
+// An already applied snapshot does not reach raft. The sender gets raft's response to an empty AppendEntries with the
+// same term and leader.
 func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 	tests := []struct {
 		name           string
@@ -114,8 +114,8 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 	}
 }
 
-// The applied index is compared only after raft has answered all earlier RPCs: an AppendEntries
-// that is being handled when the install arrives counts.
+// The applied index is compared only after raft has responded to all earlier RPCs, including one in progress when the
+// install arrives.
 func TestInstallWaitsForEarlierRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var applied atomic.Uint64
@@ -234,7 +234,7 @@ func TestInstallBodyFromAHostilePeer(t *testing.T) {
 	}
 }
 
-// The sender gives up after its timeouts when the receiver stops reading, or never answers.
+// The sender times out if the receiver stops reading or never responds.
 func TestInstallTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
@@ -270,7 +270,7 @@ func TestInstallTimeouts(t *testing.T) {
 
 func zerosOf(n int64) io.Reader { return io.LimitReader(zeros{}, n) }
 
-// raft rejects some installs without reading the body. The sender still gets the answer.
+// raft rejects some installs without reading the body. The sender still gets the response.
 func TestInstallRefusedUnread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })

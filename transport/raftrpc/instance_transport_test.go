@@ -53,7 +53,7 @@ func TestInstanceTransportInterfaces(t *testing.T) {
 	})
 }
 
-// Every RPC reaches raft with all its fields, and its answer comes back.
+// Every RPC reaches raft with all its fields, and the response is returned.
 func TestEveryRPC(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen any
@@ -91,8 +91,7 @@ func TestEveryRPC(t *testing.T) {
 	})
 }
 
-// An error of raft arrives with its text unchanged, because raft recognises one of its errors by
-// it.
+// Error text is preserved, because raft matches one of its errors by text.
 func TestRemoteErrorKeepsItsText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) {
@@ -166,8 +165,7 @@ func (c *slowConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Without any answer a heartbeat fails after its own short timeout, and other AppendEntries after
-// theirs.
+// Heartbeats and other AppendEntries each fail after their own timeout.
 func TestTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
@@ -252,11 +250,11 @@ func TestNumbersAndConfirmations(t *testing.T) {
 
 		got = nil
 		caller.ForceHeartbeats(caller.LastRequestNumber()) // so that heartbeats are sent
-		answer = raft.AppendEntriesResponse{Term: 5}       // no success
+		answer = raft.AppendEntriesResponse{Term: 5}       // rejected
 		require.NoError(t, send(heartbeat(5)))
 		answer = raft.AppendEntriesResponse{Term: 6, Success: true} // a higher term
 		require.NoError(t, send(heartbeat(5)))
-		network.Cut("s1", "s2") // no answer
+		network.Cut("s1", "s2") // no response
 		require.Error(t, send(heartbeat(5)))
 		require.Empty(t, got)
 		require.EqualValues(t, 5, caller.LastRequestNumber(), "they are numbered all the same")

@@ -62,11 +62,11 @@ func startTransport(t *testing.T, cfg Config) *Transport {
 	return tr
 }
 
-// answerFunc answers RPCs in place of raft.
+// answerFunc handles RPCs in place of raft.
 type answerFunc func(raft.RPC) (any, error)
 
-// attachFake attaches a raft instance to tr that answers with f, and returns its transport. The
-// instance ends with the test, or when it is retired.
+// attachFake attaches a fake raft instance that handles RPCs with f, and returns its transport. The instance stops when
+// the test ends or it is retired.
 func attachFake(t testing.TB, tr *Transport, f answerFunc) *instanceTransport {
 	t.Helper()
 	it := tr.Raft().(*instanceTransport)
@@ -89,11 +89,11 @@ func attachFake(t testing.TB, tr *Transport, f answerFunc) *instanceTransport {
 	return it
 }
 
-// pair consists of a server s1 that sends requests and a server s2 that answers them.
+// pair consists of a server s1 that sends requests and a server s2 that handles them.
 type pair struct {
 	network *transport.Memory
 	caller  *Transport
-	h       *instanceTransport // the caller's
+	h       *instanceTransport // the caller's transport
 	called  *Transport
 }
 
@@ -121,7 +121,7 @@ func (p *pair) realHeartbeat(term uint64) (raft.AppendEntriesResponse, error) {
 	return p.append(heartbeat(term))
 }
 
-// agree answers as a follower that accepts every request.
+// agree responds like a follower that accepts every request.
 func agree(rpc raft.RPC) (any, error) {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// When an unresponsive peer answers a heartbeat again, AppendEntries requests from before that time are
-// closed. Later ones, and those to other peers, stay inflight.
+// When an unresponsive peer recovers, earlier AppendEntries requests are aborted. Later requests and requests to other
+// peers stay in flight.
 func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
@@ -45,7 +45,7 @@ func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 		p.caller.onHeartbeatDone("s2", time.Now(), nil)
 		require.True(t, waits(after), "the peer has answered ever since")
 
-		// Not twice in a row: the next request gets its whole timeout.
+		// Requests are not aborted twice in a row, so the next one gets its full timeout.
 		missHeartbeat := func() {
 			time.Sleep(time.Second)
 			p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
@@ -62,8 +62,7 @@ func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 	})
 }
 
-// A connection that was being opened while the peer was away is given up when the peer is there. TCP may take
-// seconds more to try again.
+// A dial started while the peer was down is canceled when the peer recovers, because TCP could take seconds to retry.
 func TestStaleDialsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 	for name, answers := range map[string]func(*pair){
 		"a heartbeat": func(p *pair) { p.caller.onHeartbeatDone("s2", time.Now(), nil) },

@@ -9,8 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The table has room for all followers of a cluster, and does not grow without bound when they are
-// replaced again and again.
+// The table holds all followers of a cluster, and stays bounded when they are repeatedly replaced.
 func TestProgressIsBounded(t *testing.T) {
 	var table progressTable
 	follower := func(i int) raft.ServerID { return raft.ServerID(fmt.Sprintf("s%d", i)) }
@@ -23,8 +22,7 @@ func TestProgressIsBounded(t *testing.T) {
 	require.Len(t, table.peers, 1)
 }
 
-// A follower is caught up with a request that brings it to the commit index. A failure does not erase when
-// it was last heard.
+// A follower is caught up once a request brings it to the commit index. A failure does not clear Heard.
 func TestProgressTimes(t *testing.T) {
 	var table progressTable
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
@@ -34,7 +32,7 @@ func TestProgressTimes(t *testing.T) {
 		table.record("f", "f:1", r, at(seconds))
 	}
 	send(1, 7, 8)
-	send(2, 8, 20) // it has 9 of 20
+	send(2, 8, 20) // the follower has 9 of 20 entries
 	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Heard: at(2), CaughtUp: at(1)}, *table.peers["f"])
 	table.record("f", "f:1", heartbeat(2), at(3))
 	require.Equal(t, at(1), table.peers["f"].CaughtUp)
@@ -44,12 +42,12 @@ func TestProgressTimes(t *testing.T) {
 	require.Equal(t, at(4), table.peers["f"].CaughtUp)
 }
 
-// What a process at another address has acknowledged says nothing about the one that has the id now.
+// Progress is reset when a peer's address changes.
 func TestProgressOfAMovedPeer(t *testing.T) {
 	var table progressTable
 	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0))
 	table.record("f", "f:2", heartbeat(2), time.Unix(2, 0))
 	require.Equal(t, Progress{Term: 2, Addr: "f:2", Responded: time.Unix(2, 0), Heard: time.Unix(2, 0)}, *table.peers["f"])
-	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0)) // an answer that was on its way
+	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0)) // a delayed response
 	require.Equal(t, raft.ServerAddress("f:1"), table.peers["f"].Addr)
 }

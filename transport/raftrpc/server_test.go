@@ -27,8 +27,7 @@ func claim(k kind, length uint32) []byte {
 	return b
 }
 
-// Bytes that are no valid request close the connection and are counted. They never reach raft, and
-// cost almost no memory.
+// An invalid request closes the connection and is counted. It never reaches raft and allocates almost no memory.
 func TestHostileBytes(t *testing.T) {
 	beat := appendAppendRequest(nil, toS2, heartbeat(1))
 	good := rawFrame(kindAppend, 1, beat)
@@ -92,8 +91,7 @@ func TestHostileBytes(t *testing.T) {
 	}
 }
 
-// A connection that ends within a frame is counted as a fault. One that ends between two frames is
-// not.
+// A connection that closes mid-frame is counted as an error. A close between frames is not.
 func TestConnectionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
@@ -207,7 +205,7 @@ func TestReceivedEntriesAreOwned(t *testing.T) {
 	})
 }
 
-// Each connection that a peer's fault ended is reported, with the cause.
+// Each connection closed because of a peer error is reported with the cause.
 func TestFaultsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var causes []error
@@ -274,7 +272,7 @@ func TestConfigIsChecked(t *testing.T) {
 	require.Equal(t, DefaultIdleTimeout, c.IdleTimeout)
 }
 
-// A server that gets any bytes at all does not panic, and closes the connection.
+// No input makes the server panic or leave the connection open.
 func FuzzServe(f *testing.F) {
 	f.Add(rawFrame(kindAppend, 1, appendAppendRequest(nil, toS2, entries(1, 0, "a"))))
 	f.Add(rawFrame(kindVote, 7, appendVoteRequest(nil, toS2, &raft.RequestVoteRequest{Term: 3})))
