@@ -15,7 +15,8 @@ import (
 	"holdfast/jepsen/script"
 )
 
-// TestLive runs the scripts that need no program which a newcomer may lack. The gate has such programs, and would not notice.
+// TestLive runs the scripts that require no external programs. CI has those programs installed, so it would not detect
+// such a dependency.
 func TestLive(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/live/*.txtar")
 	require.NoError(t, err)
@@ -29,9 +30,8 @@ func TestLive(t *testing.T) {
 	runLive(t, "testdata/live")
 }
 
-// runLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports,
-// $CLIENT_TLS and $OPS_TLS the same with https,
-// $CLIENT2 and so on are for more agents.
+// runLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and $OPS_TLS
+// are their https variants, and $CLIENT2 and so on are for additional agents.
 func runLive(t *testing.T, dir string) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: dir,
@@ -52,8 +52,7 @@ func runLive(t *testing.T, dir string) {
 	}))
 }
 
-// freeURL returns a URL with a free port on loopback. No other test and no client can get the
-// port before the agent listens on it.
+// freeURL returns a loopback URL with a free port, which is reserved until the agent listens on it.
 func freeURL(t *testing.T) string {
 	url, err := process.FreeURL()
 	require.NoError(t, err)

@@ -10,13 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each variable is used, refused, or reported as ignored. Variables that Kubernetes sets for a
-// service never prevent a start.
+// Each variable is used, rejected, or reported as ignored. Kubernetes service variables never prevent startup.
 func TestEnvironment(t *testing.T) {
 	for _, c := range []struct{ variable, value, refused, ignored string }{
 		{variable: "HOLDFAST_INITIAL_CLUSTER", value: "a=http://h:1"},
 		{variable: "HOLDFAST_CONFIG", value: "f"},
-		{variable: "HOLDFAST_ENDPOINTS", value: "http://h:1"}, // for other commands
+		{variable: "HOLDFAST_ENDPOINTS", value: "http://h:1"}, // used by client commands
 		{variable: "HOLDFAST_TIMEOUT", value: "1s"},
 		{variable: "HOLDFAST_INITAL_CLUSTER", refused: "use HOLDFAST_INITIAL_CLUSTER, or unset it"},
 		{variable: "HOLDFAST_INITIAL_CLUSTER_TOKNE", refused: "use HOLDFAST_INITIAL_CLUSTER_TOKEN, or unset it"},

@@ -29,11 +29,11 @@ type fakeServer struct {
 
 	mu         sync.Mutex
 	left       []exchange
-	unexpected []string // requests that were not expected
+	unexpected []string
 }
 
 type exchange struct {
-	request string // as formatRequest writes it
+	request string // in the format of formatRequest
 	status  string
 	index   string
 	body    string
@@ -54,13 +54,13 @@ func serveCommand(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(variable, p.server.URL)
 	fakeServers.Store(ts.Getenv("WORK")+variable, p)
 	ts.Defer(func() {
-		p.server.CloseClientConnections() // ends hanging requests
+		p.server.CloseClientConnections() // abort hanging requests
 		p.server.Close()
 		fakeServers.Delete(ts.Getenv("WORK") + variable)
 	})
 }
 
-// fakeServers has the running servers by work directory and variable.
+// fakeServers holds the running servers, keyed by working directory and variable.
 var fakeServers sync.Map
 
 // servedCommand is "served [VARIABLE]". It fails unless the server received exactly the
@@ -119,7 +119,7 @@ func formatRequest(r *http.Request, body string) string {
 }
 
 func plainValues(values url.Values) string {
-	encoded := values.Encode() // sorted
+	encoded := values.Encode() // Encode sorts by key
 	decoded, err := url.QueryUnescape(encoded)
 	if err != nil {
 		return encoded
@@ -130,7 +130,7 @@ func plainValues(values url.Values) string {
 func (p *fakeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return // the client left
+		return // the client disconnected
 	}
 	e, ok := p.next(formatRequest(r, string(body)))
 	if !ok {

@@ -24,7 +24,7 @@ type withoutLeaks struct{ tests testscript.TestingM }
 func (w withoutLeaks) Run() int {
 	code := w.tests.Run()
 	err := goleak.Find(
-		// When raft stops, it forgets some futures, and what waits for them never ends.
+		// When raft stops, it abandons some futures, so goroutines that wait for them never exit.
 		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
 		// fasthttp's clock never stops, and its worker pool stops up to ten seconds later.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
