@@ -11,7 +11,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The thread that starts daemons exists as long as the process.
+	// The goroutine that starts daemons runs until the process exits.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
@@ -21,7 +21,7 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// Wrong values and combinations are refused before anything is measured, with what is wrong.
+// Invalid flag values and combinations are rejected with an explanation before any measurement starts.
 func TestCalledWrongly(t *testing.T) {
 	for want, args := range map[string][]string{
 		`unknown command "rn" (did you mean run?)`:                {"rn"},
@@ -57,7 +57,7 @@ func TestCalledWrongly(t *testing.T) {
 	}
 }
 
-// What cannot be measured ends with exit code 1 and says what to do.
+// A measurement that cannot run exits with status 1 and suggests a fix.
 func TestNothingToMeasure(t *testing.T) {
 	for want, args := range map[string][]string{
 		"a: dial tcp 127.0.0.1:1: connect: connection refused; check that the store is running": {"--target", "a=127.0.0.1:1"},
