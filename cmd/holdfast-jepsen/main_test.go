@@ -12,7 +12,7 @@ import (
 	"holdfast/cmd/internal/program"
 )
 
-// Wrong usage is refused with exit code 2, and what is missing with 1. The error says what to do.
+// Usage errors exit with status 2, and missing prerequisites with status 1. Both suggest a fix.
 func TestCalledWrongly(t *testing.T) {
 	full := t.TempDir()
 	daemon := filepath.Join(full, "etcd")
