@@ -20,8 +20,8 @@ func hashOf(t *testing.T, module string) string {
 	return engine.ModuleHash(text)
 }
 
-// A log of mixed versions is only played with both of its modules, unless other ones are requested.
-// A log of one version ignores the flag.
+// Replaying a mixed-version log requires both recorded modules, unless --other-module is set. A single-version log
+// ignores --before.
 func TestReplayOfMixedVersions(t *testing.T) {
 	module, before := noGuest(t), otherGuest(t)
 	one := writeLog(t, module, func(s string) string { return strings.Replace(s, `"id":1`, `"id":2`, 1) })

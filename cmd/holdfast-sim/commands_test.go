@@ -37,7 +37,7 @@ func TestAgainstBadUsage(t *testing.T) {
 	}
 }
 
-// A run that failed also writes a report, with its error and without a successful verdict.
+// A failed run also writes a report, which contains the error and no successful verdict.
 func TestReportOfAFailedRun(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "report.json")
 	err := writeReport(name, sweep.Scenario{Seed: 7, Nodes: 3}, sim.Options{}, nil, sim.ErrUntested)
@@ -53,7 +53,7 @@ func TestReportOfAFailedRun(t *testing.T) {
 	require.NoError(t, writeReport("", sweep.Scenario{}, sim.Options{}, nil, nil))
 }
 
-// The command run reads the flags from args as the same scenario.
+// The run command parses a scenario's arguments back into the same scenario.
 func TestArgsRoundTrip(t *testing.T) {
 	for _, want := range []sweep.Scenario{
 		{Seed: 1, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule},
@@ -77,7 +77,7 @@ func TestArgsRoundTrip(t *testing.T) {
 	}
 }
 
-// If the guest always crashes its log shrinks to nothing, and the result can be played.
+// If the guest always crashes, its log shrinks to an empty one that can still be replayed.
 func TestShrinkEndToEnd(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	module := noGuest(t)
@@ -125,7 +125,7 @@ func TestShrinkBadUsage(t *testing.T) {
 	}
 }
 
-// The command shrunk takes the same flags as shrink and refuses the same values.
+// The shrunk command accepts the same flags as shrink and rejects the same values.
 func TestShrunkBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
@@ -136,7 +136,7 @@ func TestShrunkBadUsage(t *testing.T) {
 	}
 }
 
-// A sweep with real processes: their reports, logs and exit statuses are read.
+// A sweep reads the reports, logs and exit statuses of real worker processes.
 func TestSweepInProcesses(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
@@ -167,7 +167,7 @@ func TestWorkerRejectsInvalidInput(t *testing.T) {
 	assert.Contains(t, string(out), "task: ")
 }
 
-// The command reads the ledger of a sweep and refuses seeds that cannot be played without flags.
+// The corpus command reads a sweep's ledger and rejects seeds that require extra flags.
 func TestWriteCorpus(t *testing.T) {
 	dir := t.TempDir()
 	ledgerOf := func(name, flags string, probes []string) string {

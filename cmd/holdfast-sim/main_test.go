@@ -19,8 +19,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// With asCommand in its environment the test program behaves like holdfast-sim. So commands that
-// start processes of themselves can be tested.
+// If asCommand is set in the environment, the test binary acts as holdfast-sim, so that commands that re-execute the
+// binary can be tested.
 const asCommand = "HOLDFAST_SIM_TEST_AS_COMMAND"
 
 func TestMain(m *testing.M) {
@@ -37,7 +37,7 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// noGuest writes a WebAssembly module that does nothing: its processes end at once.
+// noGuest writes an empty WebAssembly module, whose processes exit immediately.
 func noGuest(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "empty.wasm")
@@ -45,7 +45,7 @@ func noGuest(t *testing.T) string {
 	return name
 }
 
-// Wrong usage gives status 2 and a message that says what to do.
+// A usage error exits with status 2 and suggests a fix.
 func TestBadUsage(t *testing.T) {
 	dir, wasm := t.TempDir(), noGuest(t)
 	text := filepath.Join(dir, "text.wasm")
@@ -98,7 +98,7 @@ func TestBadUsage(t *testing.T) {
 	}
 }
 
-// A module that is not a guest ends at once, which is a crash of its members.
+// A module that is not a guest exits immediately, which is reported as a crash.
 func TestModuleThatIsNoGuest(t *testing.T) {
 	report := filepath.Join(t.TempDir(), "report.json")
 	code, stdout, _ := call(t, "run", "--module", noGuest(t), "--cache", t.TempDir(), "--report", report)
@@ -119,7 +119,7 @@ func TestHelpListsNames(t *testing.T) {
 	}
 }
 
-// otherGuest writes another module than noGuest.
+// otherGuest writes a module that differs from noGuest's.
 func otherGuest(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "other.wasm")
@@ -127,8 +127,7 @@ func otherGuest(t *testing.T) string {
 	return name
 }
 
-// writeRun writes the decision log of a failed run with the faults of a seed. It returns its name
-// and the log.
+// writeRun writes the decision log of a failed run with a seed's faults, and returns the file name and the log.
 func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
 	t.Helper()
 	bytesOf, err := os.ReadFile(module)

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// writeLog writes a decision log like run does, with a change.
+// writeLog writes a decision log as the run command does, and applies change to its text.
 func writeLog(t *testing.T, module string, change func(text string) string) string {
 	t.Helper()
 	bytesOf, err := os.ReadFile(module)
@@ -31,7 +31,7 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 	return name
 }
 
-// A corrupt log is wrong usage, and the message says where it is corrupt.
+// A corrupt log is a usage error, and the message reports the location of the corruption.
 func TestReplayRefusesCorruptLogs(t *testing.T) {
 	module := noGuest(t)
 	for want, change := range map[string]func(string) string{
@@ -53,7 +53,7 @@ func TestReplayRefusesCorruptLogs(t *testing.T) {
 	}
 }
 
-// A run that is stopped early cannot write a log. This is refused before the file is changed.
+// A run that stops early cannot write a log. The flags are rejected before the file is modified.
 func TestNoLogOfPartOfARun(t *testing.T) {
 	module := noGuest(t)
 	log := writeLog(t, module, func(s string) string { return s })
@@ -67,8 +67,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 	assert.Equal(t, before, after)
 }
 
-// Flags may follow the file. The output describes the log and says whether this is the recorded
-// run.
+// Flags may follow the file name. The output describes the log and reports whether the replay matches the recording.
 func TestReplayTellsWhatTheLogIs(t *testing.T) {
 	module, cache := noGuest(t), t.TempDir()
 	for want, change := range map[string]func(string) string{

@@ -14,8 +14,8 @@ import (
 
 func same(s string) string { return s }
 
-// A report is a page beside the log and its summary on the standard output. Its status is that of
-// the verdict, like for a replay.
+// The report command writes an HTML page next to the log and a summary to standard output. As with replay, the exit
+// status reflects the verdict.
 func TestReport(t *testing.T) {
 	module, cache := noGuest(t), t.TempDir()
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
@@ -31,7 +31,7 @@ func TestReport(t *testing.T) {
 	assert.True(t, strings.HasPrefix(string(text), "<!doctype html>"))
 }
 
-// Page and text are written to the requested files, or not at all.
+// The HTML page and the summary can each be redirected to a file or disabled.
 func TestReportOutputs(t *testing.T) {
 	module, cache, dir := noGuest(t), t.TempDir(), t.TempDir()
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
@@ -47,7 +47,7 @@ func TestReportOutputs(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(stdout, "\n"), stdout)
 }
 
-// Wrong usage of report and diff gives a helpful message before anything is played.
+// Usage errors in report and diff are reported before anything is replayed.
 func TestReportAndDiffBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, other := writeLog(t, module, same), writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
@@ -100,7 +100,7 @@ func TestDiff(t *testing.T) {
 	assert.Contains(t, stdout, "only in A: clog m2")
 }
 
-// With modules the runs are played and compared. The first different step is shown for both.
+// With modules, both logs are replayed and the first step that differs is shown for each run.
 func TestDiffPlays(t *testing.T) {
 	module, cache := noGuest(t), t.TempDir()
 	a := writeLog(t, module, same)
@@ -109,7 +109,7 @@ func TestDiffPlays(t *testing.T) {
 	assert.Contains(t, stdout, "the runs are identical at every step\n")
 
 	b := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
-	again := filepath.Join(t.TempDir(), "trap.wasm") // one whose start function traps
+	again := filepath.Join(t.TempDir(), "trap.wasm") // a module whose start function traps
 	require.NoError(t, os.WriteFile(again, []byte("\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x08\x01\x00\x0a\x05\x01\x03\x00\x00\x0b"), 0o600))
 	code, stdout, stderr = call(t, "diff", "--module", module, "--other", again, "--cache", cache, b)
 	require.Equal(t, 0, code, stderr)
