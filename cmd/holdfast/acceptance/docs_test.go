@@ -53,7 +53,7 @@ var docPages = []docPage{
 	{path: "docs/tutorial.md", setup: defaultAddresses},
 }
 
-// pageTimeout stops a page that hangs.
+// pageTimeout bounds the run time of one page's examples.
 const pageTimeout = 3 * time.Minute
 
 // TestDocs runs the examples of the documentation against real processes.
@@ -177,6 +177,6 @@ func runShell(t *testing.T, binDir, dir, script string) (string, error) {
 		stderr <- all
 	}()
 	err = shell.Wait()
-	_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // fails if none is left
+	_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // fails if no process is left
 	return string(<-stderr), err
 }

@@ -15,8 +15,8 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// logged returns the lines of a member's log with one of these parts. It omits those about slow operations, which depend
-// on the load of the machine.
+// logged returns the lines of a member's log that contain any of parts. It omits warnings about slow operations, which
+// depend on machine load.
 func logged(t *testing.T, m *process.Member, parts ...string) (lines []string) {
 	t.Helper()
 	log, err := os.ReadFile(m.LogFile)
@@ -32,12 +32,12 @@ func logged(t *testing.T, m *process.Member, parts ...string) (lines []string) {
 	return lines
 }
 
-// Nodes of all kinds start, work, stop and start again without a warning.
+// Every kind of node starts, serves, stops and restarts without logging a warning.
 func TestNormalOperationWithoutWarnings(t *testing.T) {
 	program := process.TestProgram(t)
 	c := process.TestCluster(t, program, 3)
 	var members []*process.Member
-	for _, m := range c.Members { // the leader among them
+	for _, m := range c.Members { // includes the leader
 		require.NoError(t, m.Stop())
 		require.NoError(t, m.Start())
 		require.NoError(t, m.WaitReady(t.Context()))
@@ -66,7 +66,7 @@ func TestNormalOperationWithoutWarnings(t *testing.T) {
 	}
 }
 
-// While a member is away, the others do not log each attempt to reach it.
+// While a member is down, the others do not log each attempt to reach it.
 func TestMemberAway(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	away := c.Members[2]
@@ -88,7 +88,7 @@ func TestMemberAway(t *testing.T) {
 	require.Regexp(t, `connection refused \(\d\d+ times in 10(\.\d)?s\)$`, about("[WARN]")[0])
 	require.NoError(t, away.Start())
 	eventually("[INFO]  raft: " + peer + "reachable again after ")
-	for _, m := range c.Members[:2] { // one of them may only have asked for a vote
+	for _, m := range c.Members[:2] { // one member may have sent only a vote request
 		require.LessOrEqual(t, len(logged(t, m, silent, peer+"reachable")), 3)
 	}
 	require.Len(t, about("[WARN]"), 1)

@@ -22,8 +22,8 @@ import (
 	"holdfast/transport/certs"
 )
 
-// A running cluster of three gets a key, and TLS without an authority. Then it gets another key. Clients write
-// meanwhile, and nothing that was acknowledged is lost. In the end who does not know the last key learns nothing.
+// A running three-member cluster enables a shared key and self-signed TLS, then rotates the key. No acknowledged write
+// is lost, and afterward a peer without the new key is denied access.
 func TestChangeOfSecret(t *testing.T) {
 	first, second := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	one, two := base64.StdEncoding.EncodeToString(first), base64.StdEncoding.EncodeToString(second)
@@ -65,7 +65,7 @@ func TestChangeOfSecret(t *testing.T) {
 			require.Contains(t, m.LogTail(), from.logged)
 		}
 	}
-	// A recovery must not take the others for lost because they refuse to answer.
+	// Recovery must not treat the other members as lost just because they reject the connection.
 	stopped := c.Members[0]
 	require.NoError(t, stopped.Stop())
 	_, err = cluster.OpenRecovery(ctx, stopped.DataDir, overTLS, io.Discard)
@@ -74,8 +74,8 @@ func TestChangeOfSecret(t *testing.T) {
 	require.ErrorIs(t, err, cluster.ErrMajority)
 }
 
-// A member with a key says why it refuses a stranger, and so does the stranger's side. The table in docs/tls.md has
-// these messages.
+// When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
+// docs/tls.md.
 func TestForeignPeers(t *testing.T) {
 	key, other := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	m, err := process.New(process.TestProgram(t), t.TempDir(), "n1")
@@ -138,7 +138,7 @@ func (c recordedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// relay passes one connection on to another address, and returns its own.
+// relay forwards one connection to the given address, and returns its listen address.
 func relay(t *testing.T, to string) string {
 	l, err := transport.TCP().Listen("127.0.0.1:0")
 	require.NoError(t, err)

@@ -24,8 +24,8 @@ import (
 	"holdfast/transport/certs"
 )
 
-// A running cluster of three begins to use TLS among its members, one after the other, while clients write. Nothing
-// that was acknowledged is lost. In the end a peer without a certificate learns nothing.
+// A running three-member cluster enables peer TLS one member at a time while clients write. No acknowledged write is
+// lost, and afterward a peer without a certificate is denied access.
 func TestChangeToPeerTLS(t *testing.T) {
 	dir := t.TempDir()
 	flags := peerCertificate(t, dir)
@@ -42,14 +42,14 @@ func TestChangeToPeerTLS(t *testing.T) {
 		require.Error(t, err)
 		require.Contains(t, m.LogTail(), "the peer does not use TLS; start it with --peer-cert-file")
 	}
-	// A recovery must not take the others for lost because they refuse to answer.
+	// Recovery must not treat the other members as lost just because they reject the connection.
 	stopped := c.Members[0]
 	require.NoError(t, stopped.Stop())
 	_, err := cluster.OpenRecovery(ctx, stopped.DataDir, transport.TCP(), io.Discard)
 	require.ErrorIs(t, err, transport.ErrNeedsTLS)
 }
 
-// restartEach restarts the members one after the other. They get these flags beside those for a static cluster.
+// restartEach restarts the members one at a time, with flags added to the static cluster flags.
 func restartEach(ctx context.Context, t *testing.T, c *process.Cluster, flags ...string) {
 	for _, m := range c.Members {
 		require.NoError(t, m.Stop())
@@ -59,7 +59,7 @@ func restartEach(ctx context.Context, t *testing.T, c *process.Cluster, flags ..
 	}
 }
 
-// peerCertificate makes a certificate for members on this machine, and returns the flags that name it.
+// peerCertificate creates a member certificate for this machine, and returns the flags that use it.
 func peerCertificate(t *testing.T, dir string) []string {
 	path := func(name string) string { return filepath.Join(dir, name) }
 	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
@@ -81,7 +81,7 @@ type writers struct {
 	mu           sync.Mutex
 	acknowledged []string
 	last         time.Time
-	longest      time.Duration // between two acknowledged writes
+	longest      time.Duration // longest gap between acknowledged writes
 }
 
 func startWriters(ctx context.Context, urls []string) *writers {
@@ -107,7 +107,7 @@ func (w *writers) acknowledge(key string) {
 	w.acknowledged, w.longest, w.last = append(w.acknowledged, key), max(w.longest, now.Sub(w.last)), now
 }
 
-// stop ends the writes. What was acknowledged must be on each member.
+// stop stops the writers and checks that every member has all acknowledged writes.
 func (w *writers) stop(ctx context.Context, t *testing.T, c *process.Cluster) {
 	w.end()
 	w.done.Wait()

@@ -20,8 +20,8 @@ import (
 // timeout limits how long a test waits for a condition.
 const timeout = 10 * time.Second
 
-// eachServer runs a test against a new cluster of etcd and of Holdfast. binDir has the
-// holdfast program.
+// eachServer runs a test against a new etcd cluster and a new Holdfast cluster. binDir contains the holdfast
+// executable.
 func eachServer(t *testing.T, members int, test func(t *testing.T, endpoint, binDir string)) {
 	binDir := t.TempDir()
 	holdfast, err := process.BuildHoldfast(binDir)
@@ -42,8 +42,8 @@ func TestScripts(t *testing.T) {
 	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata", endpoint, binDir) })
 }
 
-// TestAccessCommands runs the commands for users, roles and authentication. They concern the whole store, so each
-// client has it for itself.
+// TestAccessCommands runs the user, role and auth commands. They affect the whole store, so each client needs exclusive
+// access.
 func TestAccessCommands(t *testing.T) {
 	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata/access", endpoint, binDir) })
 }

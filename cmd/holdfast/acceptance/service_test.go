@@ -19,7 +19,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// serviceTime limits the wait for a message to the service manager.
+// serviceTime bounds the wait for a notification to the service manager.
 const serviceTime = 30 * time.Second
 
 // manager is the socket of a service manager.
@@ -28,7 +28,7 @@ type manager struct {
 	*net.UnixConn
 }
 
-// manage gives a member a service manager, and its other arguments.
+// manage connects a member to a fake service manager, and sets its extra arguments.
 func manage(t *testing.T, m *process.Member, args ...string) manager {
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -44,7 +44,7 @@ func manage(t *testing.T, m *process.Member, args ...string) manager {
 	return manager{t, socket}
 }
 
-// hears returns the messages up to one with a line, which must come in time.
+// hears returns the notifications up to the first that contains line, and fails on timeout.
 func (s manager) hears(line string) (all []string) {
 	s.t.Helper()
 	require.NoError(s.t, s.SetReadDeadline(time.Now().Add(serviceTime)))
@@ -61,8 +61,7 @@ func (s manager) hears(line string) (all []string) {
 	}
 }
 
-// A service manager hears when a member serves, that it makes progress, that it reads its configuration
-// again, and that it stops.
+// The service manager receives the ready, watchdog, reloading and stopping notifications.
 func TestServiceManager(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
@@ -82,7 +81,7 @@ func TestServiceManager(t *testing.T) {
 	s.hears("STOPPING=1")
 }
 
-// A member with data that restarts without its cluster is not ready before it serves clients.
+// A member that restarts without a quorum does not report readiness until it serves clients.
 func TestNotReadyWithoutItsCluster(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 2)
 	require.NoError(t, c.StopAll())
@@ -96,7 +95,7 @@ func TestNotReadyWithoutItsCluster(t *testing.T) {
 	require.NoError(t, c.Members[0].WaitReady(t.Context()))
 }
 
-// Idle servers and client agents wait for an operator. Their start is complete.
+// Servers and client agents that are waiting for a cluster report readiness.
 func TestWaitingNodesAreReady(t *testing.T) {
 	program := process.TestProgram(t)
 	for mode, status := range map[string]string{"--server": "not part of a cluster", "--client": "no known servers"} {
@@ -108,7 +107,7 @@ func TestWaitingNodesAreReady(t *testing.T) {
 	}
 }
 
-// SIGHUP changes what can change while a member runs, names what cannot, and never ends the member.
+// SIGHUP applies reloadable settings, logs the others, and never terminates the member.
 func TestHangup(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
@@ -138,7 +137,7 @@ func TestHangup(t *testing.T) {
 	s.hears("READY=1")
 	require.Contains(t, m.LogTail(), "no such file or directory")
 	logged := len(m.LogTail())
-	hangup("log-level: warn\n") // no line below the level that is in force
+	hangup("log-level: warn\n") // nothing is logged below the current level
 	require.NotContains(t, m.LogTail()[logged:], "[INFO]")
 
 	require.NoError(t, m.Stop())
@@ -150,7 +149,7 @@ func TestHangup(t *testing.T) {
 	require.Contains(t, m.LogTail(), "nothing to reload because the node was started without --config")
 }
 
-// After SIGHUP the audit log goes on in a new file, if the one before was renamed.
+// If the audit log was renamed, SIGHUP starts a new file.
 func TestAuditLogRotation(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
@@ -172,7 +171,7 @@ func TestAuditLogRotation(t *testing.T) {
 	require.Contains(t, string(second), `"path":"/v2/auth/roles"`)
 }
 
-// The ports of a running member are in use. That is no fault of its configuration. For another node it is.
+// Ports in use are not a configuration error for the running member itself, but they are for another node.
 func TestCheckWhileTheMemberRuns(t *testing.T) {
 	program := process.TestProgram(t)
 	m := process.TestCluster(t, program, 1).Members[0]
