@@ -21,9 +21,9 @@ import (
 const (
 	// dirKeys is the number of keys in each directory of a table.
 	dirKeys = 1000
-	// batchKeys is the number of keys that are applied at once.
+	// batchKeys is the number of keys applied per batch.
 	batchKeys = 1000
-	// maxChanges is the highest number of keys of a table that are changed, deleted and added.
+	// maxChanges is the maximum number of keys per table that are changed, deleted and added.
 	maxChanges = 50
 )
 
@@ -31,8 +31,8 @@ func keyName(table, key int) string {
 	return fmt.Sprintf("/%s/d%03d/k%06d", tableName(table), key/dirKeys, key)
 }
 
-// makeBackup makes a backup with all keys in a directory, as if a member had written it: that takes seconds, and
-// a million requests take minutes.
+// makeBackup writes a backup with all keys directly to dir. This takes seconds, whereas a million requests would take
+// minutes.
 func (r *run) makeBackup(dir string) error {
 	s, session := kernel.New(), kernel.ClockSession{Term: 1}
 	if _, err := s.Apply(1, kernel.AppendOpening(nil, session, 1)); err != nil {
@@ -62,7 +62,7 @@ func (r *run) makeBackup(dir string) error {
 	return err
 }
 
-// change changes, deletes and adds some keys of each table.
+// change modifies, deletes and adds some keys in each table.
 func (r *run) change(m *process.Member) error {
 	var wg sync.WaitGroup
 	failed := make(chan error, tables)

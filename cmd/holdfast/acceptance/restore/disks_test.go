@@ -11,7 +11,7 @@ import (
 	"holdfast/node/backup"
 )
 
-// fullDisks begins and ends with the changed state.
+// fullDisks tests backups and restores on full disks. It starts and ends with the changed state.
 func (r *run) fullDisks() error {
 	if err := r.step("save to a full disk, then to a disk with free space", r.saveOnFullDisk); err != nil {
 		return err
@@ -19,8 +19,8 @@ func (r *run) fullDisks() error {
 	return r.step("overwrite all tables while a member's disk is full", r.restoreOnFullDisk)
 }
 
-// saveOnFullDisk makes a backup for whose files there is no room. Nobody writes to the store meanwhile, so the
-// member needs no room for its log.
+// saveOnFullDisk attempts a backup without enough disk space. There are no concurrent writes, so the member's log does
+// not grow.
 func (r *run) saveOnFullDisk() error {
 	p, m := r.places[0], r.cluster.Members[0]
 	smallest := int64(1 << 62)
@@ -60,13 +60,14 @@ func (r *run) saveOnFullDisk() error {
 	return checkFiles(p)
 }
 
-// restoreOnFullDisk restores while a follower cannot write its log. It ends, and comes back when it has room.
+// restoreOnFullDisk restores while a follower cannot write its log. The follower exits, and recovers once disk space is
+// available.
 func (r *run) restoreOnFullDisk() error {
 	leader, follower, err := r.pick()
 	if err != nil {
 		return err
 	}
-	// There is room for the reason.
+	// Leave enough space for the member to log the error.
 	log, err := os.Stat(follower.LogFile)
 	if err != nil {
 		return err

@@ -20,13 +20,14 @@ import (
 	"holdfast/node/backup"
 )
 
-// errMissed says that a backup or restore had ended before a member could be killed. With few keys its moments are short.
+// errMissed indicates that a backup or restore finished before the member could be killed, which is likely with few
+// keys.
 var errMissed = errors.New("it exited before it was killed")
 
-// tries is how often a moment may be missed.
+// tries is the maximum number of attempts to hit a kill point.
 const tries = 20
 
-// untilHit repeats a step as long as it misses its moment.
+// untilHit retries a step while it misses its kill point.
 func (r *run) untilHit(moment string, step func() error) (err error) {
 	for range tries {
 		if err = step(); !errors.Is(err, errMissed) {
@@ -40,16 +41,16 @@ func (r *run) untilHit(moment string, step func() error) (err error) {
 	return nil
 }
 
-// lastTable is the last one that a backup writes.
+// lastTable is the last table that a backup writes.
 var lastTable = tableName(tables - 1)
 
-// backupKill is a moment at which the member that makes a backup is killed.
+// backupKill describes when to kill the member that is creating a backup.
 type backupKill struct {
 	moment string
 	place  int
-	leader bool // it leads
-	other  bool // another member repeats the backup, while the first one is still down
-	// arm makes do being called at that moment.
+	leader bool // the member is the leader
+	other  bool // another member retries the backup while the first is down
+	// arm arranges for do to be called at the kill point.
 	arm func(r *run, id string, do func())
 }
 
@@ -72,7 +73,7 @@ var backupKills = []backupKill{
 	}},
 }
 
-// killDuringBackups kills members that make backups, and repeats these.
+// killDuringBackups kills members while they create backups, and then retries the backups.
 func (r *run) killDuringBackups() error {
 	number := 0
 	for _, k := range backupKills {
@@ -95,7 +96,7 @@ func (r *run) pick() (leader, follower *process.Member, err error) {
 	return leader, follower, err
 }
 
-// kill kills a member and prints when.
+// kill kills a member and logs the kill point.
 func (r *run) kill(m *process.Member, role, moment string) error {
 	r.Kills++
 	r.logf("killed %s, %s, %s", m.Name, role, moment)
@@ -125,7 +126,7 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 	}
 	list, err := r.holdfast(another, "backup", "list", "--location", p.location())
 	if err == nil && (saved == nil || strings.Contains(list, id)) {
-		// The kill came too late, if the backup is whole.
+		// If the backup is complete, the kill came too late.
 		r.Kills--
 		return cmp.Or(r.start(worker), r.expectBackup(worker, id, p), errMissed)
 	}
@@ -146,7 +147,7 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 	return r.expectBackup(another, id, p)
 }
 
-// expectBackup checks that a backup has the changed state, and that no other try has left files.
+// expectBackup checks that a backup contains the changed state, and that earlier attempts left no files.
 func (r *run) expectBackup(m *process.Member, id string, p place) error {
 	if err := checkFiles(p); err != nil {
 		return err
@@ -157,12 +158,12 @@ func (r *run) expectBackup(m *process.Member, id string, p place) error {
 	return r.expect(m, r.changed)
 }
 
-// restoreKill is a moment of a restore at which a member is killed.
+// restoreKill describes when to kill a member during a restore.
 type restoreKill struct {
 	moment  string
 	place   int
-	leads   bool // the leader carries out the restore, else a follower
-	worker  bool // the member that carries it out is killed, else the leader
+	leads   bool // the leader runs the restore, rather than a follower
+	worker  bool // kill the member that runs the restore, rather than the leader
 	reached func(t []backup.TableProgress) bool
 }
 
@@ -175,13 +176,13 @@ var restoreKills = []restoreKill{
 	{"after the swap of a table", 0, true, true, func(t []backup.TableProgress) bool { return t[tables/2].State == backup.Completed }},
 }
 
-// atSwap finds the moment when all nodes of a table have arrived. With few keys it may be over before it is seen.
+// atSwap reports whether all nodes of a table have been copied. With few keys, this state may be too brief to observe.
 func atSwap(t []backup.TableProgress) bool {
 	at := t[tables/2]
 	return at.State == backup.Copying && at.KeysDone == at.Keys || at.State == backup.Completed
 }
 
-// killDuringRestores begins and ends with the changed state.
+// killDuringRestores kills members during restores. It starts and ends with the changed state.
 func (r *run) killDuringRestores() error {
 	for _, k := range restoreKills {
 		p := r.places[k.place]
@@ -219,7 +220,7 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 			err = r.kill(victim, role, k.moment)
 		}
 		if _, local := p.(*directory); local && err == nil {
-			err = r.start(victim) // no other member may have the files
+			err = r.start(victim) // the files may exist only on this member
 		}
 		killed <- err
 	}()
@@ -242,7 +243,8 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 	return r.expect(victim, r.old)
 }
 
-// await waits until a member knows that the restore of the old state has reached a moment. The context ends with the restore.
+// await waits until a member reports that the restore of the old state has reached a given point. The context is
+// canceled when the restore finishes.
 func await(restoring context.Context, m *process.Member, reached func([]backup.TableProgress) bool) error {
 	for restoring.Err() == nil {
 		p, err := restoreProgress(m)
@@ -256,7 +258,7 @@ func await(restoring context.Context, m *process.Member, reached func([]backup.T
 	return errMissed
 }
 
-// restoreProgress asks a member for the last restore.
+// restoreProgress queries a member for the status of the most recent restore.
 func restoreProgress(m *process.Member) (p *backup.RestoreProgress, err error) {
 	response, err := http.Get(m.ClientURL + "/api/v1/restore")
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 	"holdfast/node/backup"
 )
 
-// skipped is how many tables are missing when the others are to be skipped.
+// skipped is the number of tables that are deleted before a restore that skips existing tables.
 const skipped = 3
 
-// restoreInEachMode begins and ends with the changed state.
+// restoreInEachMode tests every restore mode. It starts and ends with the changed state.
 func (r *run) restoreInEachMode() error {
 	for i, p := range r.places {
 		m := r.cluster.Members[i]
@@ -41,7 +41,7 @@ func (r *run) restoreInEachMode() error {
 	return nil
 }
 
-// mixed is the state in which only the first tables are changed.
+// mixed returns the state in which only the first tables are changed.
 func (r *run) mixed() state {
 	s := r.old
 	copy(s[:skipped], r.changed[:skipped])
@@ -59,7 +59,7 @@ func (r *run) expectRejected(m *process.Member, p place) error {
 	return nil
 }
 
-// restoreMissing deletes the first tables, and restores the changed state in a mode.
+// restoreMissing deletes the first count tables, and restores the changed state in the given mode.
 func (r *run) restoreMissing(m *process.Member, p place, count int, mode string) error {
 	for i := range count {
 		if err := r.send(m, http.MethodDelete, "/"+tableName(i), ""); err != nil {

@@ -17,9 +17,9 @@ import (
 	"holdfast/node/backup"
 )
 
-// place is where backups are.
+// place is a backup location.
 type place interface {
-	// String and from say it for people, after a verb.
+	// String and from describe the location in log messages.
 	String() string
 	from() string
 	location() string
@@ -59,7 +59,7 @@ func (b *bucketPath) read(name string) ([]byte, error) {
 	return b.service.read(b.path + "/" + name)
 }
 
-// checkFiles checks that a place has all files of its backups, and no others.
+// checkFiles checks that a location contains exactly the files of its backups.
 func checkFiles(p place) error {
 	names, err := p.files()
 	if err != nil {
@@ -94,7 +94,7 @@ func checkFiles(p place) error {
 	return nil
 }
 
-// filesOf returns the files that a manifest names.
+// filesOf returns the files listed in a manifest.
 func filesOf(p place, manifest string) (names []string, err error) {
 	content, err := p.read(manifest)
 	if err != nil {

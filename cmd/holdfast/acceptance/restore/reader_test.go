@@ -18,9 +18,9 @@ import (
 
 const (
 	tables = 20
-	// readTimeout limits the listing of a table.
+	// readTimeout bounds the time to list one table.
 	readTimeout = 30 * time.Second
-	// readInterval is the pause of the reader, which would take a whole processor without it.
+	// readInterval is the delay between reads, which keeps the reader from using a whole CPU.
 	readInterval = 50 * time.Millisecond
 	// missing is the state of a table that does not exist.
 	missing = "missing"
@@ -28,7 +28,7 @@ const (
 
 func tableName(i int) string { return fmt.Sprintf("t%02d", i) }
 
-// state has the hash of all nodes of each table.
+// state holds a hash of each table's nodes.
 type state [tables]string
 
 // readTable returns the hash of all nodes of a table, with their values and indices.
@@ -39,7 +39,7 @@ func readTable(ctx context.Context, m *process.Member, table int) (string, error
 	if err != nil {
 		return "", err
 	}
-	r.Close = true // a killed member leaves no dead connection behind
+	r.Close = true // do not reuse a connection to a killed member
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return "", err
@@ -67,17 +67,17 @@ func readState(ctx context.Context, m *process.Member) (s state, err error) {
 	return s, nil
 }
 
-// reader reads one table after another, each time from another member.
+// reader reads the tables in turn, each time from a different member.
 type reader struct {
 	members []*process.Member
 
 	mu    sync.Mutex
-	known [tables]map[string]bool // the whole states of each table
+	known [tables]map[string]bool // the valid states of each table
 	reads int
 	wrong []string
 }
 
-// allow adds a state that the tables can have.
+// allow marks s as a valid state of the tables.
 func (r *reader) allow(s state) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,12 +99,12 @@ func (r *reader) run(ctx context.Context) {
 	}
 }
 
-// poll makes the read with a number.
+// poll performs one read. number selects the table and the member.
 func (r *reader) poll(ctx context.Context, number int) {
 	m, table := r.members[number%len(r.members)], number%tables
 	hash, err := readTable(ctx, m, table)
 	if err != nil {
-		return // members are killed
+		return // the member may have been killed
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *reader) poll(ctx context.Context, number int) {
 	}
 }
 
-// result returns how often the reader read, and what was wrong.
+// result returns the number of reads and any violations.
 func (r *reader) result() (reads int, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The thread that starts daemons exists as long as the process.
+	// The goroutine that starts daemons runs until the process exits.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
@@ -29,7 +29,7 @@ func TestBackupsAndSnapshots(t *testing.T) {
 	program := process.TestProgram(t)
 	t.Run("mixed states are detected", func(t *testing.T) { partsOfTwoStates(t, program) })
 	cfg := Config{Program: program, Dir: t.TempDir(), Keys: 2000, Stall: 100 * time.Millisecond, SnapshotKills: 1, Corrupted: 50, Out: t.Output()}
-	if *full { // the stall is longer than members wait for S3
+	if *full { // the stall exceeds the members' S3 timeout
 		cfg.Keys, cfg.Stall, cfg.SnapshotKills, cfg.Corrupted = 1_000_000, 35*time.Second, 10, 1000
 	}
 	rep, err := Run(t.Context(), cfg)
@@ -38,7 +38,7 @@ func TestBackupsAndSnapshots(t *testing.T) {
 	assert.Positive(t, rep.Reads)
 }
 
-// partsOfTwoStates checks that the reader finds a table of which only one key has changed.
+// partsOfTwoStates checks that the reader detects a table in which only one key has changed.
 func partsOfTwoStates(t *testing.T, program process.Program) {
 	m, err := process.StartSingle(t.Context(), program, t.TempDir())
 	require.NoError(t, err)
@@ -71,7 +71,7 @@ func partsOfTwoStates(t *testing.T, program process.Program) {
 	require.ErrorContains(t, err, "20 of 40 reads were wrong; first: n1 showed table t00 with nodes that it never had together")
 }
 
-// A file that belongs to no backup is found, and one that is missing.
+// Both stray and missing files are detected.
 func TestCheckFiles(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, (&run{ctx: t.Context(), Config: Config{Keys: MinKeys, Out: io.Discard}}).makeBackup(dir))

@@ -17,7 +17,7 @@ import (
 	"holdfast/node/backup"
 )
 
-// MinKeys is the lowest number of keys: some of each table are changed.
+// MinKeys is the minimum number of keys, which ensures that some keys in each table are changed.
 const MinKeys = 400
 
 // Config describes a run.
@@ -32,19 +32,19 @@ type Config struct {
 	// SnapshotKills is the number of snapshot restores during which the leader is killed. Corrupted is the number of
 	// corrupted archives.
 	SnapshotKills, Corrupted int
-	// Out gets a line for each step.
+	// Out receives one line per step.
 	Out io.Writer
 }
 
-// Report counts what was done.
+// Report counts the operations of a run.
 type Report struct {
 	Backups, Restores, Kills int
-	// Reads is how often a reader read a table meanwhile.
+	// Reads is the number of concurrent table reads.
 	Reads int
 }
 
 const (
-	// readyTimeout limits the time until members are ready, and agree.
+	// readyTimeout bounds the wait for members to become ready and converge.
 	readyTimeout = time.Minute
 	pollInterval = 20 * time.Millisecond
 )
@@ -57,11 +57,11 @@ type run struct {
 	cluster *process.Cluster
 	reader  *reader
 	places  []place
-	// old and changed are the states that are saved, in each place, as backups with these names.
+	// old and changed are the two states that are backed up, under these names, to each location.
 	old, changed state
 }
 
-// Run runs all steps. It returns an error if a promise is broken, or if a step was not possible.
+// Run runs all steps. It returns an error if a guarantee is violated or a step cannot be run.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &run{Config: cfg, ctx: ctx}
 	service, err := startService(cfg.Stall)
@@ -122,7 +122,7 @@ func (r *run) run() (err error) {
 
 func (r *run) logf(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
-// step runs a step, and prints how long it took, and the most memory that each member had before and meanwhile.
+// step runs a step, and prints its duration and each member's peak memory before and during it.
 func (r *run) step(what string, do func() error) error {
 	before := r.memory()
 	began := time.Now()
@@ -140,11 +140,11 @@ func (r *run) step(what string, do func() error) error {
 
 type memory struct{ now, peak int64 }
 
-// memory returns what the members use, and used at most since the last call.
+// memory returns each member's current memory usage and its peak since the last call.
 func (r *run) memory() []memory {
 	all := make([]memory, len(r.cluster.Members))
 	for i, m := range r.cluster.Members {
-		// A member without a process has no memory.
+		// A stopped member reports zero usage.
 		used, _ := m.Usage()
 		all[i] = memory{used.Resident, used.Peak}
 		_ = m.ForgetPeak()
@@ -152,7 +152,7 @@ func (r *run) memory() []memory {
 	return all
 }
 
-// fill makes both states and saves each in both places.
+// fill creates both states and backs up each to both locations.
 func (r *run) fill(made string) error {
 	first := r.cluster.Members[0]
 	if err := r.makeBackup(made); err != nil {
@@ -210,8 +210,8 @@ func (r *run) restore(m *process.Member, id, location, mode string) error {
 	return err
 }
 
-// holdfast runs a command that asks a member. If that one is killed meanwhile, the command may ask the others how
-// its restore goes on.
+// holdfast runs a CLI command against a member. If that member is killed, the command can query the others for the
+// restore's progress.
 func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 	endpoints := append([]string{m.ClientURL}, r.cluster.URLs()...)
 	out, err := exec.CommandContext(r.ctx, r.Program.Path, append(args, "--endpoints", strings.Join(endpoints, ","))...).CombinedOutput()
@@ -221,7 +221,7 @@ func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 	return string(out), err
 }
 
-// expect waits until a member has a state.
+// expect waits until a member has the given state.
 func (r *run) expect(m *process.Member, want state) error {
 	for deadline := time.Now().Add(readyTimeout); ; {
 		got, err := readState(r.ctx, m)

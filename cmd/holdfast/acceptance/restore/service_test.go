@@ -18,14 +18,14 @@ import (
 
 const (
 	bucket = "backups"
-	// One request of errorPeriod gets status 500. One of cutPeriod is carried out, and its response is cut off.
+	// One in errorPeriod requests fails with status 500. One in cutPeriod succeeds, but its response is truncated.
 	errorPeriod = 23
 	cutPeriod   = 31
-	// cutAfter is how much of a response arrives before it is cut off.
+	// cutAfter is the number of response bytes sent before truncation.
 	cutAfter = 100_000
 )
 
-// service is an S3 service behind a proxy with faults.
+// service is an S3 service behind a fault-injecting proxy.
 type service struct {
 	URL     string
 	backend *s3mem.Backend
@@ -35,11 +35,11 @@ type service struct {
 
 	mu       sync.Mutex
 	requests int
-	stalls   map[string]bool // methods of which a request was held
+	stalls   map[string]bool // methods for which a request has been stalled
 	hooks    []hook
 }
 
-// hook is called before the first request with a method and a part of its path is carried out.
+// hook is called before the first request that matches a method and a path substring.
 type hook struct {
 	method, path string
 	do           func()
@@ -55,24 +55,24 @@ func startService(stall time.Duration) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)} // it logs cut responses
-	go func() { _ = s.server.Serve(listener) }()                                                                         // it ends with Close
+	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)} // the server would log truncated responses
+	go func() { _ = s.server.Serve(listener) }()                                                                         // returns on Close
 	return s, nil
 }
 
-// env is the environment of a member that uses the service.
+// env returns the environment for a member that uses the service.
 func (s *service) env() []string {
 	return []string{"AWS_ENDPOINT_URL=" + s.URL, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret"}
 }
 
-// on calls do once, before a request that matches. The request is not carried out.
+// on calls do once, before the next matching request. That request is not executed.
 func (s *service) on(method, path string, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hooks = append(s.hooks, hook{method, path, do})
 }
 
-// draw decides what happens to a request.
+// draw selects the fault for a request.
 func (s *service) draw(r *http.Request) (number int, stalls bool, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +98,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		do()
 		panic(http.ErrAbortHandler)
 	case stalls:
-		_, _ = io.Copy(io.Discard, r.Body) // only then the server notices that the client leaves
+		_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 		select {
 		case <-r.Context().Done():
 		case <-time.After(s.stall):
@@ -106,7 +106,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	case number%errorPeriod == 0:
 		w.WriteHeader(http.StatusInternalServerError)
-		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code></Error>") // the client may be gone
+		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code></Error>") // the client may have disconnected
 	case number%cutPeriod == 0:
 		s.next.ServeHTTP(&cutOff{w, cutAfter}, r)
 		panic(http.ErrAbortHandler)
@@ -129,7 +129,7 @@ func (c *cutOff) Write(p []byte) (int, error) {
 	return c.ResponseWriter.Write(p)
 }
 
-// files returns the names of all objects with a prefix, without it.
+// files returns the names of all objects under prefix, with the prefix removed.
 func (s *service) files(prefix string) (names []string, err error) {
 	list, err := s.backend.ListBucket(bucket, &gofakes3.Prefix{HasPrefix: true, Prefix: prefix}, gofakes3.ListBucketPage{})
 	if err != nil {

@@ -216,7 +216,7 @@ func (r *run) restoreAfterLoss(archive []byte) error {
 	return r.eventually(func() error { return r.send(r.cluster.Members[0], http.MethodPut, "/after", "restore") })
 }
 
-// corrupt returns a damaged copy of an archive, and what was done to it.
+// corrupt returns a damaged copy of an archive and a description of the damage.
 func corrupt(good, other []byte, rng *rand.Rand) (bad []byte, how string) {
 	at := rng.IntN(len(good))
 	switch rng.IntN(6) {
@@ -231,13 +231,13 @@ func corrupt(good, other []byte, rng *rand.Rand) (bad []byte, how string) {
 		return append(bytes.Clone(good), good[at:]...), fmt.Sprintf("with its end from %d on once more", at)
 	case 4:
 		var bomb bytes.Buffer
-		z, _ := gzip.NewWriterLevel(&bomb, gzip.BestSpeed) // the level exists
-		_, _ = io.CopyN(z, zeros{}, 64<<20)                // a buffer takes everything
+		z, _ := gzip.NewWriterLevel(&bomb, gzip.BestSpeed) // the level is valid
+		_, _ = io.CopyN(z, zeros{}, 64<<20)                // writes to a bytes.Buffer cannot fail
 		_ = z.Close()
 		return bomb.Bytes(), "64 MiB of zeros in a few bytes"
 	}
 	bad = bytes.Clone(good)
-	at = len(bad)/8 + rng.IntN(len(bad)*3/4) // the head of gzip has bytes that mean nothing
+	at = len(bad)/8 + rng.IntN(len(bad)*3/4) // skip the gzip header, which contains unchecked bytes
 	bad[at] ^= 1 << rng.IntN(8)
 	return bad, fmt.Sprintf("with another bit in byte %d", at)
 }
