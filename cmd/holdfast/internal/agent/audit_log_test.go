@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The audit log can be renamed and opened again while lines are written. None is lost.
+// The audit log can be renamed and reopened during writes without losing lines.
 func TestAuditLogIsOpenedAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	a, err := openAuditLog(path)

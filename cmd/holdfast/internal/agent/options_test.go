@@ -46,8 +46,7 @@ func TestAgentDefaults(t *testing.T) {
 	}, optionsOf(t))
 }
 
-// Every flag has its effect, with one dash or two. The default of the advertised addresses is
-// the addresses to listen on.
+// Every flag takes effect, with one dash or two. The advertised URLs default to the listen URLs.
 func TestAgentFlags(t *testing.T) {
 	assert.Equal(t, Options{
 		Name: "n1", DataDir: "d", Datacenter: "west",
@@ -83,8 +82,7 @@ func TestDefaultHostWhitelist(t *testing.T) {
 	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
 }
 
-// The command line has precedence over the environment, the environment over the file, and the
-// file over the defaults. A flag may be a list in the file.
+// The order of precedence is command line, environment, file, defaults. In the file, a value may be a list.
 func TestAgentSources(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "holdfast.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("name: file\ndata-dir: file\nheartbeat-interval: 50\n"+
@@ -100,8 +98,7 @@ func TestAgentSources(t *testing.T) {
 	assert.Equal(t, 500*time.Millisecond, options.ElectionTimeout)
 }
 
-// Every option changes the configuration of the member. An option that is parsed and then
-// ignored would look as if it were in force.
+// Every option changes the member's configuration. This catches options that are parsed but ignored.
 func TestAgentOptionsAreUsed(t *testing.T) {
 	all := Options{
 		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
@@ -113,16 +110,16 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 	}
 	config := func(o Options) cluster.Config {
 		c := memberConfig(o, nil, nil)
-		c.Fatal, c.Log, c.StartGossip, c.LookupHost = nil, nil, nil, nil // no two functions are equal
+		c.Fatal, c.Log, c.StartGossip, c.LookupHost = nil, nil, nil, nil // functions cannot be compared
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
 		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "settings"}, field.Name) {
-			continue // runAgent uses them itself
+			continue // used directly by run
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)
 		if field.Name == "Encrypt" || field.Name == "BackupDirs" {
-			continue // are for StartGossip and the server
+			continue // used by StartGossip and the server
 		}
 		var one Options
 		reflect.ValueOf(&one).Elem().FieldByIndex(field.Index).Set(value)
@@ -130,7 +127,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 	}
 }
 
-// A server that gets its cluster from others is called by its address, and joins port 2380.
+// With --server, the name defaults to the node's address, and join addresses default to port 2380.
 func TestConsulFlags(t *testing.T) {
 	key := "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]", "-encrypt", key,

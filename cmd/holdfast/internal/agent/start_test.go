@@ -19,13 +19,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// While a member reads its disk, the ops port says that it is alive and not ready, and the
-// client port is closed. A client port in use is still reported at once.
+// While a member is loading its data, the ops port reports that it is alive but not ready, and the client port is
+// closed. A client port that is in use is still reported immediately.
 func TestStartOnASlowDisk(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	id := filepath.Join(data, "raft", "id")
 	require.NoError(t, os.MkdirAll(filepath.Dir(id), 0o700))
-	require.NoError(t, syscall.Mkfifo(id, 0o600)) // a disk that gives nothing until we write
+	require.NoError(t, syscall.Mkfifo(id, 0o600)) // a FIFO blocks reads until the test writes to it
 	freeURL := func(t *testing.T) string {
 		url, err := process.FreeURL()
 		require.NoError(t, err)
