@@ -29,12 +29,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var fromEnvironment = Secret(Environment)
 
-// service is an S3 service behind a proxy with faults.
+// service is an S3 service behind a fault-injecting proxy.
 type service struct {
 	backend *s3mem.Backend
 	next    http.Handler
-	// fault handles a request in place of the service if it returns true. number counts the requests of
-	// the same method and URL, from 1 on.
+	// fault intercepts a request, and returns true if it handled it. number counts the requests with the same method
+	// and URL, starting at 1.
 	fault func(w http.ResponseWriter, r *http.Request, number int) bool
 
 	mu       sync.Mutex
@@ -53,7 +53,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// setFault replaces the fault and counts anew.
+// setFault replaces the fault and resets the request counts.
 func (s *service) setFault(fault func(w http.ResponseWriter, r *http.Request, number int) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +77,7 @@ func newService(t *testing.T) *service {
 	s.next = gofakes3.New(s.backend).Server()
 	server := httptest.NewServer(s)
 	t.Cleanup(func() {
-		server.CloseClientConnections() // ends those that stall
+		server.CloseClientConnections() // abort stalled requests
 		server.Close()
 	})
 	for name, value := range map[string]string{
@@ -90,7 +90,7 @@ func newService(t *testing.T) *service {
 
 const testBucket = "backups"
 
-// shortStall is the longest time without progress where the service stalls.
+// shortStall is the stall timeout for tests in which the service stalls.
 const shortStall = 4 * time.Second
 
 func openTest(t *testing.T, path string, stall time.Duration) backup.Storage {
@@ -107,20 +107,20 @@ func writing(content []byte) func(io.Writer) error {
 	}
 }
 
-// The faults of a service, for some of the requests.
+// Faults that the service can inject into a request.
 func internalError(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusInternalServerError)
 	_, _ = io.WriteString(w, `<Error><Code>InternalError</Code></Error>`)
 }
 
-// lostAnswer carries out the request, and then closes the connection.
+// lostAnswer executes the request, then closes the connection without responding.
 func (s *service) lostAnswer(w http.ResponseWriter, r *http.Request) {
 	s.next.ServeHTTP(httptest.NewRecorder(), r)
 	panic(http.ErrAbortHandler)
 }
 
-// The access to a bucket can be stored secrets. A change of them counts from the next use on. One that this
-// member cannot read is an error that says so.
+// Bucket credentials can be stored secrets, and changes take effect on the next use. A secret that the member cannot
+// read produces a clear error.
 func TestStoredCredentials(t *testing.T) {
 	s, id := newService(t), "first"
 	var sent string
@@ -161,7 +161,7 @@ func (w *cutWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// A file is whole or does not exist, however often the service fails.
+// A file is either complete or absent, no matter how often the service fails.
 func TestFaults(t *testing.T) {
 	s := newService(t)
 	large := make([]byte, partBytes*2+5)
@@ -209,7 +209,7 @@ func TestFaults(t *testing.T) {
 			if number != 1 || r.Method != http.MethodPut || r.URL.Query().Get("partNumber") > "1" {
 				return false
 			}
-			_, _ = io.Copy(io.Discard, r.Body) // only then the server notices that the client leaves
+			_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 			<-r.Context().Done()
 			return true
 		},
@@ -241,7 +241,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// A writer that fails leaves nothing, and its error is returned. So does a client that leaves.
+// If the writer fails or the client disconnects, no object is left behind and the error is returned.
 func TestBrokenOff(t *testing.T) {
 	s := newService(t)
 	st := openTest(t, "", stallTimeout)
@@ -263,7 +263,7 @@ func TestBrokenOff(t *testing.T) {
 	}
 }
 
-// A backup to a service that fails for good leaves nothing, or names what is left.
+// If the service fails permanently, a backup either leaves no files or reports the leftover files.
 func TestBackup(t *testing.T) {
 	s := newService(t)
 	state := kernel.New()
@@ -284,7 +284,7 @@ func TestBackup(t *testing.T) {
 		_, err := b.Create(t.Context(), "", backup.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
 		return err
 	}
-	// The first and the last file, and one between.
+	// Fail on the first, a middle, and the last file.
 	for _, failing := range []string{"shard-1-_root-n.tar.zst", "users-n-metadata.json", "n-cluster-metadata.json"} {
 		s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
 			fails := r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, failing)
@@ -313,7 +313,7 @@ func TestBackup(t *testing.T) {
 	assert.Equal(t, "s3://backups/x/y m [_root users]", fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
 }
 
-// Errors do not show the credentials, whatever the service answers.
+// Errors never contain the credentials, regardless of the service's response.
 func TestErrorsHideCredentials(t *testing.T) {
 	s := newService(t)
 	values := []string{"ACCESSKEY1", "secret/secret+1", "session==token"}
@@ -338,7 +338,7 @@ func TestErrorsHideCredentials(t *testing.T) {
 	}
 }
 
-// Without one half of the credentials, the error names it, and no request is sent.
+// If one of the two credentials is missing, the error identifies it and no request is sent.
 func TestHalfOfCredentials(t *testing.T) {
 	newService(t)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
