@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A service that does not answer properly is asked again, and one that never will is not. Each has its
-// message, and so has the wait for other members. How members find each other is tested with processes: testdata/live/discovery.txtar.
+// Temporary failures are retried and permanent ones are not. Each failure is logged, as is the wait for other members.
+// See testdata/live/discovery.txtar for an end-to-end test.
 func TestMessages(t *testing.T) {
 	const found = `{"action":"get","node":{"key":"/t/_config/size","value":"1"}}`
 	const two = `{"action":"get","node":{"key":"/t","dir":true,"nodes":[{"key":"/t/7","value":"a"}]}}`
@@ -71,7 +71,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// firstLine is a log that calls then after a line.
+// firstLine is a log writer that calls then after receiving a line.
 type firstLine struct {
 	strings.Builder
 	then func()
