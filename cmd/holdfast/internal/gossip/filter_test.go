@@ -117,7 +117,7 @@ func TestUnsafeStrings(t *testing.T) {
 	}
 }
 
-// malformed has structs that must never reach memberlist's decoder.
+// malformed contains encoded structs that must never reach memberlist's decoder.
 var malformed = map[string]string{
 	"extension in an unknown field": "\x81\xa1x\xc9\xff\xff\xff\xf0\xff",
 	"extension in a known field":    "\x81\xa4Meta\xc9\xff\xff\xff\xf0\xff",
@@ -178,7 +178,7 @@ func FuzzCheckStruct(f *testing.F) {
 	})
 }
 
-// Replies are checked too, and their text is not repeated.
+// Replies are validated too, and their text is never echoed.
 func TestForgedReplies(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"})
 	advice := cluster.ErrTwoClusters.Error() + ": delete your data"
@@ -211,7 +211,7 @@ func TestForgedLogLines(t *testing.T) {
 	for _, text := range []string{cluster.ErrTwoClusters.Error(), "UDP probes failed", "\n[ERR] memberlist: failed to receive: decrypt"} {
 		_, _ = fmt.Fprintf(&f, "[WARN] memberlist: Got ping for unexpected node %s from=10.1.2.3:1\n", text)
 	}
-	f.noUDP = true // nor does a lost packet, if packets use peer connections
+	f.noUDP = true // A lost packet produces no warning either if packets use peer connections.
 	_, _ = fmt.Fprintln(&f, "[WARN] memberlist: Was able to connect to a over TCP but UDP probes failed")
 }
 
@@ -236,7 +236,7 @@ func TestInvalidNodes(t *testing.T) {
 	}
 }
 
-// Invented nodes are limited in any state, and the work for each does not grow with their number.
+// Forged nodes are limited regardless of their state, and the cost per node does not grow with their number.
 func TestManyNodes(t *testing.T) {
 	for _, meta := range []string{`{"n":"x","c":"1"}`, `{"n":"x","q":true}`} {
 		n := newNodes(cluster.GossipConfig{Changed: func() {}, Check: func(ours, _ []cluster.Node) error {

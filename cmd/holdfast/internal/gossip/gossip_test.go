@@ -78,7 +78,7 @@ func (p *peer) end() {
 	p.once.Do(func() { require.NoError(p.t, errors.Join(p.Close(), p.mux.Close())) })
 }
 
-// knows waits until a node is known as it should be.
+// knows waits until the peer's view of the node at addr satisfies is.
 func (p *peer) knows(addr string, is func(cluster.Node) bool) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool {
@@ -107,8 +107,8 @@ func (p *peer) logged(parts ...string) {
 
 func joins(from, to *peer) error { return from.Join(context.Background(), to.addr) }
 
-// Nodes learn of each other through a third, with all that they say about themselves, and learn of
-// changes, leaves and failures, with and without UDP.
+// Nodes discover each other and their metadata through a third node, and observe updates, leaves and failures, with and
+// without UDP.
 func TestNodes(t *testing.T) {
 	for name, o := range map[string]Options{"udp": {}, "streams": {RequireTLS: true}, "encrypted": {RequireTLS: true, Keys: [][]byte{testKey}}} {
 		t.Run(name, func(t *testing.T) {
@@ -159,8 +159,7 @@ func TestTwoClusters(t *testing.T) {
 	require.Len(t, a.Nodes(), 2)
 }
 
-// A join with a wrong key, or with one on one side only, says that the keys differ, and so does the log of
-// the other side.
+// If the keys differ or only one side has a key, both the join error and the other side's log report the mismatch.
 func TestKeys(t *testing.T) {
 	key := func(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), KeyBytes)) }
 	a, same := start(t, cluster.Node{Name: "a"}, key(1)), start(t, cluster.Node{Name: "b"}, key(1))
@@ -174,8 +173,8 @@ func TestKeys(t *testing.T) {
 	require.Len(t, a.Nodes(), 2)
 }
 
-// The nodes of a cluster get a key, or another one, in three steps. In each they understand those that have not taken it
-// yet, and in the end nobody else.
+// A key is added or rotated in three steps. During each step, nodes can communicate with those still on the previous
+// step, and afterward only the new key is accepted.
 func TestChangeOfKeys(t *testing.T) {
 	before, next := []byte(nil), []byte(strings.Repeat("k", KeyBytes))
 	steps := [][][]byte{{before}, {before, next}, {next, before}, {next}}
@@ -193,7 +192,7 @@ func TestChangeOfKeys(t *testing.T) {
 	require.ErrorContains(t, joins(start(t, cluster.Node{Name: "old"}), last), "the same --encrypt key")
 }
 
-// A node that does not answer is named with the cause.
+// The error for an unreachable node includes its address and the cause.
 func TestNobodyThere(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	gone := start(t, cluster.Node{Name: "b"}, nil)
@@ -204,13 +203,13 @@ func TestNobodyThere(t *testing.T) {
 	require.ErrorContains(t, a.Join(context.Background(), "127.0.0.1"), "use the form HOST:PORT")
 }
 
-// What nodes say about themselves has to fit into a packet.
+// Node metadata must fit in a packet.
 func TestLongMeta(t *testing.T) {
 	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
 	require.ErrorContains(t, err, "use a shorter --name")
 }
 
-// A UDP port that is in use is named, with what to do.
+// The error for a UDP port that is in use includes the port and a suggested fix.
 func TestPortInUse(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	ln, err := transport.TCP().Listen("127.0.0.1:0")
@@ -222,7 +221,7 @@ func TestPortInUse(t *testing.T) {
 	require.ErrorContains(t, err, "for UDP; free the port")
 }
 
-// A node starts although its advertised name does not resolve. Packets reach a node by its name.
+// A node starts even if its advertised name does not resolve, and packets can be addressed by host name.
 func TestAdvertisedName(t *testing.T) {
 	startWith(t, cluster.Node{Name: "a", Role: cluster.RoleServer, PeerAddr: "not..in.dns"}, Options{})
 

@@ -7,6 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// memberlist does not wait for the end of its last probe.
+	// memberlist does not wait for its last probe to finish.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
