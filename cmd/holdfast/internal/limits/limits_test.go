@@ -75,8 +75,7 @@ func TestCgroupMemory(t *testing.T) {
 	}
 }
 
-// A connection above the limit is closed. When another one is closed, there is space for one
-// more.
+// Connections above the limit are closed. Closing an accepted connection frees a slot.
 func TestLimitConns(t *testing.T) {
 	memory := transport.NewMemory()
 	l, err := LimitConns(memory.Host("server"), 2).Listen("server:1")
