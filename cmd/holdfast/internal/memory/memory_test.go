@@ -19,10 +19,10 @@ func TestDue(t *testing.T) {
 	base := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	for _, row := range []struct {
 		name  string
-		cost  float64       // of the last release
-		after time.Duration // since the last release
+		cost  float64       // CPU seconds used by the last release
+		after time.Duration // time since the last release
 		now   usage
-		most  uint64 // highest number of goroutines since then
+		most  uint64 // peak goroutine count since the last release
 		want  bool
 	}{
 		{"nothing happened", 0, time.Hour, base, 50, false},
@@ -38,7 +38,7 @@ func TestDue(t *testing.T) {
 			var p policy
 			p.released(start, row.cost, base)
 			p.maxGoroutines = row.most
-			// The check before saw the same allocations.
+			// Nothing was allocated since the previous check.
 			before := row.now
 			before.collections = base.collections
 			assert.False(t, p.due(start, before))
@@ -47,8 +47,7 @@ func TestDue(t *testing.T) {
 	}
 }
 
-// Under load nothing is released, even if the runtime seldom collects garbage. Afterwards it
-// is.
+// Memory is not released under load, even if collections are rare, but is released afterward.
 func TestNotDueDuringWork(t *testing.T) {
 	at, u := time.Unix(1000, 0), usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	var p policy
@@ -61,12 +60,12 @@ func TestNotDueDuringWork(t *testing.T) {
 	require.True(t, p.due(at.Add(idleTime), u))
 }
 
-// kept prevents the collection of what a test allocates until it is nil.
+// kept keeps a test's allocations reachable until it is set to nil.
 var kept [][]byte
 
-// Garbage is collected soon although nothing else is allocated.
+// Garbage is collected promptly even if nothing else is allocated.
 func TestReleaseWhenIdle(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the runtime does not collect by itself
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // disable automatic collection
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
