@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCredentialsViolations shows that the gate notices a password, a token and a hash in the output of tests.
+// TestCredentialsViolations checks that CI detects a password, a token and a hash in test output.
 func TestCredentialsViolations(t *testing.T) {
 	search := func(line string) (string, error) {
 		file := filepath.Join(t.TempDir(), "log")

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// checkLeaks finds packages that start goroutines, but whose tests do not notice a leaked one.
-// It ignores files that are only for WebAssembly, because no test runs them here.
+// checkLeaks reports packages that start goroutines but have no leak check in their tests. It ignores WebAssembly-only
+// files, which these tests do not run.
 func checkLeaks(files map[string]string) (problems []string) {
 	watched := regexp.MustCompile(`\bgoleak\.(VerifyTestMain|Find)\(`)
 	starts, watches := map[string]string{}, map[string]bool{}
@@ -38,13 +38,13 @@ func checkLeaks(files map[string]string) (problems []string) {
 	return problems
 }
 
-// findStart returns the first position where a file starts a goroutine, itself or through a
-// library: a go statement, an AfterFunc, the method Go of a group. It is empty if there is none.
+// findStart returns the first position at which a file starts a goroutine with a go statement, AfterFunc or a group's
+// Go method, or "" if there is none.
 func findStart(name, content string) (at string) {
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, content, parser.SkipObjectResolution)
 	if err != nil {
-		return "" // checkSource reports it
+		return "" // checkSource reports parse errors
 	}
 	ast.Inspect(file, func(node ast.Node) bool {
 		found := false

@@ -66,15 +66,15 @@ func TestRepository(t *testing.T) {
 
 // --- Layers: which package may import which ---------------------------------
 
-// layer is a folder of the module with the layers that its code may import. Tests may import
-// anything. A layer includes its subfolders, unless they are listed themselves.
+// layer is a directory of the module and the layers that it may import. Tests may import anything. A layer includes its
+// subdirectories, unless they are listed separately.
 type layer struct {
 	path    string
 	imports []string
 }
 
-// layers are those of docs/internals/architecture.md, lowest first. Builds with the tag "faults" are not
-// checked: there wal imports wal/faults.
+// layers lists the layers in docs/internals/architecture.md, lowest first. Builds with the "faults" tag, in which wal
+// imports wal/faults, are not checked.
 var layers = []layer{
 	{"kernel", []string{"kernel"}},
 	{"wal", []string{"wal"}},
@@ -87,7 +87,7 @@ var layers = []layer{
 	{"cmd", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
 }
 
-// layerOf finds the most specific layer of one of our packages.
+// layerOf returns the most specific layer that contains a package of this module.
 func layerOf(importPath string) (layer, bool) {
 	var best layer
 	path := strings.TrimPrefix(importPath, module+"/")
@@ -101,8 +101,8 @@ func layerOf(importPath string) (layer, bool) {
 
 type goPackage struct {
 	ImportPath string
-	Imports    []string // direct, without tests
-	Deps       []string // all, without tests
+	Imports    []string // direct imports, excluding tests
+	Deps       []string // transitive imports, excluding tests
 }
 
 func listPackages(t *testing.T) []goPackage {
@@ -135,13 +135,11 @@ func checkImports(p goPackage) (problems []string) {
 	return problems
 }
 
-// metricsLibrary is linked into the daemon by httpd/metrics alone: it would make
-// the simulator's guest, which is package httpd and what it reaches, a quarter
-// larger.
+// metricsLibrary may be imported only through httpd/metrics. It would make the simulator's guest, which includes httpd
+// and its dependencies, 25% larger.
 const metricsLibrary = "github.com/prometheus/"
 
-// checkReach finds test machinery in the daemon, and Prometheus' library in the
-// guest, by however many steps.
+// checkReach reports transitive imports of test code by the daemon, and of the Prometheus library by the guest.
 func checkReach(p goPackage) (problems []string) {
 	if p.ImportPath == module+"/httpd" {
 		for _, reached := range p.Deps {
@@ -185,14 +183,14 @@ func TestImportsViolations(t *testing.T) {
 
 // --- Purity of the kernel --------------------------------------------------
 
-// impurePackages are what the kernel does not even import: clocks apart, all
-// that could make two members differ. A trailing slash means all below.
+// impurePackages lists the packages that the kernel must not import, because they could make members diverge. Clocks
+// are checked separately. A trailing slash matches all subpackages.
 var impurePackages = []string{
 	"os", "os/", "io/fs", "net", "net/", "math/rand", "math/rand/", "crypto/rand", "sync", "sync/",
 	"log", "log/", "context", "runtime", "runtime/", "syscall", "plugin", "C", "github.com/hashicorp/go-hclog",
 }
 
-// clockFunctions of package time read a clock or wait for one.
+// clockFunctions lists the functions in package time that read or wait on a clock.
 var clockFunctions = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
 
 // checkKernel applies checkPurity to package kernel and its subpackages in the module at dir.
@@ -203,7 +201,7 @@ func checkKernel(t *testing.T, dir string) (problems []string) {
 	return problems
 }
 
-// checkPurity finds what would let two members disagree about one log.
+// checkPurity reports nondeterministic code, which could make members diverge on the same log.
 func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (problems []string) {
 	report := func(node ast.Node, cause string) {
 		problems = append(problems, fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
@@ -251,7 +249,7 @@ func isMap(info *types.Info, expression ast.Expr) bool {
 	return ok
 }
 
-// packageOf gives the import path of the package a selector selects from.
+// packageOf returns the import path of the package that a selector refers to.
 func packageOf(info *types.Info, selector *ast.SelectorExpr) string {
 	if ident, ok := selector.X.(*ast.Ident); ok {
 		if name, ok := info.Uses[ident].(*types.PkgName); ok {
@@ -305,14 +303,14 @@ func purityOf(t *testing.T, body string) []string {
 
 // --- Files -----------------------------------------------------------------
 
-// topLevel is all that may lie in the root.
+// topLevel lists the entries allowed in the repository root.
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
 	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
 
-// ignored are results of work, which version control ignores too.
+// ignored lists the generated directories, which are not under version control.
 var ignored = []string{".git", "bin", ".cache", "holdfast.data"}
 
 func checkTopLevel(t *testing.T) (problems []string) {
@@ -326,7 +324,7 @@ func checkTopLevel(t *testing.T) (problems []string) {
 	return problems
 }
 
-// readTree reads the files people write: no test data, no results.
+// readTree reads the repository's source files, excluding test data and build output.
 func readTree(t *testing.T) map[string]string {
 	files := map[string]string{}
 	require.NoError(t, filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
@@ -349,13 +347,13 @@ func readTree(t *testing.T) map[string]string {
 	return files
 }
 
-// The words are put together here so that the rule does not find itself.
+// The words are concatenated so that the rule does not match this file.
 var (
 	postponed   = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
 	machinePath = regexp.MustCompile(`(^|[\s"'(=` + "`" + `])(/wo` + `rk|/ro` + `ot|/ho` + `me)(/|\b)|\.\./sha` + `red\b|/tmp/h` + `f\b`)
 )
 
-// checkText finds what no file may hold.
+// checkText reports text that is forbidden in any file.
 func checkText(name, content string) (problems []string) {
 	for i, line := range strings.Split(content, "\n") {
 		at := fmt.Sprintf("%s:%d", name, i+1)
@@ -369,7 +367,7 @@ func checkText(name, content string) (problems []string) {
 	return problems
 }
 
-// checkSource finds what a Go file must not be or hold.
+// checkSource reports violations of the rules for Go files.
 func checkSource(name, content string) (problems []string) {
 	if lines := strings.Count(content, "\n"); lines > maxFileLines {
 		problems = append(problems, fmt.Sprintf("%s: %d lines, the limit is %d; split it by subject", name, lines, maxFileLines))
@@ -393,11 +391,11 @@ func checkSource(name, content string) (problems []string) {
 	return problems
 }
 
-// vagueNames are file names that say nothing about the content.
+// vagueNames lists file names that do not describe their content.
 var vagueNames = []string{"misc", "util", "utils", "common", "stuff"}
 
-// findSkips reports skipped tests. rapid's Skip of one action is another thing:
-// the receiver must be declared as a test's.
+// findSkips reports skipped tests. It checks the receiver's declared type, because rapid's Skip method only skips one
+// action.
 func findSkips(root ast.Node, tests map[string]bool, report func(ast.Node, string)) {
 	ast.Inspect(root, func(node ast.Node) bool {
 		var kind *ast.FuncType
@@ -430,8 +428,8 @@ func findSkips(root ast.Node, tests map[string]bool, report func(ast.Node, strin
 	})
 }
 
-// findUndocumented reports exported names without a comment. One comment
-// serves a whole group of constants or variables.
+// findUndocumented reports exported names without a doc comment. One comment may cover a group of constants or
+// variables.
 func findUndocumented(file *ast.File, report func(ast.Node, string)) {
 	const cause = "exported without a doc comment: say what, in which units, with which errors"
 	for _, declaration := range file.Decls {
@@ -463,12 +461,12 @@ func receiverName(d *ast.FuncDecl) string {
 	return name
 }
 
-// guestFolders are compiled into the simulator's guest: what they do with the
-// system must work there too.
+// guestFolders lists the directories compiled into the simulator's guest, whose system calls must also work in the
+// guest.
 var guestFolders = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
 
-// findSystemAccess reports ways past package os and transport.Network in code
-// that the guest runs, unless the file is built for some systems only.
+// findSystemAccess reports guest code that bypasses package os and transport.Network, except in platform-specific
+// files.
 func findSystemAccess(name, content string, file *ast.File, report func(ast.Node, string)) {
 	inGuest := slices.ContainsFunc(guestFolders, func(r string) bool { return strings.HasPrefix(name, r) })
 	tagged := strings.Contains(content, "//go:build ") || strings.HasSuffix(name, "_wasip1.go") || strings.HasSuffix(name, "_linux.go")
@@ -492,7 +490,7 @@ func findSystemAccess(name, content string, file *ast.File, report func(ast.Node
 	})
 }
 
-// checkPackageDocs finds packages without a doc.go that opens them.
+// checkPackageDocs reports packages without a package comment in doc.go.
 func checkPackageDocs(files map[string]string) (problems []string) {
 	dirs := map[string]bool{}
 	for name := range files {

@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// onePlace lists what only one folder may do for the tools and their tests; the others use it.
+// onePlace lists the operations that only one directory may implement. Other tools and tests must use that
+// implementation.
 var onePlace = []struct {
 	what   string
 	found  *regexp.Regexp
@@ -21,7 +22,7 @@ var onePlace = []struct {
 	{"makes a directory for an experiment", regexp.MustCompile(`is not empty; specify an empty or new directory`), "cmd/internal/experiment/"},
 }
 
-// checkPlaces finds code of the tools that does what another folder is for.
+// checkPlaces reports tool code that duplicates an operation listed in onePlace.
 func checkPlaces(name, content string) (problems []string) {
 	tools := []string{"jepsen/", "sim/", "cmd/holdfast-", "cmd/internal/"}
 	if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") ||

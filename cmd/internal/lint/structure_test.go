@@ -72,7 +72,7 @@ func checkMethodFiles(files map[string]string) (problems []string) {
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, content, parser.SkipObjectResolution)
 		if err != nil {
-			continue // checkSource reports it
+			continue // checkSource reports parse errors
 		}
 		receivers := map[string]bool{}
 		for _, declaration := range file.Decls {
