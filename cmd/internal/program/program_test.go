@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Each kind of error has its exit code and its text. A wrong command line also names its help.
+// Each kind of error produces the expected exit code and message. Usage errors also refer to the help.
 func TestRun(t *testing.T) {
 	for _, c := range []struct {
 		args []string
