@@ -26,7 +26,7 @@ func TestEvaluate(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	q := resource{"live heap", 0.15, 8}
 	noise := func() float64 { return 3 * rng.NormFloat64() }
-	restarts := func(s, peak float64) float64 { // each process starts low and reaches its level soon
+	restarts := func(s, peak float64) float64 { // usage starts low after each restart and quickly levels off
 		if age := math.Mod(s, 180); age < 20 {
 			return peak * age / 20
 		}

@@ -16,8 +16,8 @@ import (
 	"holdfast/wal/faults"
 )
 
-// Sectors without writes since their last sync do not change, and a file that was only appended to
-// keeps all synced bytes. Otherwise a correct daemon would fail.
+// Sectors that were not written since their last sync are unchanged, and an append-only file keeps all synced bytes.
+// Otherwise, a correct daemon would fail.
 func TestDamageKeepsWhatWasSynced(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old := rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "synced")
@@ -76,8 +76,8 @@ func TestDamageModes(t *testing.T) {
 	}
 }
 
-// Unsynced directory entries are lost or kept one by one, removed files come back with their
-// content, and the same seed gives the same damage.
+// Unsynced directory entries are lost or kept independently, removed files reappear with their content, and the same
+// seed produces the same damage.
 func TestBuild(t *testing.T) {
 	base := t.TempDir()
 	root, record := filepath.Join(base, "d"), filepath.Join(base, "r")
