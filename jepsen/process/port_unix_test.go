@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// No other program gets a reserved port: a lock on the same file is refused.
+// A reserved port cannot be taken by another process, because locking the same file fails.
 func TestPortsAreReserved(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir()) // a reservation lasts as long as the process, which may repeat this test
+	t.Setenv("TMPDIR", t.TempDir()) // reservations last until the process exits, and the test may run repeatedly
 	const port = firstPort
 	ours, err := reserve(port)
 	require.NoError(t, err)

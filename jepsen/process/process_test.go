@@ -31,8 +31,8 @@ func put(t *testing.T, m *process.Member, key, value string) {
 	require.Less(t, resp.StatusCode, 300)
 }
 
-// settled returns the leader, and a follower that was found under that leader. A member that has
-// just come back may start an election, so the leader may change after its start.
+// settled returns the leader and one of its followers. It handles leader changes, because a restarted member may start
+// an election.
 func settled(ctx context.Context, t *testing.T, c *process.Cluster) (leader, follower *process.Member) {
 	t.Helper()
 	for {
@@ -81,7 +81,7 @@ func TestKillAndRestart(t *testing.T) {
 	require.NoError(t, leader.Stop())
 }
 
-// A daemon that exits at once is reported at once, with its output.
+// A daemon that exits during startup is reported immediately, with its output.
 func TestFailureShowsTheLog(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "daemon")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho data directory is on fire >&2\nexit 3\n"), 0o755))
@@ -91,7 +91,7 @@ func TestFailureShowsTheLog(t *testing.T) {
 	assert.Contains(t, err.Error(), "exit status 3")
 }
 
-// If a daemon never gets ready its start ends with the context, and the process is stopped.
+// If a daemon never becomes ready, startup fails when the context expires, and the process is stopped.
 func TestNeverReady(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "daemon")
@@ -105,7 +105,7 @@ func TestNeverReady(t *testing.T) {
 	}()
 	var pid []byte
 	require.Eventually(t, func() bool {
-		pid, _ = os.ReadFile(filepath.Join(dir, "pid")) // not there at first
+		pid, _ = os.ReadFile(filepath.Join(dir, "pid")) // the file may not exist yet
 		return len(pid) > 0
 	}, time.Minute, 5*time.Millisecond)
 	cancel()
@@ -114,7 +114,7 @@ func TestNeverReady(t *testing.T) {
 	assert.True(t, errors.Is(err, os.ErrNotExist), "the process is gone")
 }
 
-// A program that is not a store only gets its own arguments.
+// A program that is not a store receives only its own arguments.
 func TestOther(t *testing.T) {
 	m := process.Other(t.TempDir(), "echo", "/bin/sh", "-c", `echo "$0 $@"; exit 3`, "a", "--b")
 	require.NoError(t, m.Start())
@@ -125,7 +125,7 @@ func TestOther(t *testing.T) {
 	assert.Error(t, m.Unexpected())
 }
 
-// Programs are recognized by their names, and the error about a missing one says what to do.
+// Programs are identified by file name, and the error for a missing program suggests a fix.
 func TestFromPath(t *testing.T) {
 	_, err := process.FromPath("no/such/daemon")
 	require.Error(t, err)

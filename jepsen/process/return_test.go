@@ -16,15 +16,15 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// A returning member answers each request from the first connection on, possibly through another
-// member. It never returns an error.
+// A restarted member serves every request from its first connection onward, possibly by forwarding it. It never returns
+// an error.
 func TestReturnsAnswering(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	leader, follower := settled(ctx, t, c)
 	put(t, follower, "/a", "1")
-	for _, m := range []*process.Member{follower, leader} { // a new leader is found meanwhile
+	for _, m := range []*process.Member{follower, leader} { // a new leader is elected in the meantime
 		require.NoError(t, m.Kill())
 		require.NoError(t, m.Start())
 		ready := make(chan error, 1)
@@ -46,7 +46,7 @@ func TestReturnsAnswering(t *testing.T) {
 				request.Close = true
 				answer, err := http.DefaultClient.Do(request)
 				if err != nil {
-					require.Zero(t, answered, "%v", err) // it is still reading its disk
+					require.Zero(t, answered, "%v", err) // the member is still loading its data
 					break
 				}
 				body, err := io.ReadAll(answer.Body)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The kernel reports memory in kB of 1,024 bytes. The name of a program may look like other fields.
+// The kernel reports memory in units of 1,024 bytes. A program name may resemble other fields.
 func TestParseMemory(t *testing.T) {
 	const status = "Name:\tVmRSS: 1 kB\nVmHWM:\t   30000 kB\nVmRSS:\t   20000 kB\nRssAnon:\t   10000 kB\nRssFile:\t 1 kB\n"
 	u, err := parseMemory(status)
@@ -28,7 +28,7 @@ func TestParseMemory(t *testing.T) {
 	}
 }
 
-// CPU time is not rounded to the hundredths of a second that /proc has.
+// CPU time is not rounded to the 10 ms resolution of /proc.
 func TestShortWorkHasACost(t *testing.T) {
 	var rest time.Duration
 	for range 10 {
@@ -39,7 +39,7 @@ func TestShortWorkHasACost(t *testing.T) {
 	assert.Positive(t, rest)
 }
 
-// The usage of this process is plausible, and there is none of a process that does not exist.
+// The usage of this process is plausible, and a nonexistent process produces an error.
 func TestUsageOf(t *testing.T) {
 	u, err := UsageOf(os.Getpid())
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestUsageOf(t *testing.T) {
 	assert.ErrorIs(t, err, os.ErrNotExist)
 }
 
-// Metrics are found by the beginning of their names with labels. One that is not there is an error.
+// Metrics are matched by a prefix of their name and labels. A missing metric is an error.
 func TestMetrics(t *testing.T) {
 	m, err := ReadMetrics(strings.NewReader("# HELP a b 1\na 4.5e+06\nb{x=\"1 2\",y=\"3\"} 2\nb{x=\"4\"} 3\n\n"))
 	require.NoError(t, err)
