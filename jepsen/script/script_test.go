@@ -27,7 +27,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	// The thread that starts daemons exists as long as the process.
+	// The goroutine that starts daemons runs until the process exits.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
