@@ -66,8 +66,8 @@ func newCrashedDisk(root, record string, rng *rand.Rand) (*crashedDisk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("inspect %s: %w", root, err)
 	}
-	// Half of the power cuts use the same mode for all files. This tests dependencies between files, such as the hint
-	// file and the log.
+	// Half of the power cuts use the same mode for all files. This tests dependencies between files, such as the
+	// watermark file and the log.
 	if rng.IntN(2) == 0 {
 		r.damageMode = damageModes[rng.IntN(len(damageModes))]
 	}
