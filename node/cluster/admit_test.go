@@ -70,7 +70,8 @@ func (r *runningServer) awaitsConsent() {
 	require.True(r.servers.t, r.ClusterRequiresAuth())
 }
 
-// With authentication on, each form of root's consent admits exactly one server, and nothing else admits any.
+// With authentication enabled, each form of root approval admits exactly one server, and no server is admitted without
+// it.
 func TestAdmissionNeedsConsent(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -159,7 +160,7 @@ func TestExpectIgnoresForgedCandidates(t *testing.T) {
 	require.False(t, a.found.Load())
 }
 
-// A cluster that only gossip reports prevents the bootstrap, and the log says so.
+// A cluster reported only by gossip blocks the bootstrap, and the reason is logged.
 func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -256,7 +257,7 @@ func TestAgentCertificate(t *testing.T) {
 	_, err = a.Member().admit(asRoot(t), a.prober, "rogue:2380", rogue.memberID())
 	require.ErrorIs(t, err, transport.ErrAgentCertificate)
 
-	// A member certificate that another CA has issued has no kind.
+	// A member certificate issued by a different CA grants no role.
 	a.enableAuth()
 	b := c.start("b", with(certs.User, Server))
 	require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))

@@ -18,7 +18,7 @@ import (
 	"holdfast/transport"
 )
 
-// servers has servers that find each other by gossip.
+// servers is a set of test servers that discover each other through gossip.
 type servers struct {
 	t            *testing.T
 	memory       *transport.Memory
@@ -30,7 +30,6 @@ func newServers(t *testing.T) *servers {
 	return &servers{t, transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}, t.TempDir()}
 }
 
-// runningServer is a running server.
 type runningServer struct {
 	*Agent
 	servers *servers
@@ -47,7 +46,7 @@ func (c *servers) config(name string) Config {
 	return cfg
 }
 
-// start starts a server, and lets it become a member when a cluster adds it.
+// start starts a server, which becomes a member once a cluster adds it.
 func (c *servers) start(name string, change func(*Config)) *runningServer {
 	c.t.Helper()
 	cfg, log := c.config(name), &lines{}
@@ -86,7 +85,7 @@ func (r *runningServer) joins(other string) {
 	require.NoError(r.servers.t, r.Join(context.Background(), other, Credential{}))
 }
 
-// votes waits until there are so many voters.
+// votes waits until the cluster has count voters.
 func (r *runningServer) votes(count int) {
 	r.servers.t.Helper()
 	eventually(r.servers.t, fmt.Sprintf("%d voters", count), func() bool {
@@ -104,7 +103,7 @@ func (r *runningServer) read(path string) string {
 	return n.Value
 }
 
-// It does not matter who joins whom. When Join returns, the new server votes.
+// A join works in either direction, and the new server is a voter when Join returns.
 func TestServersJoinFromEitherSide(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -126,7 +125,7 @@ func TestServersJoinFromEitherSide(t *testing.T) {
 	}
 }
 
-// Idle servers that know each other wait for a cluster. It adds them all.
+// Idle servers that are connected to each other are all added when one of them joins a cluster.
 func TestIdleServersWaitTogether(t *testing.T) {
 	c := newServers(t)
 	b, d := c.start("b", nil), c.start("d", nil)
@@ -138,8 +137,8 @@ func TestIdleServersWaitTogether(t *testing.T) {
 	}
 }
 
-// A leader leaves: the others go on. Its next start waits, with its old data, until it is joined again,
-// and then it is a new member.
+// The cluster keeps running after its leader leaves. The restarted server keeps its old data, and rejoins as a new
+// member.
 func TestLeaveAndRejoin(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -155,7 +154,7 @@ func TestLeaveAndRejoin(t *testing.T) {
 	put(t, b.Member(), "/y", "2")
 	require.Equal(t, Left, b.Nodes()[0].Status)
 
-	a = c.first("a") // the flag was forgotten in its command line: it does nothing
+	a = c.first("a") // a leftover --bootstrap flag is ignored
 	eventually(t, "a waits", func() bool { return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored") })
 	require.Nil(t, a.Member())
 	require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
@@ -168,8 +167,8 @@ func TestLeaveAndRejoin(t *testing.T) {
 	}
 }
 
-// Servers that have left do not begin a new cluster in place of the data that they have. Another cluster may take them,
-// and what they had is kept and can be recovered.
+// Servers that have left do not bootstrap over their old data. If they join another cluster, the old data remains
+// recoverable.
 func TestDataOfLeftServersIsKept(t *testing.T) {
 	c := newServers(t)
 	a, b := c.first("a"), c.start("b", nil)
@@ -191,7 +190,7 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 	require.Equal(t, "2", x.read("/new"))
 	b.end()
 
-	// It loses the new data before anything is on its disk, as by a crash.
+	// Simulate a crash before any new data reaches the disk.
 	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
 	b = c.first("b")
 	require.True(t, b.log.contain("--bootstrap-expect are ignored"))
@@ -210,15 +209,14 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 	require.Equal(t, "1", back.read("/old"))
 }
 
-// A leave that would stop the cluster is refused. The server stops and stays a member, and its next start
-// goes on without a join.
+// A leave that would lose quorum is rejected. The server stops but remains a member, and restarts without a join.
 func TestLastVotersAreKept(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
 	a, b := c.first("a"), c.start("b", nil)
 	a.joins("b")
 	put(t, a.Member(), "/x", "1")
-	b.end() // a crash, of which nobody knows yet
+	b.end() // crash, not yet detected by the other members
 	err := a.Leave(context.Background())
 	require.ErrorIs(t, err, ErrStillMember)
 	require.ErrorContains(t, err, "a quorum")
@@ -237,7 +235,7 @@ func TestLastVotersAreKept(t *testing.T) {
 	require.Equal(t, "1", a.read("/x"))
 }
 
-// Two clusters never merge, from whichever side it is tried. Without its raft/ the server joins.
+// Two clusters never merge, in either direction. The server can join once its raft/ is deleted.
 func TestSecondBootstrap(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -263,8 +261,7 @@ func TestSecondBootstrap(t *testing.T) {
 	require.Equal(t, "1", x.read("/a"))
 }
 
-// A server that has lost its disk takes the place of its old member. It does not take that of one that
-// still answers.
+// A server that has lost its disk replaces its old member, but cannot replace a member that is still responding.
 func TestWipedServerIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -287,7 +284,7 @@ func tableOf(r *runningServer) []kernel.Member {
 	return table
 }
 
-// Only a node that does not answer is removed by force.
+// ForceLeave removes only unresponsive nodes.
 func TestForceLeave(t *testing.T) {
 	c := newServers(t)
 	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
@@ -307,7 +304,7 @@ func TestForceLeave(t *testing.T) {
 	require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
 }
 
-// A member that has moved is one node, and is not removed by its old address.
+// A member that has moved is listed once, and cannot be removed by its old address.
 func TestForceLeaveOfAMovedMember(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -328,7 +325,7 @@ func TestForceLeaveOfAMovedMember(t *testing.T) {
 	a.votes(3)
 }
 
-// A member that was removed while it was down says so, and then waits to be joined.
+// A member that was removed while it was down reports the removal, and then waits for a join.
 func TestRemovedServerComesBack(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -351,12 +348,12 @@ func TestRemovedServerComesBack(t *testing.T) {
 	d.votes(3)
 }
 
-// A start that fails releases the data directory.
+// A failed start unlocks the data directory.
 func TestGossipDoesNotStart(t *testing.T) {
 	c := newServers(t)
 	cfg := c.config("a")
 	cfg.StartGossip = func(GossipConfig) (Gossip, error) {
-		var none *gossipNode // an interface that is not nil
+		var none *gossipNode // typed nil
 		return none, os.ErrPermission
 	}
 	for _, cfg.Bootstrap = range []bool{false, true} {
@@ -366,7 +363,7 @@ func TestGossipDoesNotStart(t *testing.T) {
 	c.start("a", nil)
 }
 
-// Of two calls of Leave one leaves, and both say how it ended.
+// Two calls to Leave perform one removal and return the same result.
 func TestLeaveTwice(t *testing.T) {
 	c := newServers(t)
 	a, b := c.first("a"), c.start("b", nil)
@@ -379,8 +376,7 @@ func TestLeaveTwice(t *testing.T) {
 	b.votes(1)
 }
 
-// A server with --join does not start if nobody answers. Otherwise its start does not wait for the cluster,
-// which can only add it then.
+// A server with --join fails to start if no address responds. Otherwise startup completes before the server is added.
 func TestJoinAtStart(t *testing.T) {
 	c := newServers(t)
 	cfg := c.config("b")
@@ -394,8 +390,7 @@ func TestJoinAtStart(t *testing.T) {
 	b.votes(2)
 }
 
-// A leader removes a server that does not answer for long, but not one without which no majority would
-// answer.
+// The leader removes a server that stays unreachable, unless the removal would lose quorum.
 func TestDeadServerIsRemoved(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -412,7 +407,7 @@ func TestDeadServerIsRemoved(t *testing.T) {
 	put(t, a.Member(), "/x", "1")
 }
 
-// A member that has restarted and has no leader does not report a removal that it has not made.
+// A restarted member without a leader does not falsely report a successful removal.
 func TestForceLeaveWithoutLeader(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)

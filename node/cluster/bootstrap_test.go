@@ -21,12 +21,12 @@ func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, na
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	a, err := StartAgent(t.Context(), cfg)
 	require.NoError(t, err)
-	go func() { _, _ = a.Wait(t.Context()) }() // as package agent does
+	go func() { _, _ = a.Wait(t.Context()) }() // mimic the agent command
 	return a
 }
 
-// An idle server makes a cluster with its labels, in the directories that it is told. After a restart it has them, and knows what
-// the cluster lacks. Another server takes the uid of a lost one.
+// An idle server creates a cluster with the given labels and directories, which persist across a restart along with the
+// pending setup. A new server can reuse the UID of a lost member.
 func TestEnter(t *testing.T) {
 	t.Parallel()
 	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
@@ -66,7 +66,7 @@ func TestEnter(t *testing.T) {
 		ok = ok || k.ID == joined.ID() && k.UID == 7
 	}
 	assert.True(t, ok, "%+v", self.Members)
-	// A server that could not take the place of another one does not join by itself later.
+	// After a failed replacement, the server does not join on its own.
 	c := idleServer(t, memory, gossip, "n3", t.TempDir())
 	_, err = c.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7, Timeout: time.Second})
 	require.ErrorContains(t, err, "did not add this server")
@@ -79,7 +79,7 @@ func TestEnter(t *testing.T) {
 	}
 }
 
-// A server goes on with the data of another one that has stopped.
+// A server can adopt the data of a stopped member.
 func TestAdopt(t *testing.T) {
 	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
 	old := t.TempDir()

@@ -40,7 +40,7 @@ func TestNotDataDirectory(t *testing.T) {
 	require.Equal(t, []string{"letters.txt"}, files(t, dir))
 }
 
-// What a fresh volume contains does not prevent the first start, and no stray file prevents a restart.
+// Files found on a fresh volume do not block the first start, and stray files never block a restart.
 func TestStrayFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, strays := range [][]string{
@@ -68,8 +68,7 @@ func TestDataDirIsAFile(t *testing.T) {
 	require.ErrorContains(t, err, "set --data-dir to a directory")
 }
 
-// The disk is not at fault if the files belong to another user, for example after a start as
-// root.
+// Files owned by another user, for example after running as root, are not reported as a disk failure.
 func TestFilesOfAnotherUser(t *testing.T) {
 	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
 	require.EqualError(t, err, "open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
@@ -85,9 +84,8 @@ func TestDataDirIsCreated(t *testing.T) {
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm(), "the store is its user's alone")
 }
 
-// A member that has lost its log, but that its peers know, cannot start, however often it
-// tries. It may have voted in the current term. The attempts must leave nothing behind that
-// lets a later start succeed.
+// A known member that has lost its log cannot start, because it may have voted in the current term. Failed attempts
+// must not leave files that let a later attempt succeed.
 func TestWipedMember(t *testing.T) {
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -107,14 +105,13 @@ func TestWipedMember(t *testing.T) {
 	require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
 	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
-	// One peer that knows the member is enough.
+	// A single peer that has a record of the member is enough.
 	members[1].end(t)
 	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
 }
 
-// All members restart after a power failure, and one has lost its disk. The first peer that is
-// up has its log but does not know which entries are committed. The wiped member must not
-// conclude that this peer does not know it.
+// All members restart after a power failure, and one has lost its disk. The first peer to start cannot yet determine
+// which entries are committed. The wiped member must not conclude from this that it is new.
 func TestWipedMemberWhenAllRestart(t *testing.T) {
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -168,8 +165,8 @@ func TestExistingWithoutPeers(t *testing.T) {
 	require.ErrorContains(t, err, "--initial-cluster lists no other members")
 }
 
-// Peers do not accept a member that was not added. An added member gets the id that the cluster
-// gave it, and keeps it even if it restarts before it has a leader.
+// Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
+// leader.
 func TestExisting(t *testing.T) {
 	memory := transport.NewMemory()
 	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
@@ -202,7 +199,7 @@ func TestDamagedIdentity(t *testing.T) {
 	require.NoError(t, err)
 	for _, c := range []struct {
 		name, content, message string
-		other                  bool // not damage
+		other                  bool // expect an error other than ErrDamaged
 	}{
 		{name: "empty", content: "", message: "unexpected end of JSON input"},
 		{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
@@ -236,8 +233,7 @@ func TestDamagedIdentity(t *testing.T) {
 	require.Equal(t, m.ID(), start(t, config(t, nw, dir, "n1:2380")).ID())
 }
 
-// FuzzIdentity: any content of raft/id is decoded or gives an error. A decoded identity is
-// valid.
+// FuzzIdentity checks that any content of raft/id yields either a valid identity or an error.
 func FuzzIdentity(f *testing.F) {
 	f.Add([]byte(`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -256,8 +252,8 @@ func FuzzIdentity(f *testing.F) {
 	})
 }
 
-// A peer port in use gives an error that says so. When it is free, a start on the same
-// directory creates the cluster, also with corrected flags. The member answers at all its ports.
+// A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
+// flags, and the member listens on all its ports.
 func TestPeerPortInUse(t *testing.T) {
 	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
 	other, err := nw.Listen("n1:2381")
@@ -295,8 +291,8 @@ func TestBadConfig(t *testing.T) {
 	}
 }
 
-// After an interrupted first start, the next start repeats it. If there is no log yet, it uses
-// the new flags. If there may be one, it uses the configuration that the log was to begin with.
+// An interrupted first start is repeated. It uses the new flags if there is no log yet, and the saved initial
+// configuration otherwise.
 func TestInterruptedFirstStart(t *testing.T) {
 	nw := transport.NewMemory().Host("n1")
 	old := memberID("http://old:2380", "t")
@@ -321,7 +317,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 	}
 }
 
-// A request to a peer that accepts the connection and never answers ends with the context.
+// A request to a peer that accepts the connection but never responds is canceled with its context.
 func TestSilentPeer(t *testing.T) {
 	c := newTrio(t)
 	unresponsive, err := c.memory.Host("n2").Listen("n2:2380")

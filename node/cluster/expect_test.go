@@ -14,12 +14,12 @@ import (
 	"holdfast/node/replica"
 )
 
-// However servers interleave, and however stale and partial their views are, only one configuration is chosen while quorums
-// intersect. One is chosen once all servers see each other.
+// As long as quorums intersect, at most one configuration is chosen, regardless of interleaving and stale views. A
+// configuration is chosen once all servers see each other.
 func TestOneConfigurationIsChosen(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		expect := rapid.IntRange(1, 4).Draw(t, "expect")
-		history := make([][]acceptor, rapid.IntRange(expect, 2*expect-1).Draw(t, "servers")) // every state of each server
+		history := make([][]acceptor, rapid.IntRange(expect, 2*expect-1).Draw(t, "servers")) // state history of each server
 		for i := range history {
 			history[i] = []acceptor{{Server: replica.Server{ID: uint64(i + 1)}}}
 		}
@@ -85,7 +85,7 @@ func TestExpectWithSurplusServers(t *testing.T) {
 	}
 }
 
-// Servers that disagree about the number create nothing.
+// Servers with different --bootstrap-expect values do not create a cluster.
 func TestExpectMustMatch(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -96,7 +96,8 @@ func TestExpectMustMatch(t *testing.T) {
 	require.Nil(t, b.Member())
 }
 
-// An initial member cannot serve alone, also after a restart. A server that has accepted the configuration keeps its ID.
+// An initial member cannot serve alone, even after a restart. A server that has accepted the configuration keeps its
+// ID.
 func TestFounderWaitsForMajority(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -124,7 +125,7 @@ func TestFounderWaitsForMajority(t *testing.T) {
 func TestExpectContactsEveryAddress(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
-	slow, err := c.memory.Host("old").Listen("old:2380") // it accepts connections and does not respond
+	slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
 	require.NoError(t, err)
 	byName := func(cfg *Config) {
 		expecting(2, "servers:2380")(cfg)
@@ -181,7 +182,7 @@ func TestDatacenter(t *testing.T) {
 	}
 }
 
-// A join list that leads to two clusters is not resolved by chance.
+// A join list that leads to two clusters is an error.
 func TestAmbiguousJoinList(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -194,7 +195,7 @@ func TestAmbiguousJoinList(t *testing.T) {
 	b.votes(2)
 }
 
-// Servers that expect each other make one cluster, whoever joins whom.
+// Servers with --bootstrap-expect create one cluster, regardless of the join direction.
 func TestBootstrapExpect(t *testing.T) {
 	c := newServers(t)
 	expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
@@ -207,7 +208,7 @@ func TestBootstrapExpect(t *testing.T) {
 	}
 }
 
-// A name that does not resolve may stand for a cluster.
+// An unresolvable name blocks the bootstrap, because it may refer to an existing cluster.
 func TestExpectWaitsForDNS(t *testing.T) {
 	t.Parallel()
 	a := newServers(t).start("a", func(cfg *Config) {
@@ -239,7 +240,7 @@ func TestExpectWaitsForLeftServer(t *testing.T) {
 	b.end()
 	a.end()
 	list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
-	c.start("b", expecting(2, "b:2380")) // its list leads nowhere, so it uses the members in its log
+	c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
 	d, e := c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...))
 	d.logs("has data from an earlier cluster")
 	e.logs("has data from an earlier cluster")

@@ -55,7 +55,7 @@ func TestRestartFlags(t *testing.T) {
 	}
 }
 
-// A member does not start on another member's directory. With their own directories all start.
+// A member does not start with another member's directory. All members start with their own directories.
 func TestSwappedDirectories(t *testing.T) {
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}

@@ -179,7 +179,6 @@ func (r *round) chooseMember(preferNamed bool) *status {
 	return members[mathrand.IntN(len(members))]
 }
 
-// memberID returns this server's member ID.
 func (a *Agent) memberID() uint64 {
 	if m := a.Member(); m != nil {
 		return m.id

@@ -61,7 +61,7 @@ func TestRejoinKeepsOldData(t *testing.T) {
 	}
 }
 
-// A server that moves before it has received anything joins again, and leaves no entry behind.
+// A server that moves before receiving any entry can join again without leaving a stale member behind.
 func TestNewServerMoves(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)
@@ -72,7 +72,7 @@ func TestNewServerMoves(t *testing.T) {
 	require.Len(t, tableOf(a), 2)
 }
 
-// A server that was removed before it received anything finds that out, and join does not report success.
+// A server that was removed before receiving any entry detects the removal, and the join fails.
 func TestNewServerIsRemoved(t *testing.T) {
 	t.Parallel()
 	c := newServers(t)

@@ -13,10 +13,9 @@ import (
 	"holdfast/node/logs"
 )
 
-// Two of three members lose their disks and are created again with the same flags while the
-// third is down. They form another cluster with the same ids. The third member keeps its log,
-// even if their term is higher, and logs the conflict. When one of the old disks is back, all
-// acknowledged writes are there.
+// Two of three members lose their disks and are re-created with the same flags while the third is down, forming a
+// second cluster with the same IDs. The third member keeps its log despite their higher term, and logs the conflict.
+// Once an old disk is restored, all acknowledged writes are present.
 func TestMajorityRecreated(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -74,9 +73,8 @@ func TestMajorityRecreated(t *testing.T) {
 	require.NotNil(t, failure)
 }
 
-// A member is started on an old copy of its directory, which lacks entries that the third
-// member missed too. These two are a majority without those entries, and could elect a leader
-// that loses them. They must not, because the first member is up and has the entries.
+// A member starts from an old copy of its directory, missing entries that the third member also missed. These two must
+// not elect a leader, because the first member is running and has those entries.
 func TestOldCopyIsNotElected(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -97,7 +95,7 @@ func TestOldCopyIsNotElected(t *testing.T) {
 	require.NoError(t, os.RemoveAll(c.data(2)))
 	require.NoError(t, os.Rename(saved, c.data(2)))
 
-	patient := c.config(1) // it leaves the election to the others
+	patient := c.config(1) // keep this member from campaigning
 	patient.Replica.ElectionTimeout = time.Hour
 	first := start(t, patient)
 	logged := []*lines{2: {}, 3: {}}
@@ -134,8 +132,7 @@ func TestDifferentInitialClusters(t *testing.T) {
 	require.Empty(t, files(t, filepath.Join(c.data(2), raftDir)))
 }
 
-// If raft/id is from one cluster and the log from another, the first entry or snapshot that
-// shows it stops the member.
+// If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
 func TestMixedFiles(t *testing.T) {
 	c := newTrio(t)
 	cfg := c.config(1)

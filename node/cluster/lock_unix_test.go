@@ -14,9 +14,8 @@ import (
 	"holdfast/transport"
 )
 
-// A second process on the same directory gets an error with the pid of the first, which
-// continues to work. After the first has ended the directory is free, although LOCK still
-// exists.
+// A second process on the same directory fails with an error containing the PID of the first. The directory is free
+// once the first exits, even though LOCK still exists.
 func TestDirectoryInUse(t *testing.T) {
 	memory, dir := transport.NewMemory(), t.TempDir()
 	m := start(t, config(t, memory.Host("n1"), dir, "n1:2380"))

@@ -21,7 +21,7 @@ import (
 
 // Close must stop all goroutines of a member.
 func TestMain(m *testing.M) {
-	// When raft stops, it forgets some futures, and what waits for them never ends.
+	// raft never completes some futures at shutdown, which leaks the goroutines waiting for them.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
 }
 
@@ -111,7 +111,7 @@ func (c *trio) data(i int) string { return filepath.Join(c.dir, fmt.Sprint(i)) }
 
 func (c *trio) start(i int) *running { return start(c.t, c.config(i)) }
 
-// published waits until a member has applied what all members publish.
+// published waits until m has applied the attributes of the named members.
 func published(t *testing.T, m *running, names ...string) {
 	t.Helper()
 	eventually(t, "published", func() bool {

@@ -23,7 +23,7 @@ import (
 // growing is a cluster that begins with one member. Its members are numbered from 1.
 type growing struct {
 	*trio
-	fatal chan error // of all members
+	fatal chan error // fatal errors from all members
 }
 
 func newGrowing(t *testing.T) (*growing, *running) {
@@ -42,7 +42,7 @@ func (c *growing) config(i int) Config {
 	return cfg
 }
 
-// change makes a change of members on m, and returns the refusal.
+// change proposes a membership change on m, and returns the rejection, if any.
 func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error {
 	t.Helper()
 	var err error
@@ -53,7 +53,7 @@ func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error
 		unknown = unknown || errors.Is(err, replica.ErrUnknown)
 		return err == nil
 	})
-	// A leader that is removed may hand over before its answer has arrived. The next attempt finds no such member.
+	// A removed leader may step down before it responds. The retry then finds no such member.
 	if _, removes := command.(*kernel.RemoveMember); unknown && removes && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (c *growing) joinAs(m *running, i int, id uint64) *running {
 	return joined
 }
 
-// voters waits until the ids of the voters, as m knows them, satisfy a condition.
+// voters waits until the voter IDs in m's configuration satisfy a condition.
 func voters(t *testing.T, m *running, condition func([]uint64) bool) {
 	t.Helper()
 	eventually(t, "the voters", func() bool {
@@ -102,8 +102,8 @@ func removed(t *testing.T, c *growing) {
 	}
 }
 
-// A cluster grows from one member to three. Then its leader is removed, through a follower: it hands
-// over, the others go on, and it stops. It cannot start again, neither with its log nor without.
+// A cluster grows from one member to three. Its leader is then removed through a follower, transfers leadership, and
+// stops. It cannot restart, with or without its log.
 func TestGrowAndRemoveTheLeader(t *testing.T) {
 	c, first := newGrowing(t)
 	put(t, first.Member, "/a", "1")
@@ -121,7 +121,7 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 
 	c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
 	cfg := c.config(1)
-	cfg.Network = c.memory.Host("nowhere") // nobody has to be asked
+	cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
 	_, err := Start(t.Context(), cfg)
 	require.ErrorIs(t, err, replica.ErrRemoved)
 	require.NoError(t, os.RemoveAll(c.data(1)))
@@ -131,8 +131,8 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 	put(t, third.Member, "/d", "4")
 }
 
-// A follower is removed and stops. Its server comes back with an empty disk, under a new id. Under that
-// it is refused when it has lost its disk again, also by a peer that has no leader.
+// A removed follower rejoins with an empty disk and a new ID. If it loses its disk again, that ID is rejected, even by
+// a peer without a leader.
 func TestReplaceAFollower(t *testing.T) {
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
@@ -159,8 +159,8 @@ func TestReplaceAFollower(t *testing.T) {
 	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
 }
 
-// A follower that is removed answers the writes that it has forwarded, although it never gets their entries.
-// Since it lacks them, it answers no reads any more.
+// A removed follower acknowledges the writes that it forwarded, although it never receives their entries. It therefore
+// stops serving reads.
 func TestRemovedMemberAnswers(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
@@ -184,8 +184,8 @@ func TestRemovedMemberAnswers(t *testing.T) {
 	require.True(t, third.Replica().NeedsProxy(), "others can answer")
 }
 
-// A follower that was just cut off still knows its leader. But it may lack the latest changes of members, so a
-// new member must not take its id from it.
+// A newly partitioned follower still has a leader, but may be missing membership changes, so a new member must not get
+// its ID from that follower.
 func TestCutOffMemberIsNotUpToDate(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
@@ -201,7 +201,7 @@ func TestCutOffMemberIsNotUpToDate(t *testing.T) {
 	require.Equal(t, replica.Behind, ask())
 }
 
-// A static member that was removed and has lost its disk does not take up its old id again.
+// A static member that was removed and has lost its disk does not reuse its old ID.
 func TestRemovedMemberWithoutLog(t *testing.T) {
 	c := newTrio(t)
 	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -218,7 +218,7 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
 }
 
-// A member that was down when it was removed finds that out when it starts.
+// A member that was removed while it was down detects the removal at startup.
 func TestRemovedWhileDown(t *testing.T) {
 	c, first := newGrowing(t)
 	second, third := c.join(first, 2), c.join(first, 3)
@@ -233,7 +233,7 @@ func TestRemovedWhileDown(t *testing.T) {
 	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
 }
 
-// A new member can be removed before a leader has sent it anything. It finds that out from the others.
+// A new member that is removed before it receives any entry learns of the removal from its peers.
 func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
@@ -248,7 +248,7 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	removed(t, c)
 }
 
-// If its only known peer is removed too, a new member cannot learn of its removal. It stops nevertheless.
+// A new member stops even if it cannot learn of its removal because its only known peer was also removed.
 func TestRemovedWithItsOnlyPeer(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
@@ -269,8 +269,8 @@ func TestRemovedWithItsOnlyPeer(t *testing.T) {
 	require.ErrorIs(t, <-c.fatal, ErrUnverified)
 }
 
-// A new member tells the leader that it has started, although no configuration names that yet. Otherwise it would wait until
-// the leader's last attempt to reach it has timed out.
+// A new member announces its start even before it has a configuration, so that it need not wait for the leader's
+// pending connection attempt to time out.
 func TestNewMemberAnnouncesItsStart(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
@@ -280,7 +280,7 @@ func TestNewMemberAnnouncesItsStart(t *testing.T) {
 	require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
 }
 
-// What would cost the quorum is refused with the reason.
+// Changes that would lose quorum are rejected with a reason.
 func TestUnsafeChanges(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
@@ -315,7 +315,7 @@ func TestUnsafeChanges(t *testing.T) {
 	require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))
 }
 
-// Of two members that are added at once with one URL only one is. Two with different URLs both are.
+// Of two concurrent additions, only one succeeds if they share a URL, and both succeed otherwise.
 func TestChangesAtOnce(t *testing.T) {
 	c, first := newGrowing(t)
 	second := c.join(first, 2)
@@ -335,8 +335,8 @@ func TestChangesAtOnce(t *testing.T) {
 	require.Len(t, first.Replica().Voters(), 2, "those that have not started do not vote")
 }
 
-// Members restart with other peer URLs, the leader among them. The cluster learns their new addresses
-// by itself. A copy of a running member's directory at another address is refused.
+// Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
+// running member's directory at another address is rejected.
 func TestMoved(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
@@ -364,7 +364,7 @@ func TestMoved(t *testing.T) {
 	at(first, 3, "n3:3380")
 	require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
 	put(t, third.Member, "/a", "1")
-	// Those that stay must know it: the leader may end before it has told them.
+	// Wait for the remaining members, because the leader may stop before notifying them.
 	for _, m := range []*running{second, third} {
 		voters(t, m, func(ids []uint64) bool { return slices.Contains(ids, 3) })
 	}
@@ -379,9 +379,8 @@ func TestMoved(t *testing.T) {
 	require.Equal(t, []string{"http://n1:3380"}, members[i].PeerURLs)
 }
 
-// A member is cut off, and a copy of its directory runs elsewhere. The leader cannot tell it from a member
-// that has moved. The copy gets the vote anew. When it has ended, the member finds out and takes its place
-// again.
+// A copy of a partitioned member's directory starts elsewhere. The leader treats it as a move and promotes the copy.
+// After the copy exits, the original member reclaims its address.
 func TestCopyTakesThePlace(t *testing.T) {
 	t.Parallel()
 	c, first := newGrowing(t)
@@ -408,7 +407,7 @@ func TestCopyTakesThePlace(t *testing.T) {
 	put(t, second.Member, "/c", "3")
 }
 
-// A single member moves, too.
+// A single-member cluster can also move.
 func TestSingleMoved(t *testing.T) {
 	c, m := newGrowing(t)
 	put(t, m.Member, "/a", "1")

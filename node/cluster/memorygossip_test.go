@@ -7,11 +7,10 @@ import (
 	"sync"
 )
 
-// memoryGossip is a Gossip in memory. Every change is known at once in the whole pool. Package gossip of the
-// daemon has the one that talks over a network.
+// memoryGossip is an in-memory Gossip in which changes reach the whole pool immediately.
 type memoryGossip struct {
 	mu    sync.Mutex
-	nodes map[string]*gossipNode // by peer address
+	nodes map[string]*gossipNode // keyed by peer address
 	pools int
 }
 
@@ -51,7 +50,7 @@ func (b *memoryGossip) poolOf(pool int) (nodes []Node) {
 	return nodes
 }
 
-// tell tells a pool that something has changed. The caller holds mu.
+// tell notifies a pool of a change. The caller must hold mu.
 func (b *memoryGossip) tell(pool int) {
 	for _, n := range b.nodes {
 		if n.pool == pool {

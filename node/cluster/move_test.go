@@ -17,7 +17,7 @@ func TestRestartAtNewAddresses(t *testing.T) {
 	t.Parallel()
 	names := []string{"a", "b", "d"}
 	for name, test := range map[string]struct {
-		hosts  []string // of the servers after the restart; empty if one stays down
+		hosts  []string // host of each server after the restart; empty if it stays down
 		static bool     // no gossip and no join list
 	}{
 		"all":                         {[]string{"x", "y", "z"}, false},

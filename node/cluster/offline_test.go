@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A member without a leader knows the members from its snapshot and the log after it, or, if
-// that log is long, only from the snapshot.
+// A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is
+// long.
 func TestMembersWithoutLeader(t *testing.T) {
 	c := newTrio(t)
 	var members [4]*running

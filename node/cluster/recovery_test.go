@@ -20,7 +20,7 @@ import (
 	"holdfast/wal/durable"
 )
 
-// recoverFrom makes a cluster of one from a directory.
+// recoverFrom recovers a single-member cluster from member i's directory.
 func recoverFrom(t *testing.T, c *trio, i int) *Recovery {
 	t.Helper()
 	r, err := OpenRecovery(context.Background(), c.data(i), c.memory.Host("shell"), os.Stderr)
@@ -42,7 +42,7 @@ func requireKeys(t *testing.T, m *running, keys ...string) {
 	}
 }
 
-// newLost returns a cluster of three with some keys, of which all members are stopped.
+// newLost returns a stopped three-member cluster that contains some keys.
 func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
 	c = newTrio(t)
 	var members []*running
@@ -68,9 +68,8 @@ func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
 	return c, keys
 }
 
-// Two of three disks are lost. The third member goes on alone, with its ids, everything that was
-// acknowledged, and the same flags. A member with an old disk, and one with an empty disk, are refused and
-// change nothing, also when both are there and make a majority of the old cluster.
+// Two of three disks are lost. The recovered third member keeps its IDs, flags and all acknowledged writes. Members
+// with an old or empty disk are rejected, even if they form a majority of the old cluster.
 func TestRecovery(t *testing.T) {
 	for name, tune := range map[string]func(*Config){
 		"from the log":   func(*Config) {},
@@ -171,8 +170,8 @@ func TestRestoreInterrupted(t *testing.T) {
 	require.ErrorIs(t, Restore(c.data(1), kernel.New()), ErrInUse)
 }
 
-// A recovery is interrupted at each of its steps. After that either the member starts as if there had been
-// no recovery, or it says that the recovery must be repeated. Then nothing is lost.
+// A recovery is interrupted at each step. The member then either starts as before, or reports that the recovery must be
+// repeated. No data is lost.
 func TestRecoveryInterrupted(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
 	before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
@@ -206,7 +205,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 				require.ErrorIs(t, startError(t, c.config(1)), ErrRecovering)
 				repeated++
 			}
-			if id.Recovering || id.Lineage == before.Lineage { // else only the last sync is missing
+			if id.Recovering || id.Lineage == before.Lineage { // otherwise only the last sync is missing
 				recoverFrom(t, c, 1)
 			}
 		}
@@ -217,7 +216,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 	require.Greater(t, repeated, 3, "before the snapshot is written, and after it")
 }
 
-// What cannot be recovered, or need not be, is refused with what to do, and stays as it is.
+// An impossible or unnecessary recovery is rejected with advice, and leaves the directory unchanged.
 func TestRecoveryRefused(t *testing.T) {
 	c, _ := newLost(t, func(*Config) {})
 	rejected := func(dir string, cause error, advice string) {

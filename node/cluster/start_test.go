@@ -35,7 +35,7 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 		if err == nil {
 			return a
 		}
-		if !errors.Is(err, replica.ErrUnknown) && !errors.Is(err, replica.ErrNoLeader) { // an election; the write is idempotent
+		if !errors.Is(err, replica.ErrUnknown) && !errors.Is(err, replica.ErrNoLeader) { // retry after an election; the write is idempotent
 			require.ErrorIs(t, err, replica.ErrNotReady)
 		}
 		require.True(t, time.Now().Before(deadline), "not ready in time")
@@ -72,8 +72,7 @@ func TestSingleMember(t *testing.T) {
 	require.NoError(t, m.Close())
 }
 
-// After a restart a member keeps its id, whatever its flags say, and publishes its new name and
-// addresses.
+// A restarted member keeps its ID regardless of its flags, and publishes its new name and addresses.
 func TestRestart(t *testing.T) {
 	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
@@ -149,8 +148,7 @@ func TestThreeMembers(t *testing.T) {
 			members := map[int]*running{}
 			for n, i := range order {
 				if n == 2 {
-					// Two are a quorum. The third one joins a cluster that already
-					// knows it, and must be accepted.
+					// Two members form a quorum. The third is already in the member table, and must be accepted.
 					eventually(t, "a leader of two", func() bool {
 						return members[order[0]].Replica().Status().LeaderID != 0
 					})

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A member that answers may lag. After a change of leader nothing is known yet.
+// A responding member can still be lagging. Progress is unknown right after a leader change.
 func TestCheckMember(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	for _, tt := range []struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A line has time, level, module and text, as text or as JSON.
+// Each line has a timestamp, level, module and message, in text or JSON format.
 func TestFormats(t *testing.T) {
 	var text, object strings.Builder
 	New(Options{Output: &text}).Module("wal").Warnf("%d bytes", 3)
@@ -27,7 +27,7 @@ func TestFormats(t *testing.T) {
 	require.Equal(t, map[string]string{"@level": "info", "@module": "wal", "@message": "a <b>"}, line)
 }
 
-// Below the level nothing is written. A change of the level is in force for the logs of all modules.
+// Messages below the level are dropped. A level change applies to all modules.
 func TestLevel(t *testing.T) {
 	var out strings.Builder
 	l := New(Options{Output: &out, Level: hclog.Warn, NoTime: true})
@@ -38,8 +38,7 @@ func TestLevel(t *testing.T) {
 	require.Equal(t, "[INFO]  m: two\n", out.String())
 }
 
-// A problem that is seen several times a second for an hour is logged when it begins, after ten seconds,
-// then every ten minutes, and when it is over.
+// A problem that recurs for an hour is logged initially, after ten seconds, every ten minutes, and when it is resolved.
 func TestLastingFault(t *testing.T) {
 	lasts := func(log func(*Logger), end func(*Logger)) string {
 		var out strings.Builder
@@ -73,7 +72,7 @@ func TestLastingFault(t *testing.T) {
 		lasts(func(l *Logger) { l.InfoRecurring("away", "refused") }, silence))
 }
 
-// A warning about what happens once has no end. InfoRecurring has, since its first line leaves it open whether it lasts.
+// A one-time warning gets no resolution message. InfoRecurring does, because the problem might have persisted.
 func TestSingleFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
@@ -93,7 +92,7 @@ func TestSingleFault(t *testing.T) {
 	})
 }
 
-// Whoever causes ever new problems fills neither the memory nor the log.
+// A flood of distinct problems exhausts neither memory nor the log.
 func TestManyFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
@@ -125,7 +124,7 @@ func TestFloodLeavesOtherWarnings(t *testing.T) {
 	require.Equal(t, "[WARN]  disk full\n[WARN]  snapshot: failed\n", out.String())
 }
 
-// No way to log lets its input begin a line or control a terminal.
+// No logging method lets its input inject a line break or a terminal control sequence.
 func TestInjection(t *testing.T) {
 	const hostile = "a\n[ERROR] forged\r\x1b[2J\x7f\u009b\u2028\u202e\x9bé"
 	for _, asJSON := range []bool{false, true} {
@@ -147,7 +146,7 @@ func TestInjection(t *testing.T) {
 	}
 }
 
-// Without a log nothing is written.
+// A nil Logger discards everything.
 func TestNone(t *testing.T) {
 	var l *Logger
 	l = l.Module("m")

@@ -13,7 +13,7 @@ import (
 
 func configured(s raft.Server) raft.ServerAddress { return raftrpc.HostPort(s.Address) }
 
-// The next change follows from the difference between configuration and table alone.
+// The next step depends only on the difference between the configuration and the table.
 func TestNextStep(t *testing.T) {
 	voter := func(id, addr string) raft.Server {
 		return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(addr)}
@@ -30,7 +30,7 @@ func TestNextStep(t *testing.T) {
 		table    []kernel.Member
 		caughtUp bool
 		want     configurationStep
-		needed   bool // each voter
+		needed   bool // whether every voter is needed for quorum
 	}{
 		"in step":                {[]raft.Server{voter("1", "a:1"), voter("2", "b:2")}, []kernel.Member{one, two}, true, configurationStep{}, false},
 		"not set up":             {[]raft.Server{voter("1", "a:1")}, nil, true, configurationStep{}, false},
@@ -59,7 +59,7 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
-// Of the members that have caught up, one in a rack without voters votes first.
+// A learner in a rack without voters is promoted first.
 func TestRacksOrderPromotions(t *testing.T) {
 	servers := []raft.Server{{ID: "1"}, {ID: "2", Suffrage: raft.Nonvoter}, {ID: "3", Suffrage: raft.Nonvoter}, {ID: "4", Suffrage: raft.Nonvoter}}
 	var table []kernel.Member
@@ -80,7 +80,7 @@ func TestRacksOrderPromotions(t *testing.T) {
 	assert.Equal(t, raft.ServerID("2"), next())
 }
 
-// The cluster can spare a voter if most of the others answer.
+// A voter can be removed if a majority of the others respond.
 func TestCanSpare(t *testing.T) {
 	servers := []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}, {ID: "4", Suffrage: raft.Nonvoter}}
 	for _, test := range []struct {
@@ -89,7 +89,7 @@ func TestCanSpare(t *testing.T) {
 	}{
 		{[]raft.ServerID{"1", "2", "3"}, true},
 		{[]raft.ServerID{"1", "3"}, true},
-		{[]raft.ServerID{"1", "2"}, false}, // one of two that would be left
+		{[]raft.ServerID{"1", "2"}, false}, // only one of the two remaining voters responds
 		{[]raft.ServerID{"1", "2", "4"}, false},
 	} {
 		assert.Equal(t, test.want, whyNeeded("2", servers, func(id raft.ServerID) bool { return slices.Contains(test.answering, id) }) == "", "%v", test.answering)

@@ -8,13 +8,13 @@ import (
 	"holdfast/node/health"
 )
 
-// A member whose hash differs from that of a majority is wrong. Without a majority nobody knows
-// which member is wrong.
+// A member has diverged if its hash differs from the majority's. Without a majority, the faulty member cannot be
+// identified.
 func TestCompare(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name      string
-		tampered  []int // members whose hash is made another one
+		tampered  []int // members whose hash is corrupted
 		asks      int
 		wrong     bool
 		undecided bool

@@ -21,8 +21,8 @@ func restored(t *testing.T, c *Backup) *kernel.State {
 	return s
 }
 
-// After a linearizable read, the backup of any member contains every write that was acknowledged
-// before. It also says how long ago the member heard from its leader.
+// After a linearizable read, any member's backup contains every acknowledged write, and reports the last leader
+// contact.
 func TestBackupOfAnyMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()
@@ -51,8 +51,8 @@ func TestBackupOfAnyMember(t *testing.T) {
 	}
 }
 
-// A backup does not need a leader. Without one it has everything that is in the log, also after a restart,
-// and says which entries are not known to be committed.
+// Without a leader, a backup includes the whole log, even after a restart, and reports which entries may be
+// uncommitted.
 func TestBackupWithoutALeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.put(c.live[0], "/k", "v")
@@ -97,7 +97,7 @@ func TestBackupWithoutALeader(t *testing.T) {
 	}
 }
 
-// A member that has never heard of a leader has nothing to save.
+// A member that has never had a leader has nothing to back up.
 func TestBackupOfNothing(t *testing.T) {
 	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir(), live: make([]*Replica, 1), muxes: make([]*transport.Mux, 1)}
 	c.peers = []Server{{ID: 1, Addr: "n0:2380"}, {ID: 2, Addr: "n1:2380"}}

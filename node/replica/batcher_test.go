@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A batch is sealed at once if no entry is inflight. Otherwise a small batch waits, since every
-// entry costs each member a sync.
+// A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
+// member a sync.
 func TestWhenABatchIsSealed(t *testing.T) {
 	soon, now := time.Now().Add(time.Hour), time.Now()
 	for _, c := range []struct {
@@ -46,8 +46,7 @@ func TestWhenABatchIsSealed(t *testing.T) {
 	}
 }
 
-// A small batch waits as long as the sync of the entry before it took, but no longer than
-// maxOverlapDelay.
+// A small batch waits for the duration of the previous sync, up to maxOverlapDelay.
 func TestFewWaitAsLongAsASync(t *testing.T) {
 	for _, c := range []struct{ took, minimum, most time.Duration }{
 		{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, most: maxOverlapDelay},
@@ -77,7 +76,7 @@ func TestFollowsAnEntryThatIsNotApplied(t *testing.T) {
 		}
 	}
 	c.eventually("all are applied", inflight(0))
-	r.state.mu.Lock() // nothing is applied from here on
+	r.state.mu.Lock() // block the apply loop
 	apply := sync.OnceFunc(r.state.mu.Unlock)
 	defer apply()
 	responses := make(chan error, 2)

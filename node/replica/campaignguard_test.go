@@ -10,8 +10,8 @@ import (
 	"holdfast/transport/peer"
 )
 
-// A member does not stand for election if its log ends before an entry that was reported to it as
-// committed. Entries are compared as in votes: a log that ends in a later term is not behind.
+// A member does not campaign if its log ends before an entry reported as committed. As in voting, the term is compared
+// first.
 func TestMayStand(t *testing.T) {
 	r := newCluster(t, 1, nil).live[0]
 	require.NoError(t, r.campaigns.checkCampaign(1, 1), "it was told nothing")

@@ -13,7 +13,8 @@ import (
 	"holdfast/kernel"
 )
 
-// newRemovableCluster starts a cluster whose members may be removed. The channel gets the id of one that stops because of that.
+// newRemovableCluster starts a cluster whose members can be removed. The channel receives the ID of each removed member
+// that stops.
 func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
 	stopped = make(chan uint64, 1)
 	return newCluster(t, n, func(cfg *Config) {
@@ -28,8 +29,7 @@ func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
 	}), stopped
 }
 
-// A removed member goes on until it has answered its clients. If its disk fails meanwhile, that is still fatal. Otherwise
-// raft would panic.
+// A disk failure is still fatal while a removed member drains its requests. Otherwise raft would panic.
 func TestFailureAfterRemovalIsFatal(t *testing.T) {
 	t.Parallel()
 	reported := make(chan error, 2)
@@ -38,7 +38,7 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 	removed := c.live[(leader+1)%3]
 	command := &kernel.RemoveMember{ID: removed.cfg.ID}
 	c.eventually("the removal is reported", func() bool {
-		_, _ = c.live[leader].Propose(t.Context(), command) // refused until all have answered, and after it is done
+		_, _ = c.live[leader].Propose(t.Context(), command) // rejected until all members have responded, and again once it is applied
 		return len(reported) > 0
 	})
 	require.ErrorIs(t, <-reported, ErrRemoved)
@@ -49,8 +49,8 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 	require.Equal(t, failure, <-reported)
 }
 
-// A member is removed from the table, and then another one fails, before the leader has taken the vote of the first. The
-// two that are left still need it. It goes when the failed one is back.
+// A member is removed from the table, and another fails before the configuration changes. The removed member keeps its
+// vote until the failed member returns.
 func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	t.Parallel()
 	c, stopped := newRemovableCluster(t, 3)
@@ -61,10 +61,10 @@ func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
 	require.NoError(t, err)
 	inTable := make(chan error, 1)
-	// Past the check, which would refuse it.
+	// Bypass the quorum check, which would reject the change.
 	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
 	require.NoError(t, <-inTable)
-	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // some rounds of manageMembers
+	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
 		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
 	}
 	require.True(t, slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID }), "it still votes")
@@ -89,7 +89,7 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 		return slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID })
 	}
 
-	// An unreadable change is refused by the goroutine that would change the configuration.
+	// A malformed change is rejected by the goroutine that changes the configuration.
 	held, release := make(chan struct{}), make(chan struct{})
 	require.NoError(t, r.changes.submit(proposal{command: encoded(&kernel.RemoveMember{ID: 1})[:2], done: func(_ ProposeResult, err error) {
 		assert.ErrorIs(t, err, ErrUnreadable)
@@ -120,7 +120,7 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 	c.put(other, "/after", "1")
 }
 
-// A change that takes a vote away is rejected even if another voter has died only a moment ago, without a failed request.
+// A change that removes a vote is rejected even if another voter has only just failed.
 func TestChangesNeedFreshResponses(t *testing.T) {
 	for _, name := range []string{"update", "remove"} {
 		t.Run(name, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestChangesNeedFreshResponses(t *testing.T) {
 				c := newCluster(t, 3, nil)
 				leader := c.leader()
 				r := c.live[leader]
-				time.Sleep(time.Millisecond) // the clock of a bubble stands still otherwise
+				time.Sleep(time.Millisecond) // advance the synctest clock
 				c.memory.Cut(fmt.Sprint("n", leader), fmt.Sprint("n", (leader+2)%3))
 				for _, i := range []int{(leader + 1) % 3, leader} {
 					var change kernel.Command = &kernel.RemoveMember{ID: c.peers[i].ID}

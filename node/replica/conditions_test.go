@@ -60,7 +60,7 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 			require.Equal(t, second, result.Err.Index)
 			require.GreaterOrEqual(t, uint64(result.LogIndex), end)
 			require.True(t, result.Unlogged)
-			// What the answer names is an entry: followers take it for committed.
+			// The response must identify a real entry, because followers treat it as committed.
 			var named raft.Log
 			require.NoError(t, lead.log.GetLog(uint64(result.LogIndex), &named))
 			require.Equal(t, named.Term, result.Term)
@@ -103,8 +103,7 @@ func TestOneSwapWins(t *testing.T) {
 	}
 }
 
-// A leader that was deposed without noticing does not refuse a command by its old state. The
-// command waits until a leader is confirmed.
+// A deposed leader does not reject a command based on its stale state. The command waits until a leader is confirmed.
 func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	old := c.leader()
@@ -114,8 +113,7 @@ func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
 			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
 		}
 	}
-	// By the majority the key will be at this version, which the old leader
-	// has not heard of.
+	// The majority will advance the key to this version without the old leader.
 	answered := make(chan ProposeResult, 1)
 	go func() {
 		result, err := c.live[old].Propose(context.Background(), swap("/k", "3", first+1))
@@ -134,8 +132,7 @@ func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
 	}
 }
 
-// A conditional command waits for an inflight entry with another conditional command on the same
-// key, and for no other entry.
+// A conditional command waits only for in-flight conditional commands on the same key.
 func TestConditionsWaitForTheirKey(t *testing.T) {
 	c := newConditions()
 	inflight := []proposal{conditional("/a"), conditional("/a"), {}, conditional("/b")}
@@ -160,7 +157,7 @@ func TestConditionsWaitForTheirKey(t *testing.T) {
 	require.Empty(t, c.inflight)
 }
 
-// Waiting conditional commands get an error when the leadership ends, and when the member stops.
+// Waiting conditional commands fail when leadership is lost, and when the member stops.
 func TestConditionsEndWithTheLeadership(t *testing.T) {
 	for name, end := range map[string]struct {
 		by   func(b *batcher)
@@ -201,8 +198,8 @@ func TestConditionsEndWithTheLeadership(t *testing.T) {
 	}
 }
 
-// A command is not refused if the state is older than its read index, as after a restore from an
-// older snapshot. The refusal would come from a state before one that clients have seen.
+// A command is not rejected if the state is older than its read index, as after a snapshot restore, because clients may
+// have seen a newer state.
 func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
@@ -217,7 +214,7 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 	require.NoError(t, err)
 	for _, replayed := range []bool{false, true} {
 		require.NoError(t, r.newFSM(new(atomic.Bool)).Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
-		if replayed { // an entry, of those that follow
+		if replayed { // replay one of the following entries
 			r.newFSM(new(atomic.Bool)).ApplyBatch([]*raft.Log{{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}})
 		}
 		var got error

@@ -123,7 +123,7 @@ func (c *Config) RequestTimeout() time.Duration {
 const (
 	maxQueuedCommands = 65536
 	maxQueuedBytes    = 64 << 20
-	maxInflight       = 2 // in entries
+	maxInflight       = 2
 	// maxBatchBytes keeps an entry well below the maximum message size.
 	maxBatchBytes = 1 << 20
 

@@ -12,7 +12,7 @@ import (
 	"holdfast/wal"
 )
 
-// A new leader expires the keys that clients of the old one have set.
+// A new leader expires keys that were set under the previous leader.
 func TestKeysExpireAfterFailover(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -20,7 +20,7 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 	lead := c.leader()
 	c.propose(c.live[lead], command)
 	next := c.live[(lead+1)%3]
-	// Followers have seen ticks by then, which must not count as asked.
+	// By then the followers have seen ticks, which must not leave an expire command marked as pending.
 	c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })
 	other := c.live[(lead+2)%3]
 	next.batcher.expire()
@@ -35,9 +35,8 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 	})
 }
 
-// A new leader counts the restores before it has applied the last one, and the previous leader has opened a session after that
-// restore. Then the state machine refuses the session of the new leader. It must open another one, or no key expires before the
-// next election.
+// A new leader opens its session with a stale restore count, so the state machine rejects the session. The leader must
+// open another, or no key would expire until the next election.
 func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[c.leader()]
@@ -47,7 +46,7 @@ func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 	b.mu.Lock()
 	rejected := *b.leadership
 	b.mu.Unlock()
-	rejected.session.ArchiveRestores++ // entries with another session than that of the state do not move cluster time, either
+	rejected.session.ArchiveRestores++ // entries from a different session do not advance cluster time either
 	b.setLeadership(&rejected)
 	r.sessions.reopen()
 	c.eventually("the session is that of the state again", func() bool { return b.session() == opened })
@@ -71,8 +70,8 @@ func (c *trio) firstServed(member int) (first kernel.StoreIndex) {
 	return first
 }
 
-// A follower that restarts while its leader keeps running serves nothing older than before,
-// although the first entries that it replays are of the leader's own term.
+// Local reads on a follower stay monotonic across a restart, even though the first replayed entries belong to the
+// current term.
 func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()
@@ -92,8 +91,8 @@ func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
 	}
 }
 
-// Before a member restarts, others may have answered its clients with entries that it did not have itself. So what it
-// serves first is no older than what the leader had then.
+// Proxied responses before a restart may have included entries that the member lacked, so its first local read must be
+// at least as new as the leader's state at that time.
 func TestLocalReadsDoNotGoBackBehindAnswersOfOthers(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()
@@ -117,7 +116,7 @@ func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
 	for range 6 {
 		c := newCluster(t, 1, nil)
 		r := c.live[0]
-		r.state.mu.Lock() // the apply goroutine stands still
+		r.state.mu.Lock() // block the apply goroutine
 		asked := make(chan error, 2)
 		for range 2 {
 			before := r.currentRaft().CommitIndex()

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A request that finds the queue for the leader full is refused. Those before it keep their connection.
+// When the forwarding queue is full, only the new request is rejected, and the connection stays open.
 func TestFullQueueRefusesOnlyTheNewRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, leader := net.Pipe()

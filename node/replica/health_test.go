@@ -13,8 +13,7 @@ import (
 	"holdfast/node/members"
 )
 
-// says waits until a member returns a health with this state and these words. The others may notice a
-// change later than a test makes it.
+// says waits until a member's health report has the given state and contains words.
 func (c *trio) says(r *Replica, state health.State, words string) health.Report {
 	c.t.Helper()
 	var h health.Report
@@ -26,7 +25,7 @@ func (c *trio) says(r *Replica, state health.State, words string) health.Report 
 	return h
 }
 
-// Each member knows the health of the cluster, and names who is at fault.
+// Each member reports the cluster's health, and identifies the failed member.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -52,7 +51,7 @@ func TestHealth(t *testing.T) {
 	c.says(c.live[leader], health.Healthy, ".*")
 }
 
-// The worst condition decides, and all are named, the worst first.
+// The most severe condition determines the state, and is listed first.
 func TestWorstConditionDecides(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -86,7 +85,7 @@ func TestHealthDuringRestore(t *testing.T) {
 	c.says(r, health.Healthy, ".*")
 }
 
-// A member that does not lead refuses to speak as the leader, so that no two members ask each other.
+// A follower rejects health queries, so that queries never form a cycle.
 func TestOnlyTheLeaderAnswersAsLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.leader()

@@ -21,7 +21,7 @@ import (
 	"holdfast/transport"
 )
 
-// said stores what a member logs.
+// said captures a member's log output.
 type said struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -44,14 +44,14 @@ const (
 	timedOut = "heartbeat timeout reached"
 )
 
-// When the leader's process has ended, the first of the other voters, by id, stands for election at
-// once, without a timeout. If that one is down as well, the next one does.
+// When the leader exits, the voter with the lowest ID campaigns immediately. If that voter is also down, the next voter
+// does.
 func TestSuccession(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		name    string
 		members int
-		down    int // of those that would be first
+		down    int // number of leading successors that are down
 	}{{"of three", 3, 0}, {"of five, the first successor is gone too", 5, 1}} {
 		t.Run(row.name, func(t *testing.T) {
 			all := map[uint64]*said{}
@@ -62,7 +62,7 @@ func TestSuccession(t *testing.T) {
 				c.stop(i)
 			}
 			next := successors[row.down]
-			for _, l := range all { // the first election was one of patience
+			for _, l := range all { // discard the output of the initial election
 				l.mu.Lock()
 				l.b.Reset()
 				l.mu.Unlock()
@@ -78,8 +78,7 @@ func TestSuccession(t *testing.T) {
 	}
 }
 
-// A leader that only closed a connection stays the leader. The end of a follower's connection has
-// no effect.
+// A leader that merely closes a connection remains the leader. Closing a follower's connection has no effect.
 func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, patient(map[uint64]*said{}))
@@ -95,7 +94,7 @@ func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
 	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
 }
 
-// successors returns the members other than the leader, in the order of their ids.
+// successors returns the members other than the leader, sorted by ID.
 func (c *trio) successors(lead int) (list []int) {
 	for i := range c.live {
 		if i != lead {
@@ -105,8 +104,7 @@ func (c *trio) successors(lead int) (list []int) {
 	return list
 }
 
-// patient makes election timeouts so long that none ends during a test, and stores what members
-// log.
+// patient sets election timeouts that never expire during a test, and captures the members' logs.
 func patient(all map[uint64]*said) func(*Config) {
 	return func(cfg *Config) {
 		cfg.ElectionTimeout = 2 * time.Second
@@ -115,7 +113,7 @@ func patient(all map[uint64]*said) func(*Config) {
 	}
 }
 
-// A successor that is slow when the one before it is elected does not depose it.
+// A slow successor does not depose a newly elected leader.
 func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, patient(map[uint64]*said{}))
@@ -128,8 +126,7 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 		if _, ok := o.Data.(raft.RequestVoteRequest); ok {
 			once.Do(func() {
 				close(asked)
-				// A sync that takes longer than a turn, and is done well before
-				// the candidate gives the vote up (raftrpc.DefaultVoteTimeout).
+				// Simulate a sync longer than candidateDelay, but well below raftrpc.DefaultVoteTimeout.
 				time.Sleep(second.exits.candidateDelay() * 5 / 4)
 			})
 		}
@@ -145,8 +142,7 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 	require.Equal(t, term, first.currentRaft().CurrentTerm())
 }
 
-// A successor whose log may be behind loses its election. Then the next one is elected, without a
-// timeout.
+// If a lagging successor loses its election, the next voter is elected without a timeout.
 func TestSuccessorWhoseLogIsBehind(t *testing.T) {
 	t.Parallel()
 	all := map[uint64]*said{}
@@ -161,7 +157,7 @@ func TestSuccessorWhoseLogIsBehind(t *testing.T) {
 		l.mu.Unlock()
 	}
 	c.stop(lead)
-	c.memory.HealAll() // what was under way may arrive, or not
+	c.memory.HealAll() // in-flight messages may or may not arrive
 	next := c.leader()
 	require.True(t, all[c.peers[next].ID].has(stands))
 	for _, i := range successors {
@@ -169,7 +165,7 @@ func TestSuccessorWhoseLogIsBehind(t *testing.T) {
 	}
 }
 
-// unreachable is a network on which connections to one address get no answer.
+// unreachable is a network on which connections to one address time out.
 type unreachable struct {
 	transport.Network
 	addr *atomic.Pointer[string]
@@ -182,7 +178,7 @@ func (n unreachable) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.Network.Dial(ctx, addr)
 }
 
-// No answer to a connection attempt does not prove that the leader has ended.
+// A connection timeout does not prove that the leader has exited.
 func TestNoSuccessionWithoutARefusal(t *testing.T) {
 	t.Parallel()
 	var addr atomic.Pointer[string]
@@ -202,8 +198,7 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
 }
 
-// refusing is the network of a member. It counts the connections that the member closes although
-// its peer port still accepts others.
+// refusing wraps a member's network, and counts the connections closed while its peer port is still listening.
 type refusing struct {
 	transport.Network
 	mux      *transport.Mux
@@ -235,8 +230,8 @@ func (c refusingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// A leader that stops refuses connections before its own end. So a voter that sees one end never
-// finds a leader that still listens, however long its files take to close.
+// A stopping leader closes its listener before its connections, so that voters detect the exit regardless of how long
+// shutdown takes.
 func TestStoppingLeaderRefusesFirst(t *testing.T) {
 	var stopping [3]atomic.Bool
 	var early atomic.Int32

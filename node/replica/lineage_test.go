@@ -20,8 +20,8 @@ import (
 func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 	for _, tt := range []struct {
 		name                          string
-		covered, committed, from, end uint64 // of ten entries, from to end are to be deleted
-		kept                          uint64 // the last entry then
+		covered, committed, from, end uint64 // the log has ten entries; from and end are the range to delete
+		kept                          uint64 // expected last index after the deletion
 		rejected                      bool
 	}{
 		{"a suffix that nobody committed", 0, 6, 7, 10, 6, false},
@@ -59,8 +59,7 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 	}
 }
 
-// A leader that asks this member to delete committed entries makes it stop serving clients, but
-// does not stop the member.
+// If a leader tries to delete committed entries, the member stops serving clients but keeps running.
 func TestLogConflict(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
@@ -70,7 +69,7 @@ func TestLogConflict(t *testing.T) {
 	require.ErrorIs(t, r.checkServing(), ErrCommitted)
 	_, err := r.Local()
 	require.ErrorIs(t, err, ErrNotReady)
-	r.noteConflict(nil) // its own leader goes on
+	r.noteConflict(nil) // the legitimate leader resumes replication
 	require.NoError(t, r.checkServing())
 }
 
@@ -88,8 +87,7 @@ func TestNoVoteForACopy(t *testing.T) {
 	require.NoError(t, r.admit(conn, raftrpc.ClassAppend, moved), "who leads was elected")
 }
 
-// A member that has had a log gets no part in raft without one. A new member does, and so does one that
-// has its log.
+// A member that has lost its log is excluded from raft. New members and members with their log are not.
 func TestNoPartWithoutTheLog(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	var saved []uint64
@@ -112,7 +110,7 @@ func TestNoPartWithoutTheLog(t *testing.T) {
 	}
 	require.Equal(t, []uint64{c.peers[0].ID, c.peers[1].ID}, saved)
 	k = kernel.New()
-	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}}) // a log that is read again
+	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}}) // simulate log replay
 	require.Len(t, saved, 2)
 
 	r, lineage := c.live[0], kernel.Lineage{1}
@@ -124,7 +122,7 @@ func TestNoPartWithoutTheLog(t *testing.T) {
 	require.NoError(t, r.checkPeerLog(c.peers[1].Addr, transport.ClusterIdentity{Lineage: lineage}))
 }
 
-// A refused member of another cluster is logged. A member that has no lineage yet is not.
+// Rejecting a member of another cluster is logged, unless that member has no lineage yet.
 func TestForeignLog(t *testing.T) {
 	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}}
 	for _, tt := range []struct {
@@ -144,7 +142,7 @@ func TestForeignLog(t *testing.T) {
 	}
 }
 
-// A new address counts in elections only without a leader, and only if it cannot be a single copy of a running member.
+// A new address is used for elections only if there is no leader, and it cannot belong to a copy of a running member.
 func TestWhenANewAddressVotes(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	r := c.live[0]

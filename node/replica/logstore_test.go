@@ -13,8 +13,8 @@ import (
 	"holdfast/wal"
 )
 
-// An entry that is still to be applied and cannot be read stops the member with an error, since
-// raft would panic. If the entry was applied, only the reader gets the error.
+// An unreadable, unapplied entry stops the member with an error, since raft would panic. For an applied entry, the
+// error is only returned.
 func TestUnreadableEntryIsFatal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	l, err := wal.Open(dir, wal.Options{})
@@ -23,7 +23,7 @@ func TestUnreadableEntryIsFatal(t *testing.T) {
 		require.NoError(t, l.StoreLog(&raft.Log{Index: index + 1, Term: 1, Data: []byte("entry")}))
 	}
 	require.NoError(t, l.Close())
-	l, err = wal.Open(dir, wal.Options{}) // nothing of it is in memory now
+	l, err = wal.Open(dir, wal.Options{}) // reopen to drop cached entries
 	require.NoError(t, err)
 	var told error
 	s := logStore{

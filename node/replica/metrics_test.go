@@ -43,7 +43,7 @@ func TestEndedAs(t *testing.T) {
 	}
 }
 
-// Each full queue refuses requests, and counts them.
+// Each queue rejects requests when full, and counts the rejections.
 func TestRefusalsAreCounted(t *testing.T) {
 	counts := newCounters()
 	b := newBatcher(batcherEnv{counters: counts})
@@ -74,7 +74,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 	require.Zero(t, counts.forwards.Load(), "it was not sent")
 }
 
-// A follower counts the requests that it forwards, the leader the commands of its entries.
+// A follower counts forwarded requests, and the leader counts batched commands.
 func TestForwardsAreCounted(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()

@@ -52,7 +52,7 @@ func TestVotesAreObserved(t *testing.T) {
 	require.NoError(t, s.Set(keyVoteCand, []byte("a:2380")))
 	require.NoError(t, s.readBack())
 	assert.Equal(t, []string{"a:2380", "a:2380 read back"}, seen.said)
-	// Given by a member that found torn remains of a record, it is a rare vote.
+	// A vote after a torn record fires the probe.
 	seen.said, s.torn = nil, true
 	require.NoError(t, s.SetUint64(keyVoteTerm, 3))
 	require.NoError(t, s.Set(keyVoteCand, []byte("b:2380")))
@@ -74,7 +74,7 @@ func TestFailedVoteIsFatal(t *testing.T) {
 	assert.Empty(t, seen.said)
 }
 
-// Entries are reported before they are stored, those of each term together.
+// Entries are reported before they are stored, grouped by term.
 func TestStoringIsObserved(t *testing.T) {
 	seen := &witness{}
 	s := logStore{observer: seen, raft: func() *raft.Raft { return nil }}

@@ -14,7 +14,7 @@ import (
 	"holdfast/transport"
 )
 
-// fakeRaft is a leader without a cluster. It does not apply its entries by itself.
+// fakeRaft is a stub leader that does not apply entries on its own.
 type fakeRaft struct {
 	mu       sync.Mutex
 	term     uint64
@@ -22,7 +22,7 @@ type fakeRaft struct {
 	servers  []raft.Server
 	onVerify func()
 	entries  chan []byte
-	err      error // of every entry; nil: they stay inflight
+	err      error // error for every entry; if nil, entries stay in flight
 }
 
 func (f *fakeRaft) State() raft.RaftState { return raft.Leader }
@@ -56,7 +56,7 @@ func (f fakeFuture) Index() uint64                     { return 0 }
 func (f fakeFuture) Response() any                     { return nil }
 func (f fakeFuture) Configuration() raft.Configuration { return raft.Configuration{Servers: f.servers} }
 
-// A batcher can be tested without a replica: it gives entries to raft, and returns their outcome.
+// A standalone batcher submits entries to raft and returns their outcomes.
 func TestBatcherWithoutAReplica(t *testing.T) {
 	for _, c := range []struct {
 		err  error
@@ -85,8 +85,7 @@ func TestBatcherWithoutAReplica(t *testing.T) {
 	}
 }
 
-// So can read rounds: an answer to a request that started after the read confirms the term, unless
-// the term has changed meanwhile.
+// A response to a request started after the read confirms the round, unless the term has changed.
 func TestReadIndexerWithoutAReplica(t *testing.T) {
 	stop := make(chan struct{})
 	fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
@@ -114,8 +113,7 @@ func TestReadIndexerWithoutAReplica(t *testing.T) {
 	require.ErrorIs(t, err, ErrNoLeader)
 }
 
-// So can a forwarder and the server on the other side: a result is returned when this member has
-// applied its entry.
+// A forwarded command returns its result once the entry is applied locally.
 func TestForwarderWithoutAReplica(t *testing.T) {
 	network := transport.NewMemory()
 	ln, err := network.Host("n1").Listen("n1:2380")
@@ -136,7 +134,7 @@ func TestForwarderWithoutAReplica(t *testing.T) {
 		leader:      func() string { return "n1:2380" },
 		dial:        func(ctx context.Context, addr string) (net.Conn, error) { return network.Host("n0").Dial(ctx, addr) },
 		dialTimeout: limit, state: s, counters: newCounters(), notifyReached: func(Probe) {},
-		onCommitted: func(index kernel.LogIndex, _ uint64) { // as if this member had applied it at once
+		onCommitted: func(index kernel.LogIndex, _ uint64) { // simulate applying the entry immediately
 			s.appliedIndex.Store(uint64(index))
 			s.waiters.wake(index)
 		},

@@ -101,7 +101,7 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	}
 }
 
-// rawMethod returns an RPC between members without its types.
+// rawMethod returns an untyped RPC method between members.
 func rawMethod(name string) peer.Method[any, any] {
 	return peer.Method[any, any]{Service: members.Service, Name: name}
 }

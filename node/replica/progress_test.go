@@ -30,7 +30,7 @@ func (s *slowLog) Configured(ConfigurationState) {}
 func (s *slowLog) Reached(Probe)                 {}
 func (s *slowLog) Voted(uint64, string, bool)    {}
 
-// AwaitProgress returns while the member works, and not while a part of it hangs.
+// AwaitProgress returns on a healthy member, and blocks while a component hangs.
 func TestAwaitProgress(t *testing.T) {
 	log := &slowLog{waits: make(chan struct{})}
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Observer = log })
@@ -45,7 +45,7 @@ func TestAwaitProgress(t *testing.T) {
 		select {
 		case <-done:
 			t.Errorf("it does not wait for %s", hang)
-		case <-time.After(50 * time.Millisecond): // a member without the fault always gets here
+		case <-time.After(50 * time.Millisecond): // expected: AwaitProgress is still blocked
 		}
 		release()
 		<-done

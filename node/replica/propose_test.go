@@ -11,8 +11,7 @@ import (
 	"holdfast/kernel"
 )
 
-// An outcome after the timeout is dropped. Neither the call that has timed out nor the next one
-// gets it.
+// An outcome that arrives after the timeout is dropped, and does not reach a later call.
 func TestLateOutcomeReachesNobody(t *testing.T) {
 	for range 100 {
 		w := waiters.Get().(*waiter)
@@ -28,7 +27,7 @@ func TestLateOutcomeReachesNobody(t *testing.T) {
 	}
 }
 
-// When the caller's context ends, the wait ends with an unknown outcome.
+// Canceling the caller's context returns an unknown outcome.
 func TestWaitEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -37,8 +36,7 @@ func TestWaitEndsWithItsContext(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// An entry's proposals get one outcome: the result of the state machine, for the very bytes that
-// raft was given, or else raft's error.
+// Each proposal completes exactly once, with either the result for the submitted buffer or raft's error.
 func TestInflightEntryIsAnsweredOnce(t *testing.T) {
 	var got []error
 	done := func(_ ProposeResult, err error) { got = append(got, err) }
@@ -47,7 +45,7 @@ func TestInflightEntryIsAnsweredOnce(t *testing.T) {
 	b.inflight = []*inflightEntry{{data: entry, proposals: []proposal{{done: done}}}}
 	applied := &appliedEntry{results: make([]kernel.Result, 1), index: 9, term: 2}
 
-	b.entryApplied([]byte("entry"), applied) // as long, but another
+	b.entryApplied([]byte("entry"), applied) // same length, but a different buffer
 	assert.Empty(t, got)
 	b.entryApplied(entry, applied)
 	assert.Equal(t, []error{nil}, got)

@@ -26,8 +26,8 @@ func settled(r *readRound) bool {
 	}
 }
 
-// Only answers to requests that were started after the reads arrived, in the same term, from
-// voters, confirm a round. Each row is a way to serve a stale read.
+// A round is confirmed only by voters responding in the same term to requests started after the reads arrived. Each
+// case could otherwise allow a stale read.
 func TestWhatConfirmsARound(t *testing.T) {
 	for _, row := range []struct {
 		name         string
@@ -50,7 +50,7 @@ func TestWhatConfirmsARound(t *testing.T) {
 	}
 }
 
-// A voter counts once, however often it answers.
+// Repeated responses from one voter count once.
 func TestAVoterCountsOnce(t *testing.T) {
 	r := round(7, "b", "c", "d", "e")
 	r.quorum = 2
@@ -87,7 +87,7 @@ func TestSoleVoterReadsAlone(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
-	r.readIndexer.mu.Lock() // nobody can join a round
+	r.readIndexer.mu.Lock() // prevent reads from joining a round
 	defer r.readIndexer.mu.Unlock()
 	v, err := r.Linearizable(t.Context())
 	require.NoError(t, err)
@@ -100,9 +100,9 @@ func TestReadWaitsForWhatIsCommitted(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
-	_, err := r.Local() // a view is at hand
+	_, err := r.Local() // populate the cached view
 	require.NoError(t, err)
-	r.state.mu.Lock() // the apply goroutine stands still
+	r.state.mu.Lock() // block the apply goroutine
 	before := r.currentRaft().CommitIndex()
 	go func() { _, _ = r.Propose(context.Background(), set("/k", "2")) }()
 	c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
@@ -115,7 +115,7 @@ func TestReadWaitsForWhatIsCommitted(t *testing.T) {
 		}
 		got <- value(v, "/k")
 	}()
-	select { // it is given a chance to answer too soon
+	select { // give the read a chance to return too early
 	case early := <-got:
 		got <- early
 	case <-time.After(50 * time.Millisecond):

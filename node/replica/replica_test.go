@@ -69,8 +69,7 @@ func TestLeaderIsLostAndComesBack(t *testing.T) {
 	}
 }
 
-// A leader that is cut off serves no linearizable read, and its writes end with ErrUnknown. The
-// other members continue.
+// A partitioned leader serves no linearizable reads, and its writes fail with ErrUnknown. The other members continue.
 func TestDeposedLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -208,8 +207,7 @@ func TestHeartbeatInterval(t *testing.T) {
 	require.Equal(t, r.cfg.HeartbeatInterval, 2*r.raftConfig(nil).CommitTimeout)
 }
 
-// The larger the newest snapshot is, the longer the log after it may be, up to a limit. This also
-// holds after a restart.
+// The snapshot threshold grows with the size of the newest snapshot, up to a limit, including after a restart.
 func TestSnapshotsBySize(t *testing.T) {
 	const minimum = 16 << 10
 	c := newCluster(t, 1, func(cfg *Config) {

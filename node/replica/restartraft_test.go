@@ -17,9 +17,8 @@ import (
 	"holdfast/wal"
 )
 
-// A deposed leader whose log ends after the snapshot that it gets refuses every entry until raft is
-// restarted (hashicorp/raft#697). The replica does that within the process, and local reads do not
-// go back.
+// If a deposed leader's log extends beyond an installed snapshot, raft rejects every entry until it is restarted
+// (hashicorp/raft#697). The replica restarts it in process, and local reads stay monotonic.
 func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
 		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 10, 1<<20, 1
@@ -32,7 +31,7 @@ func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
 		}
 	}
-	// Entries that will never be committed: more than the others will write.
+	// Append more uncommitted entries than the other members will write.
 	stale := c.live[old].currentRaft()
 	var wg sync.WaitGroup
 	for range 32 {
@@ -46,18 +45,17 @@ func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 	}
 	wg.Wait()
 	staleEnd := stale.LastIndex()
-	// It stops with what it has, so that no request of before the cut reaches
-	// it later and repairs its log.
+	// Stop the member, so that no delayed request from before the partition repairs its log.
 	c.stop(old)
 	c.memory.HealAll()
 	next := c.live[(old+1)%3]
-	// Large values fill segments, and only whole segments are cut.
+	// Use large values to fill segments, because only whole segments are compacted.
 	const writes = 30
 	nth := func(i int) string { return fmt.Sprint(i) + strings.Repeat("x", 1500) }
 	for i := range writes {
 		c.put(next, "/k", nth(i))
 	}
-	// Whoever of the two leads then: it has only a snapshot for the old leader.
+	// Ensure that whichever member becomes the leader can only send a snapshot.
 	for i := range c.live {
 		if i == old {
 			continue
@@ -73,7 +71,7 @@ func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 	first := c.live[old].currentRaft()
 	var seen Metrics
 	c.eventually("rebuilt and caught up", func() bool {
-		// Whoever scrapes meanwhile sees no count go back.
+		// Counters must not decrease during the restart.
 		now := c.live[old].Metrics()
 		requireOnward(t, seen, now)
 		seen = now
@@ -108,7 +106,7 @@ func TestRebuildAfterInstallAtCachedIndex(t *testing.T) {
 	c.stop(old)
 	lead := c.leader()
 	require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
-	value0 := strings.Repeat("x", 1500) // whole segments only are cut
+	value0 := strings.Repeat("x", 1500) // only whole segments are compacted
 	var end uint64
 	c.eventually("its log is cut", func() bool {
 		c.put(c.live[lead], "/k", value0)
@@ -116,7 +114,7 @@ func TestRebuildAfterInstallAtCachedIndex(t *testing.T) {
 		end = c.live[lead].newestSnapshotIndex()
 		return err == nil && first > 20 && end >= first-1
 	})
-	// The ten entries of another snapshot shall not be behind it.
+	// Wait until the log is too short to trigger another snapshot.
 	c.eventually("no snapshot is due", func() bool {
 		last, err := c.live[lead].log.LastIndex()
 		end = c.live[lead].newestSnapshotIndex()
@@ -135,8 +133,8 @@ func TestRebuildAfterInstallAtCachedIndex(t *testing.T) {
 	})
 }
 
-// extend gives a stopped member entries of a term that were never committed, after its log, or
-// after an index if the log is empty.
+// extend appends uncommitted entries of a term to a stopped member's log, starting after index behind if the log is
+// empty.
 func (c *trio) extend(i int, term, behind, end uint64) {
 	c.t.Helper()
 	l, err := wal.Open(filepath.Join(c.dir, fmt.Sprint(i), "log"), wal.Options{SegmentBytes: 4096, Fatal: func(err error) { c.t.Error(err) }})

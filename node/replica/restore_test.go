@@ -44,8 +44,8 @@ func (c *trio) sameState(want string) {
 	}
 }
 
-// A restore through a follower replaces the store on all members, although the leader stops in the middle.
-// Watches end, and times to live go on.
+// A restore through a follower completes on all members even if the leader stops midway. Watches are terminated, and
+// TTLs keep running.
 func TestRestoreWhileTheLeaderStops(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -88,7 +88,7 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// One restore runs at a time. One that fails changes nothing, and leaves nothing behind.
+// Only one restore runs at a time, and a failed restore has no effect.
 func TestRestoreThatFails(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.put(c.live[0], "/k", "v")
@@ -128,8 +128,7 @@ func TestRestoreWithoutQuorum(t *testing.T) {
 	require.NotContains(t, err.Error(), "begun")
 }
 
-// If the swap may have been applied, and the state machine knows the restore no more, it is unknown whether it took
-// place: another restore may have followed it.
+// The outcome is unknown if the swap may have been applied and another restore may have followed it.
 func TestRestoreThatAnotherFollows(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
 	require.NoError(t, stepError(&kernel.CommitRestore{}, nil, true))
@@ -155,7 +154,7 @@ func TestIdleRestore(t *testing.T) {
 	c.eventually("it is aborted", func() bool {
 		lead = c.live[c.leader()]
 		later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTimeout), [][]byte{expire})
-		_ = lead.currentRaft().Apply(later, 0).Error() // repeated if the leader changes
+		_ = lead.currentRaft().Apply(later, 0).Error() // retried if the leader changes
 		return lead.state.view().Restoring.ID == ""
 	})
 }

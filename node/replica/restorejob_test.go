@@ -9,8 +9,8 @@ import (
 	"holdfast/node/health"
 )
 
-// A restore of tables belongs to one member. If that does not answer, the leader carries the restore on, but not
-// one that only that member can carry out: that waits until the member is back, or has left the cluster.
+// The leader takes over the table restore of an unresponsive member. A job that only that member can run waits until it
+// returns or leaves the cluster.
 func TestRestoreJobIsTakenOver(t *testing.T) {
 	t.Parallel()
 	for _, anywhere := range []bool{true, false} {
@@ -27,7 +27,7 @@ func TestRestoreJobIsTakenOver(t *testing.T) {
 		<-c.live[other].OwnRestoreJob()
 		c.stop(other)
 		if !anywhere {
-			// The leader has found it silent for long enough to take over another restore.
+			// Wait until the member has been unresponsive long enough for a takeover.
 			c.eventually("the member is silent", func() bool {
 				return c.live[lead].Health().Report().Members[other].State == health.MemberFailed
 			})

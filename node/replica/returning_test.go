@@ -9,9 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inBubble runs f with a clock that only advances while all goroutines wait. So f measures waiting
-// times independently of the machine's speed. Timers of one bubble must not reach the next through
-// a pool. Two garbage collections empty the pools.
+// inBubble runs f with a synctest clock, so that durations are independent of the machine's speed. Two garbage
+// collections empty the pools, so that timers do not leak between bubbles.
 func inBubble(t *testing.T, f func(*testing.T)) {
 	emptyPools := func() {
 		runtime.GC()
@@ -22,8 +21,7 @@ func inBubble(t *testing.T, f func(*testing.T)) {
 	synctest.Test(t, f)
 }
 
-// A member that comes back serves clients at once, however long it was down, and a write that needs
-// it is acknowledged.
+// A restarted member serves clients and acknowledges writes immediately, regardless of how long it was down.
 func TestReturningMemberTakesPartAtOnce(t *testing.T) {
 	for _, row := range []struct {
 		name string
@@ -69,7 +67,7 @@ func TestFollowersSeeASingleWriteAtOnce(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
 		for i := range 20 {
-			time.Sleep(time.Duration(i%7) * 17 * time.Millisecond) // at once, and at any time between raft's requests
+			time.Sleep(time.Duration(i%7) * 17 * time.Millisecond) // vary the timing relative to raft's requests
 			at := c.put(c.live[(lead+i)%3], "/k", "v").LogIndex
 			began := time.Now()
 			for _, r := range c.live {

@@ -10,12 +10,11 @@ import (
 	"holdfast/transport/raftrpc"
 )
 
-// A deposed leader whose log begins right after its snapshot, with entries that were never
-// committed, follows a new leader that has no later snapshot to send. The simulator found, with
-// seed 0x79100000, that it refused every request: raft looks for the snapshot's last entry in the
-// log.
+// A deposed leader whose log starts right after its snapshot with uncommitted entries can follow a new leader that has
+// no newer snapshot. Regression test for simulator seed 0x79100000: raft looked up the snapshot's last entry in the
+// log, and rejected every request.
 func TestTailBehindASnapshotIsReplaced(t *testing.T) {
-	c := newCluster(t, 3, nil) // nobody takes a snapshot unasked
+	c := newCluster(t, 3, nil) // no automatic snapshots
 	old := c.leader()
 	c.put(c.live[old], "/k", "before")
 	last, err := c.live[old].log.LastIndex()
@@ -47,8 +46,8 @@ func TestTailBehindASnapshotIsReplaced(t *testing.T) {
 	})
 }
 
-// The log store knows the term of the newest snapshot's last entry when the log no longer has that
-// entry. It does not make such an entry for any other index, nor for index 1.
+// The log store returns a placeholder for the newest snapshot's compacted last entry, but not for index 1 or any other
+// index.
 func TestLogStoreKnowsTheSnapshotsEnd(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]

@@ -16,7 +16,7 @@ import (
 	"holdfast/transport"
 )
 
-// limit is how long a test waits for what must come.
+// limit is how long tests wait for a condition.
 const limit = 30 * time.Second
 
 // trio is a cluster of in-process members on an in-memory network, with real logs on disk.
@@ -26,7 +26,7 @@ type trio struct {
 	dir    string
 	peers  []Server
 	tune   func(*Config)
-	live   []*Replica // nil: down
+	live   []*Replica // nil entries are stopped members
 	muxes  []*transport.Mux
 }
 
@@ -137,7 +137,7 @@ func (c *trio) put(r *Replica, path, value string) ProposeResult {
 	return c.propose(r, set(path, value))
 }
 
-// propose repeats a command until it is confirmed: a busy machine has elections that no test asked for.
+// propose retries a command until it succeeds, because a busy machine can cause unexpected elections.
 func (c *trio) propose(r *Replica, command kernel.Command) ProposeResult {
 	c.t.Helper()
 	var result ProposeResult

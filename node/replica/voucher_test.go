@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A member confirms whose requests it has passed on, as long as they last, and nothing else.
+// A voucher is valid only while its proxied request is in progress.
 func TestVoucher(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	voucher, done := c.live[0].Vouchers().Issue("ann")

@@ -19,8 +19,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
 }
 
-// A long poll ends with its event, a refused watch returns its error, and all watches end when the
-// member stops.
+// A long poll completes with its event, a rejected watch returns its error, and all watches terminate when the member
+// stops.
 func TestWatchEnds(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]

@@ -56,8 +56,7 @@ func (s *store) write(path string, n int, value string) (last kernel.StoreIndex)
 	return last
 }
 
-// A watch gets the events that were in the history when it began, however much is written before
-// its client takes them.
+// A watch receives the events that were in the history when it started, regardless of later writes.
 func TestReplayIsNotDiscarded(t *testing.T) {
 	t.Parallel()
 	for _, kept := range []int{kernel.DefaultHistoryEvents, 5000} {
@@ -78,8 +77,8 @@ func TestReplayIsNotDiscarded(t *testing.T) {
 	}
 }
 
-// A slow watcher reads the event history. When its next event is no longer there, the watch ends
-// without an error, and without a gap before its end.
+// A slow watcher falls back to the event history. If its next event has been evicted, the watch terminates without an
+// error or a gap.
 func TestSlowWatcherReadsTheHistory(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {

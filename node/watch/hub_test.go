@@ -19,13 +19,13 @@ const limit = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// seen is a receiver that stores what it gets.
+// seen is a receiver that records its events.
 type seen struct {
 	mu     sync.Mutex
 	events []*SharedEvent
 	ended  bool
-	inside bool // a call is under way
-	twice  bool // two were
+	inside bool // a call is in progress
+	twice  bool // two calls overlapped
 }
 
 func (s *seen) Receive(events []*SharedEvent, ended, _ bool) bool {
@@ -33,7 +33,7 @@ func (s *seen) Receive(events []*SharedEvent, ended, _ bool) bool {
 	s.twice = s.twice || s.inside || s.ended
 	s.inside = true
 	s.mu.Unlock()
-	runtime.Gosched() // for a second call to come in, if one may
+	runtime.Gosched() // give a concurrent call a chance to start
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.events = append(s.events, events...)
@@ -137,7 +137,7 @@ func TestDelivery(t *testing.T) {
 	require.Equal(t, 2, slow.calls, "what came before Close and was not handed out is not")
 }
 
-// The restore of an archive ends the watches after the events before it, and none gets an event from after it.
+// An archive restore terminates watches after the preceding events, and delivers no later events to them.
 func TestRestoreEndsWatches(t *testing.T) {
 	h := NewHub(nil, nil)
 	defer h.Close()
