@@ -11,7 +11,7 @@ import (
 func (m *Member) LimitFiles(bytes int64) error {
 	limit := unix.Rlimit{Cur: uint64(bytes), Max: unix.RLIM_INFINITY}
 	if err := unix.Prlimit(m.PID(), unix.RLIMIT_FSIZE, &limit, nil); err != nil {
-		return fmt.Errorf("limit open files of %s: %w", m.Name, err)
+		return fmt.Errorf("limit the file size of %s: %w", m.Name, err)
 	}
 	return nil
 }

@@ -9,5 +9,5 @@ import (
 
 // LimitFiles is supported only on Linux.
 func (m *Member) LimitFiles(int64) error {
-	return fmt.Errorf("limit open files of %s: %w; run this on Linux", m.Name, errors.ErrUnsupported)
+	return fmt.Errorf("limit the file size of %s: %w; run this on Linux", m.Name, errors.ErrUnsupported)
 }
