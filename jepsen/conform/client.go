@@ -28,8 +28,8 @@ const (
 type Server struct {
 	base      *url.URL
 	transport *http.Transport
-	prefix    string // makes root directories unique, so that a server can be checked again
-	roots     int    // the number of root directories so far
+	prefix    string // keeps root directories unique across runs against the same server
+	roots     int    // number of root directories allocated
 }
 
 // NewServer returns a client of the server at base, such as http://127.0.0.1:2379.
@@ -50,23 +50,23 @@ func (s *Server) newRoot() string {
 	return fmt.Sprintf("%s-%d", s.prefix, s.roots)
 }
 
-// request is sent unchanged, including dots and invalid escapes in its target.
+// A request is sent verbatim, including any dot segments and invalid escapes in its target.
 type request struct {
 	method, target string
 	header         http.Header
 	body           io.Reader
 }
 
-// response is a response as far as it has arrived.
+// A response holds the part of an HTTP response received so far.
 type response struct {
 	status     int
 	header     http.Header
 	transfer   string // chunked, length or close
 	body       []byte
-	lines      []timedLine // the lines of the body that are not blank
+	lines      []timedLine // non-blank lines of the body
 	at         time.Time   // when the last byte arrived
 	ended      bool
-	lateHeader bool // the header of a background request was overdue
+	lateHeader bool // the header did not arrive within the timeout
 	err        error
 }
 
@@ -78,7 +78,7 @@ type timedLine struct {
 // An exchange is a request in progress.
 type exchange struct {
 	cancel  context.CancelFunc
-	ended   chan struct{} // closed at the end of the response
+	ended   chan struct{} // closed when the response is complete or has failed
 	changed chan struct{} // receives a value when the header or a line arrives
 
 	mu       sync.Mutex
@@ -94,7 +94,7 @@ func (s *Server) start(ctx context.Context, r request, headerTimeout time.Durati
 		defer cancel()
 		err := s.receive(ctx, r, e)
 		e.update(func(r *response) {
-			// An exchange that this side has closed is incomplete, but has not failed.
+			// An exchange canceled by the client is incomplete, but has not failed.
 			if r.ended = err == nil; ctx.Err() == nil || r.status == 0 {
 				r.err = err
 			}
@@ -161,7 +161,7 @@ func (e *exchange) current() *response {
 	return &r
 }
 
-// wait returns the response when it has ended, or as far as it has arrived after the timeout.
+// wait returns the complete response, or a partial response if the timeout expires.
 func (e *exchange) wait(timeout time.Duration) *response {
 	select {
 	case <-e.ended:
@@ -170,7 +170,7 @@ func (e *exchange) wait(timeout time.Duration) *response {
 	return e.current()
 }
 
-// waitStream waits until a stream has n lines and has then been silent for the quiet time.
+// waitStream waits until a stream has delivered n lines and then been idle for the quiet period.
 func (e *exchange) waitStream(n int, timeout, quiet time.Duration) *response {
 	for deadline := time.After(timeout); ; {
 		if len(e.current().lines) >= n {
@@ -186,14 +186,14 @@ func (e *exchange) waitStream(n int, timeout, quiet time.Duration) *response {
 	}
 }
 
-// close closes the connection unless the response has ended, and returns what has arrived.
+// close cancels the request if it is still in progress, and returns the response received so far.
 func (e *exchange) close() *response {
 	e.cancel()
 	<-e.ended
 	return e.current()
 }
 
-// do sends a request and returns the complete response, or one with an error.
+// do sends a request and waits for the complete response. Failures are reported in the response's err field.
 func (s *Server) do(ctx context.Context, r request, timeout time.Duration) *response {
 	e := s.start(ctx, r, timeout)
 	e.wait(timeout)
@@ -214,7 +214,7 @@ func (s *Server) index(ctx context.Context, header http.Header) (uint64, error) 
 	return index, nil
 }
 
-// removeRoot removes a root directory, which may not exist.
+// removeRoot removes a root directory if it exists.
 func (s *Server) removeRoot(ctx context.Context, name string) {
 	s.do(ctx, request{method: http.MethodDelete, target: "/v2/keys/" + name + "?recursive=true"}, requestTimeout)
 }

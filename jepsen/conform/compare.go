@@ -16,7 +16,7 @@ var (
 	presentHeaders = []string{"X-Raft-Index", "X-Raft-Term", "X-Etcd-Cluster-Id"}
 )
 
-// difference returns where two responses to one call differ; "" if they do not.
+// difference describes how two responses to a call differ. It returns "" if they match.
 func difference(c *Call, a, b *response, firstA, firstB uint64) string {
 	switch {
 	case a.err != nil || b.err != nil:
@@ -52,7 +52,7 @@ func difference(c *Call, a, b *response, firstA, firstB uint64) string {
 	return ""
 }
 
-// errorText returns the error of a response without the numbers, such as ports, that may differ.
+// errorText returns the response's error message with numbers, such as ports, masked.
 func errorText(r *response) string { return digits.ReplaceAllString(fmt.Sprint(r.err), "N") }
 
 func headerDifference(a, b *response, firstA, firstB uint64) string {
@@ -85,7 +85,7 @@ func ordered(c *Call) bool {
 	return false
 }
 
-// unequal describes a difference between two values; "" if they are equal.
+// unequal describes the difference between two values. It returns "" if they are equal.
 func unequal[T comparable](what string, a, b T) string {
 	if a == b {
 		return ""

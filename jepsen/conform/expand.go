@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// scope has the values of the placeholders and tokens of one scenario.
+// scope holds the values of a scenario's placeholders and tokens.
 type scope struct {
 	base  int64             // X-Etcd-Index at the start of the scenario
 	names map[string]string // root, rname, hroot, loop, i ...
@@ -93,7 +93,7 @@ func dig(v any, path string) (any, bool) {
 	return v, true
 }
 
-// plain returns a JSON value as text: strings without quotes, the rest as JSON.
+// plain formats a JSON value as text. Strings are unquoted; other values are encoded as JSON.
 func plain(v any) string {
 	if s, ok := v.(string); ok {
 		return s

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// decodeJSON decodes exactly one value and keeps numbers as they are written.
+// decodeJSON decodes exactly one value, representing numbers as json.Number.
 func decodeJSON(b []byte) (any, error) {
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.UseNumber()
@@ -23,7 +23,7 @@ func decodeJSON(b []byte) (any, error) {
 	return v, nil
 }
 
-// check compares the response to a step, if it has one, with the recording, and captures values from it.
+// check compares a step's response, if any, with the recording and captures values from it.
 func (s *scope) check(st *Step, a *response) (differences []string) {
 	if a == nil {
 		return nil
@@ -99,7 +99,7 @@ func (c *comparison) checkBody(x *Expect, a *response) {
 	}
 }
 
-// checkEvents compares the lines of a stream, and their times.
+// checkEvents compares a stream's events with the recording. Time tokens are relative to each event's arrival.
 func (c *comparison) checkEvents(x *Expect, a *response) {
 	if len(x.Events) != len(a.lines) {
 		c.add("events", fmt.Errorf("want %d, got %d: %s", len(x.Events), len(a.lines), show(string(a.body))))

@@ -10,8 +10,8 @@ import (
 // maxCalls is the maximum length of a generated script.
 const maxCalls = 24
 
-// The words of the scripts. Few names cause many conflicts. The odd ones are forms that servers
-// tend to treat differently.
+// Vocabulary for generated scripts. Using few names causes frequent conflicts. The odd* lists hold edge cases that
+// servers tend to handle differently.
 var (
 	keyNames    = []string{"a", "a", "a", "b", "b", "c", "_h"}
 	oddKeyNames = []string{"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
@@ -26,17 +26,17 @@ var (
 	indexes  = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
 )
 
-// generator generates one script.
+// A generator holds the state for generating one script.
 type generator struct {
 	rng *rand.Rand
-	// oddity is the probability of odd words. It is drawn once per script, so that many scripts are
-	// normal and reach deep states, while others are odd throughout.
+	// oddity is the probability of choosing an edge case. It is fixed per script, so that many scripts are well-formed
+	// and reach deep states, while others are full of edge cases.
 	oddity float64
 	calls  []Call
-	writes []int // IDs of calls that may have changed something
+	writes []int // IDs of calls that may have modified the store
 }
 
-// Generate returns the script of a seed.
+// Generate returns a random script that is fully determined by seed.
 func Generate(seed uint64) Script {
 	g := &generator{rng: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))}
 	g.oddity = []float64{0, 0.03, 0.1, 0.3}[g.rng.IntN(4)]
@@ -49,7 +49,7 @@ func Generate(seed uint64) Script {
 
 func (g *generator) chance(p float64) bool { return g.rng.Float64() < p }
 
-// pick draws from the plain words or, rarely, from the odd ones.
+// pick returns a random element of plain or, with probability g.oddity, of odd.
 func (g *generator) pick(plain, odd []string) string {
 	if g.chance(g.oddity) {
 		return odd[g.rng.IntN(len(odd))]
@@ -57,8 +57,8 @@ func (g *generator) pick(plain, odd []string) string {
 	return plain[g.rng.IntN(len(plain))]
 }
 
-// key draws a path. Mostly it is one that was written before, or near one, because otherwise most
-// responses would be "not found".
+// key returns a random path. It favors previously written keys and their neighbors, because most responses would
+// otherwise be "not found".
 func (g *generator) key() string {
 	if len(g.writes) > 0 && g.chance(0.6) {
 		k := g.earlier().Key
@@ -88,8 +88,8 @@ func (g *generator) add(c Call) {
 	g.calls = append(g.calls, c)
 }
 
-// reachTop sends a few of the writes to the root of the store. A POST there would leave a key that
-// other scripts do not expect.
+// reachTop redirects a few writes to the root of the store. It skips POSTs, which would leave behind keys that other
+// scripts do not expect.
 func (g *generator) reachTop() {
 	for i := range g.calls {
 		c := &g.calls[i]
@@ -119,12 +119,12 @@ func (g *generator) call() Call {
 // flag formats one boolean parameter.
 func (g *generator) flag(name string) string {
 	if g.chance(g.oddity / 3) {
-		return name // not even an equals sign
+		return name // omit the equals sign
 	}
 	return name + "=" + g.pick(bools, oddBools)
 }
 
-// flags draws some of the named boolean parameters.
+// flags returns a random subset of the named boolean parameters.
 func (g *generator) flags(of ...string) []string {
 	var q []string
 	for _, name := range of {
@@ -135,7 +135,7 @@ func (g *generator) flags(of ...string) []string {
 	return q
 }
 
-// put draws a set, update, create, swap or refresh.
+// put generates a set, update, create, swap or refresh.
 func (g *generator) put() Call {
 	if g.chance(0.3) {
 		return g.conditional()
@@ -165,8 +165,7 @@ func (g *generator) put() Call {
 	return c
 }
 
-// conditional draws a swap, an update or a refresh of something written before, with exactly the
-// parameters that it needs.
+// conditional generates a swap, update or refresh with only the required parameters.
 func (g *generator) conditional() Call {
 	c := Call{Method: "PUT", Key: g.key()}
 	value := "value=" + url.QueryEscape(g.pick(values, oddValues))
@@ -191,7 +190,7 @@ func (g *generator) conditional() Call {
 	return c
 }
 
-// conditions draws prevExist, prevValue and prevIndex, each with the given probability.
+// conditions generates prevExist, prevValue and prevIndex, each with the given probability.
 func (g *generator) conditions(c *Call, chance float64) []string {
 	var params []string
 	if g.chance(chance) {
@@ -206,7 +205,7 @@ func (g *generator) conditions(c *Call, chance float64) []string {
 	return params
 }
 
-// conditionIndex adds a prevIndex to the call, mostly one that a response had.
+// conditionIndex adds a prevIndex to the call, usually taken from an earlier response.
 func (g *generator) conditionIndex(c *Call) []string {
 	if len(g.writes) == 0 || g.chance(0.2) {
 		return []string{"prevIndex=" + url.QueryEscape(indexes[g.rng.IntN(len(indexes))])}
@@ -217,13 +216,13 @@ func (g *generator) conditionIndex(c *Call) []string {
 	return nil
 }
 
-// earlier draws one of the last calls that may have changed something.
+// earlier returns a random recent write.
 func (g *generator) earlier() Call {
 	n := min(len(g.writes), 4)
 	return g.calls[g.writes[len(g.writes)-1-g.rng.IntN(n)]]
 }
 
-// stray draws a parameter that does not belong to the request.
+// stray returns a random parameter that does not apply to the request.
 func (g *generator) stray() string {
 	return []string{g.flag("wait"), g.flag("stream"), g.flag("recursive"), g.flag("sorted"), g.flag("quorum"), "waitIndex=x", "unknown=1", "value=1;x=2", "%zz=1", "="}[g.rng.IntN(10)]
 }
@@ -242,7 +241,7 @@ func (g *generator) place(c *Call, params []string) {
 			c.Form = append(c.Form, p)
 		}
 	}
-	if g.chance(g.oddity / 2) { // a body without the content type of a form
+	if g.chance(g.oddity / 2) { // send the form without its content type
 		c.Body, c.Form = strings.Join(c.Form, "&"), nil
 	}
 }
@@ -278,7 +277,7 @@ func (g *generator) delete() Call {
 	return c
 }
 
-// replay draws a watch for the event of an earlier call, if it had one.
+// replay generates a watch that replays the event of an earlier write.
 func (g *generator) replay() Call {
 	if len(g.writes) == 0 {
 		return g.put()
@@ -300,7 +299,7 @@ func (g *generator) replay() Call {
 	return c
 }
 
-// live draws a watch that stays open.
+// live generates a watch that stays open.
 func (g *generator) live() Call {
 	c := Call{Method: "GET", Key: g.key(), Query: []string{"wait=true"}, Watch: LiveWatch}
 	if g.chance(0.6) {

@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// Holdfast does not copy three properties of etcd's watches. They are ignored here:
+// Holdfast does not reproduce three quirks of etcd's watches, so the comparison ignores them:
 //
-//   - If a stream watches a key itself it gets the event of its delete twice.
-//   - A watch below a directory that is removed gets the event only if its key exists at that
-//     moment. The same watch replayed from the event ring always gets it. With Holdfast both always
-//     get it.
-//   - A watch replayed from the event ring shows hidden keys below its path. A live one does not.
-//     With Holdfast neither does.
+//   - A stream that watches a key directly receives the key's delete event twice.
+//   - When a directory is removed, a live watch below it receives the event only if the watched key
+//     exists, whereas a watch replayed from the history always receives it. Holdfast delivers the
+//     event in both cases.
+//   - A watch replayed from the history reports hidden keys below its path, but a live watch does
+//     not. Holdfast omits them in both cases.
 
-// withoutRepeats removes each line that repeats the one before it if it is the event of a removal.
+// withoutRepeats removes consecutive duplicates of removal events.
 func withoutRepeats(body []byte) []byte {
 	var out, last []byte
 	for line := range bytes.Lines(body) {
@@ -49,15 +49,15 @@ func removedAboveOnly(a, b []byte) bool {
 	return false
 }
 
-// hiddenReplay reports whether the first server replayed the event of a key that is hidden from the
-// watch, while the second one continued with a later event, or is waiting.
+// hiddenReplay reports whether the reference server's response a replays an event for a key that is hidden from the
+// watch. Holdfast skips such events.
 func hiddenReplay(c *Call, a []byte) bool {
 	e, ok := parseEvent(a)
 	watched, err := url.PathUnescape(c.Key)
 	if !ok || err != nil {
 		return false
 	}
-	// The first part of a key is the script's root.
+	// The first path segment is the script's root directory.
 	_, key, _ := strings.Cut(strings.TrimPrefix(e.Node.Key, "/"), "/")
 	below, ok := strings.CutPrefix("/"+key, strings.TrimSuffix(path.Clean("/"+watched), "/"))
 	return ok && strings.Contains(below, "/_")

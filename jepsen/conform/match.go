@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// maxShown is the maximum length of a quoted value in a difference.
+// maxShown is the maximum length of a value in a mismatch message.
 const maxShown = 300
 
-// show quotes a value for a difference.
+// show formats a value for a mismatch message, truncating it if necessary.
 func show(v any) string {
 	if _, none := v.(missing); none {
 		return "nothing"
@@ -25,7 +25,7 @@ func show(v any) string {
 	return string(b)
 }
 
-// comparison collects the differences between an expected and a real value.
+// comparison collects the differences between an expected and an actual value.
 type comparison struct {
 	*scope
 	ordered bool // the order of nodes matters
@@ -38,7 +38,7 @@ func (c *comparison) add(at string, err error) {
 	}
 }
 
-// match compares values. Parameter at is their place, which a difference names.
+// match compares got with want and records any differences under the path at.
 func (c *comparison) match(want, got any, at string) {
 	switch w := want.(type) {
 	case string:
@@ -47,7 +47,7 @@ func (c *comparison) match(want, got any, at string) {
 		c.matchObject(w, got, at)
 	case []any:
 		c.matchArray(w, got, at)
-	default: // numbers, booleans and null have only one form
+	default: // numbers, booleans and null are compared directly
 		c.add(at, demand(got == want, show(want), got))
 	}
 }
@@ -109,8 +109,7 @@ func (c *comparison) matchArray(want []any, got any, at string) {
 	}
 }
 
-// matchSome checks that each expected element occurs, and that none has a key named by {"@lacks":
-// key}.
+// matchSome checks that got contains each element of want. An element {"@lacks": key} requires that key to be absent.
 func (c *comparison) matchSome(want, got []any, at string) {
 	for _, w := range want {
 		if key, ok := dig(w, "@lacks"); ok {

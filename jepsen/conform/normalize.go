@@ -22,10 +22,10 @@ var (
 	digits     = regexp.MustCompile(`\d+`)
 )
 
-// maxScriptChanges bounds how far above the first index a number in a string is taken for an index.
+// maxScriptChanges bounds the range above the first index in which a number in a string is treated as an index.
 const maxScriptChanges = 1000
 
-// relativeIndex formats an index relative to first. 0 means "none" and stays as it is.
+// relativeIndex formats an index relative to first. Index 0 means "none" and is returned unchanged.
 func relativeIndex(text string, first uint64) string {
 	index, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || index == 0 {
@@ -34,9 +34,9 @@ func relativeIndex(text string, first uint64) string {
 	return fmt.Sprintf("@%+d", int64(index-first))
 }
 
-// normalize removes from a body what may differ between servers. Indexes become relative to first,
-// and listings are sorted unless their order matters. TTLs and expiration times are moved to times,
-// in seconds, to be compared with a tolerance.
+// normalize removes server-specific details from a body. Indexes become relative to first, and listings are sorted
+// unless their order matters. TTLs and expiration times are extracted into times, in seconds, to be compared with a
+// tolerance.
 func normalize(body []byte, first uint64, ordered bool) (text string, times []float64) {
 	ifIndex := func(number string) string {
 		if n, err := strconv.ParseUint(number, 10, 64); err != nil || n < first || n > first+maxScriptChanges {
@@ -72,8 +72,7 @@ func normalize(body []byte, first uint64, ordered bool) (text string, times []fl
 	return text, times
 }
 
-// sortListings sorts the elements of each array named nodes, and changes no other bytes. Each
-// element begins with its key.
+// sortListings sorts each "nodes" array by key and leaves all other bytes unchanged.
 func sortListings(text string) string {
 	before, rest, found := strings.Cut(text, `"nodes":`)
 	decoder := json.NewDecoder(strings.NewReader(rest))

@@ -16,17 +16,18 @@ import (
 const (
 	// historyTimeout bounds the wait for an event from the history.
 	historyTimeout = 400 * time.Millisecond
-	// Live watches are complete when they agree and have been silent for quietTime, or after settleTimeout.
+	// Live watches are considered complete once their event counts match and are stable for quietTime, or after
+	// settleTimeout.
 	quietTime     = 40 * time.Millisecond
 	settleTimeout = time.Second
-	// maxShrinkRuns bounds the runs that shrink one script.
+	// maxShrinkRuns limits the number of runs spent shrinking a script.
 	maxShrinkRuns = 400
 )
 
 // Mismatch is a script to which two servers respond differently.
 type Mismatch struct {
 	Script Script // after shrinking
-	Call   int    // the position in Script.Calls of the first call that differs
+	Call   int    // index in Script.Calls of the first differing call
 	Detail string
 }
 
@@ -35,9 +36,9 @@ func (m *Mismatch) String() string {
 	return fmt.Sprintf("seed %d:\n%scall %d differs: %s", m.Script.Seed, m.Script, m.Script.Calls[m.Call].ID, m.Detail)
 }
 
-// Compare runs a script on the reference server a and on b. It returns nil if all responses and
-// counters are equal. Because a watch can seem silent on a slow machine, a difference counts only if
-// it also occurs in a second run; transient reports that it did not.
+// Compare runs a script on the reference server a and on b. It returns nil if all responses and counters are equal.
+// Because events can be delayed on a slow machine, a difference must be confirmed by a second run; transient is true if
+// it was not.
 func Compare(ctx context.Context, a, b *Server, script Script) (m *Mismatch, transient bool, err error) {
 	if m, err = compareOnce(ctx, a, b, script); m == nil {
 		return nil, false, err
@@ -94,8 +95,8 @@ type scriptRun struct {
 	server    *Server
 	root      string
 	first     uint64            // X-Etcd-Index before the first call
-	responses []*response       // by position in the script
-	live      map[int]*exchange // the open watches, by position
+	responses []*response       // indexed like Script.Calls
+	live      map[int]*exchange // open watches, keyed by index in Script.Calls
 	counted   map[string]int    // how much the script added to each counter
 }
 
@@ -138,7 +139,7 @@ func (r *scriptRun) execute(ctx context.Context, script Script) (err error) {
 	return err
 }
 
-// settle waits until the live watches of both runs have equally many events and no more arrive.
+// settle waits until the live watches of both runs have received the same number of events and are idle.
 func settle(a, b *scriptRun) {
 	events := func(r *scriptRun) map[int]int {
 		counts := map[int]int{}
@@ -162,13 +163,13 @@ func (s *Server) counters(ctx context.Context) (counters map[string]int, err err
 	if err := json.Unmarshal(r.body, &counters); err != nil || len(counters) == 0 {
 		return nil, errors.Join(fmt.Errorf("read the counters of %s: status %d", s.base, r.status), r.err, err)
 	}
-	delete(counters, "watchers") // closed watches are removed later
+	delete(counters, "watchers") // closed watches are removed asynchronously
 	return counters, nil
 }
 
-// counterDifference describes the counters that the script changed differently.
+// counterDifference describes the counters whose increase differs between the two runs.
 func counterDifference(a, b *scriptRun) string {
-	// etcd counts a failed get for each request that it could parse, because it looks up v2 users.
+	// etcd counts a failed get for every well-formed request, because it looks up v2 users.
 	lookups := 0
 	for _, r := range a.responses {
 		if index := r.header.Get("X-Etcd-Index"); index != "" && index != "0" {

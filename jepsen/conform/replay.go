@@ -21,7 +21,7 @@ const headerTimeout = 2 * time.Second
 type replay struct {
 	scope
 	server     *Server
-	background map[string]*exchange // by ID
+	background map[string]*exchange // keyed by Step.ID
 }
 
 // Replay replays a scenario and returns a line for each difference from the recording.
@@ -29,7 +29,7 @@ func (s *Server) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 	root := s.newRoot()
 	r := &replay{server: s, background: map[string]*exchange{}, scope: scope{vars: map[string]any{}, names: map[string]string{
 		"rname": root, "root": "/" + root, "hroot": "/_" + root, "hostport": s.base.Host, "url": s.base.String(),
-		// A loopback address for peer URLs that nothing else uses.
+		// An otherwise unused loopback address for peer URLs.
 		"loop": fmt.Sprintf("127.%d.%d.%d", 1+s.roots>>16%250, s.roots>>8&255, 1+s.roots%250),
 	}}}
 	defer func() {
@@ -58,7 +58,7 @@ func (s *Server) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 	return failures
 }
 
-// step executes a step, and returns its response if it has one.
+// step executes a step and returns its response, if any.
 func (r *replay) step(ctx context.Context, st *Step) (*response, error) {
 	time.Sleep(milliseconds(st.SleepMS))
 	switch id := cmp.Or(st.Close, st.Await); {
@@ -85,8 +85,8 @@ func (r *replay) step(ctx context.Context, st *Step) (*response, error) {
 	return nil, nil
 }
 
-// await waits for the expected events of a stream, for the end of a response or, if no response is
-// expected yet, for the quiet time.
+// await waits for a stream's expected events or for a complete response. If the request is expected to remain pending,
+// it waits for the quiet period.
 func await(e *exchange, st *Step) *response {
 	expect, timeout := cmp.Or(st.Expect, &Expect{}), milliseconds(cmp.Or(st.TimeoutMS, 5000))
 	if st.Stream {
@@ -104,7 +104,7 @@ func await(e *exchange, st *Step) *response {
 
 func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// send sends the request of a step, repeatedly if the step says so, and returns the last response.
+// send sends a step's request st.Repeat times (at least once) and returns the last response.
 func (r *replay) send(ctx context.Context, st *Step) (resp *response) {
 	for i := range max(1, st.Repeat) {
 		r.names["i"] = strconv.Itoa(i)

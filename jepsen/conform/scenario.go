@@ -18,29 +18,29 @@ const maxRepeat = 100_000
 // ErrScenario is wrapped by errors about a scenario file.
 var ErrScenario = errors.New("bad scenario")
 
-// The tags of scenarios that need a server of their own.
+// Tags that mark scenarios requiring a dedicated server.
 const (
 	TagAuth        = "auth"
 	TagDestructive = "destructive"
 )
 
-// Scenario is one recorded conversation.
+// Scenario is a recorded sequence of requests and responses.
 type Scenario struct {
 	Name  string   `json:"name"`
 	Area  string   `json:"area"`
 	Doc   string   `json:"doc"`
 	Tags  []string `json:"tags"`
 	Steps []Step   `json:"steps"`
-	// Finally is always sent at the end. Its responses are ignored.
+	// Finally lists cleanup steps that always run last. Their responses are ignored.
 	Finally []Step `json:"finally"`
 }
 
-// HasTag reports whether the scenario has one of the tags.
+// HasTag reports whether the scenario has any of the given tags.
 func (s *Scenario) HasTag(tags ...string) bool {
 	return slices.ContainsFunc(tags, func(t string) bool { return slices.Contains(s.Tags, t) })
 }
 
-// ID returns area and name, which are unique.
+// ID returns the scenario's unique identifier, "area/name".
 func (s *Scenario) ID() string { return s.Area + "/" + s.Name }
 
 // Step is one action: send a request, wait for a background request, drop one, or read the base
@@ -48,32 +48,32 @@ func (s *Scenario) ID() string { return s.Area + "/" + s.Name }
 type Step struct {
 	Note       string            `json:"note"`
 	Method     string            `json:"method"`
-	Path       string            `json:"path"` // sent as it is, after expansion
+	Path       string            `json:"path"` // sent verbatim after placeholder expansion
 	Form       fields            `json:"form"`
 	Body       *string           `json:"body"`
 	BodyBase64 []byte            `json:"body_base64"`
 	Headers    map[string]string `json:"headers"`
 	Auth       string            `json:"auth"` // user:password
 
-	SleepMS    int    `json:"sleep_ms"` // before anything else
-	Repeat     int    `json:"repeat"`   // how often to send; the last response counts
+	SleepMS    int    `json:"sleep_ms"` // delay before the step
+	Repeat     int    `json:"repeat"`   // number of times to send; only the last response is checked
 	Background bool   `json:"background"`
-	ID         string `json:"id"`    // of a background request
-	Await      string `json:"await"` // id to wait for
-	Close      string `json:"close"` // id to drop
+	ID         string `json:"id"`    // identifies a background request
+	Await      string `json:"await"` // ID of the background request to wait for
+	Close      string `json:"close"` // ID of the background request to cancel
 	Stream     bool   `json:"stream"`
 	QuietMS    int    `json:"quiet_ms"`
 	TimeoutMS  int    `json:"timeout_ms"`
 	Rebase     bool   `json:"rebase"`
 
-	// Capture stores parts of the response: variable to JSON path, "" for the whole body,
-	// "header:Name" for a header.
+	// Capture maps variable names to parts of the response: a JSON path, "" for the whole body, or "header:Name" for a
+	// header.
 	Capture map[string]string `json:"capture"`
 	Expect  *Expect           `json:"expect"`
-	Rec     json.RawMessage   `json:"rec"` // of the recorder; not used
+	Rec     json.RawMessage   `json:"rec"` // recorder metadata; ignored
 }
 
-// Expect is the response of the real server.
+// Expect is the expected response, as recorded from etcd.
 type Expect struct {
 	Status   int               `json:"status"`
 	Headers  map[string]string `json:"headers"`
@@ -86,7 +86,7 @@ type Expect struct {
 	Transfer string            `json:"transfer"`
 }
 
-// fields is a form: pairs in order, or an object sorted by name.
+// fields holds form fields. In JSON, it is either an ordered list of pairs or an object, which is sorted by key.
 type fields [][2]string
 
 // UnmarshalJSON implements [json.Unmarshaler].
@@ -98,7 +98,7 @@ func (f *fields) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &m); err != nil {
 		return err
 	}
-	*f = fields{} // an empty form is not the same as none
+	*f = fields{} // distinguish an empty form from a missing form
 	for _, k := range sortedKeys(m) {
 		*f = append(*f, [2]string{k, m[k]})
 	}

@@ -20,7 +20,7 @@ type Call struct {
 	ID     int
 	Method string
 	Key    string // relative to the script's root directory
-	// Top sends the call to the root of the store instead, which no write can change.
+	// Top sends the call to the store's read-only root instead of Key.
 	Top   bool
 	Query []string
 	Form  []string // sent as a form unless it is nil
@@ -29,7 +29,7 @@ type Call struct {
 	Watch WatchMode
 }
 
-// WatchMode is the kind of a watch.
+// WatchMode specifies whether and how a call watches its key.
 type WatchMode int
 
 // The watch modes.
@@ -62,7 +62,7 @@ func (c Call) target(root, index string) string {
 	return path + "?" + strings.Join(query, "&")
 }
 
-// request builds the call's request. It returns false if indexes lacks the referenced call.
+// request builds the call's request. It returns false if the referenced call is not in indexes.
 func (c Call) request(root string, indexes map[int]uint64) (r request, ok bool) {
 	ref := cmp.Or(c.Ref, &Ref{})
 	index, ok := indexes[ref.Call]
@@ -92,7 +92,7 @@ func (s Script) String() string {
 	return b.String()
 }
 
-// reductions returns the scripts that lack one call, followed by those that lack one parameter.
+// reductions returns all variants of s with one call removed, followed by all variants with one parameter removed.
 func (s Script) reductions() (all []Script) {
 	replace := func(i int, with ...Call) {
 		all = append(all, Script{s.Seed, slices.Replace(slices.Clone(s.Calls), i, i+1, with...)})

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// missing stands for a member or header that does not exist.
+// missing represents an absent JSON field or header.
 type missing struct{}
 
 // tokenForm splits "@name(args)suffix"; indices, "@+1", have no name.
@@ -20,7 +20,7 @@ var tokenForm = regexp.MustCompile(`^@([a-z0-9]*)(?:\((.*)\))?([^()]*)$`)
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
 
-// defaultTolerance is the maximum difference of a time from @time.
+// defaultTolerance is the default tolerance for matching a @time token.
 const defaultTolerance = 2 * time.Second
 
 // isToken reports whether an expected string is a token. "@@" begins a literal @.
@@ -63,7 +63,7 @@ func (s *scope) token(want string, got any) error {
 
 func invalidToken(token string) error { return fmt.Errorf("invalid token %s", token) }
 
-// demand returns an error if the condition is not met.
+// demand returns a mismatch error unless met is true.
 func demand(met bool, want string, got any) error {
 	if met {
 		return nil
@@ -71,7 +71,7 @@ func demand(met bool, want string, got any) error {
 	return fmt.Errorf("want %s, got %s", want, show(got))
 }
 
-// matchClass handles the tokens that depend on nothing but the value.
+// matchClass matches the tokens that do not depend on the scope.
 func matchClass(want, name, args string, got any) error {
 	text, isText := got.(string)
 	switch name {
@@ -180,7 +180,7 @@ func (s *scope) matchRef(want, path, rest string, got any) error {
 	return fmt.Errorf("want %s, which is %v plus %d, got %v", want, from, d, n)
 }
 
-// number reads a whole number from a JSON number or a string.
+// number parses an integer from a JSON number or a string.
 func number(v any) (*big.Int, bool) {
 	switch x := v.(type) {
 	case json.Number:
