@@ -15,12 +15,12 @@ const bystanderInterval = 20 * time.Millisecond
 
 // A bystander is a well-behaved client that must be served during an attack.
 type bystander struct {
-	requests int // that succeeded
+	requests int // number of successful requests
 	slowest  time.Duration
 	err      error
 }
 
-// run writes and reads a key over one connection until ctx is done, and then once over a new one.
+// run writes and reads a key over one connection until ctx is done, and then once more over a new connection.
 func (b *bystander) run(ctx context.Context, address string) {
 	start := time.Now()
 	// The timeout is long enough to distinguish a slow response from none.

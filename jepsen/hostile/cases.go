@@ -7,29 +7,29 @@ import (
 	"slices"
 )
 
-// An action is what attackers do in one phase of a case. An error means that it could not be done.
+// An action performs one phase of a case. It returns an error if the phase could not be completed.
 type action func(context.Context, *stage) error
 
-// Case is one attack.
+// Case describes an attack and its expected outcome.
 type Case struct {
 	Name string
 
-	description string // has one %d verb for count
+	description string // format string with one %d verb for count
 	count       int    // the number of connections or requests
 	// exclusive cases run alone, because they need all CPUs or file descriptors.
 	exclusive bool
-	flags     []string // of the daemon
+	flags     []string // command-line flags for the daemon
 	followers int      // the number of additional members
-	openFiles int      // the daemon's limit, if not 0
-	// growsStore disables the check of the final memory, because the attack writes a lot of data.
+	openFiles int      // the daemon's open file limit; 0 means the default
+	// growsStore disables the final memory check, for attacks that write a lot of data.
 	growsStore bool
 
 	prepare action // runs before the first sample; optional
 	attack  action // its connections are closed when it returns
-	// control, if set, replaces the usual checks: the daemon's peak memory under attack is compared
-	// with its peak under control.
+	// control, if set, is a baseline run. It replaces the usual checks with a comparison of the daemon's peak memory in
+	// the two runs.
 	control action
-	// want holds the number of each response, or atLeastOne. No other response may occur.
+	// want maps each expected response to its count, or to atLeastOne. Any other response is an error.
 	want map[string]int
 }
 

@@ -53,11 +53,11 @@ const (
 	formHead = "PUT /v2/keys/body HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\n"
 	slowHead = "PUT /v2/keys/slow HTTP/1.1\r\nHost: h\r\n"
 	bad      = "400 400 Bad Request"
-	// written stands for 201 the first time and 200 after that.
+	// written means status 201 for the first request and 200 for the rest.
 	written = "written"
 )
 
-// hugeBody returns a case whose clients send the headers and then repeat a piece of the body.
+// hugeBody returns a case whose clients send the given headers and a body made of repetitions of piece.
 func hugeBody(name, style, headers, piece string) Case {
 	return Case{
 		Name: name, count: 16, want: map[string]int{tooLong: 16}, description: "%d clients send 100 MiB with " + style,
@@ -82,7 +82,7 @@ func drip(prefixes []string, text string) action {
 				_, err := io.WriteString(c, prefixes[i%len(prefixes)])
 				for n := 0; n < len(text) && sending.Err() == nil; n++ {
 					sleep(sending, 500*time.Millisecond)
-					_, _ = io.WriteString(c, text[n:n+1]) // this fails after the response
+					_, _ = io.WriteString(c, text[n:n+1]) // fails once the server has responded
 				}
 				return err
 			})
@@ -92,7 +92,7 @@ func drip(prefixes []string, text string) action {
 	}
 }
 
-// request is a request with its expected response.
+// A request pairs a raw HTTP request with its expected response.
 type request struct{ text, response string }
 
 // senders is the number of concurrent requests. It is small because the disk is not under attack.

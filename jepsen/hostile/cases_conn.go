@@ -78,8 +78,8 @@ func connectionCases() []Case {
 	}
 }
 
-// connectOnly opens connections and counts those that are evicted and those that stay open. They
-// use their own addresses, so the daemon must not evict other clients for them.
+// connectOnly opens idle connections and counts how many are evicted. They use separate source addresses, so the daemon
+// must not evict other clients to make room.
 func connectOnly(ctx context.Context, s *stage, address string) error {
 	err := each(ctx, s.count, dialers, func(i int) error {
 		// Linux is slow to find a port once half of an address's ports are in use.
@@ -89,7 +89,7 @@ func connectOnly(ctx context.Context, s *stage, address string) error {
 	return errors.Join(err, s.observe(ctx, func(c *conn) string { return strings.Replace(c.readResponse(), timedOut, held, 1) }))
 }
 
-// observe waits briefly, and then records what the daemon has done with each connection.
+// observe waits briefly and then records the state of each connection.
 func (s *stage) observe(ctx context.Context, read func(*conn) string) error {
 	sleep(ctx, observeTime)
 	return each(ctx, len(s.conns), len(s.conns), func(i int) error {

@@ -17,12 +17,12 @@ import (
 
 const (
 	manyKeys = 1_000_000
-	// listings is the number of clients that read a whole listing. As many read only its start.
+	// listings is the number of clients that read a whole listing. The same number abandon the listing early.
 	listings         = 4
 	listingAbandoned = "200, abandoned"
 	listingTimeout   = 4 * time.Minute
 
-	// maxSnapshots is the number of snapshots that the daemon sends concurrently.
+	// maxSnapshots is the daemon's limit on concurrent snapshot downloads.
 	maxSnapshots     = 2
 	tooManySnapshots = "503 503 2 snapshot downloads are already in progress; try again later, or use another member"
 )

@@ -16,12 +16,12 @@ import (
 
 const allEvents = "all events"
 
-// limitCases push the daemon to its limits with valid requests.
+// limitCases returns cases that push the daemon to its limits with valid requests.
 func limitCases() []Case {
 	cases := []Case{
 		replayCase(5000, 3000, 64), replayCase(1000, 900, 128),
 		{
-			// The history would also keep the values.
+			// Keep the history short, so that it does not retain the values.
 			Name: "limits: unread stream", count: 150, exclusive: true, flags: []string{"--history-events", "1"},
 			description: "one stream is read and another is not while %d values of 1 MiB are written (before is the peak without the second)",
 			control:     streamLargeValues,
@@ -47,8 +47,7 @@ func limitCases() []Case {
 	return cases
 }
 
-// replayCase checks that a stream from an index in the history receives all of its events,
-// however much is written meanwhile.
+// replayCase checks that a stream starting at a past index receives all events, regardless of concurrent writes.
 func replayCase(history, back, writers int) Case {
 	const streams = 2000
 	return Case{
@@ -119,8 +118,8 @@ func streamLargeValues(ctx context.Context, s *stage) error {
 	})
 }
 
-// exhaustFiles opens as many connections to each member as it may have open files. Then it fills
-// several log segments, which needs files too.
+// exhaustFiles opens enough connections to reach each member's open file limit. It then fills several log segments,
+// which also requires file descriptors.
 func exhaustFiles(ctx context.Context, s *stage) error {
 	var writers []*conn
 	for _, address := range s.members {
@@ -132,8 +131,8 @@ func exhaustFiles(ctx context.Context, s *stage) error {
 			return err
 		}
 	}
-	// Idle connections would be evicted, so the clients watch. They use their own address, so that
-	// they do not evict the writers.
+	// The clients open watches because idle connections would be evicted. They use a separate source address to avoid
+	// evicting the writers.
 	err := each(ctx, s.count*len(s.members), 1, func(i int) error {
 		c, err := s.dialFrom(net.IPv4(127, 0, 0, 2), s.members[i/s.count])
 		if err != nil {

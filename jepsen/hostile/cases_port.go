@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Data that may arrive at the wrong port.
+// garbage holds payloads that might be sent to the wrong port.
 var garbage = []string{
 	get("/v2/keys/"),
 	clientHello(),
@@ -18,11 +18,11 @@ var garbage = []string{
 	strings.Repeat("\xff", 1<<20),
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 	preamble("\x09"),                              // an unknown protocol
-	"HFST\x01\x02\x00\x00",                        // another version
-	preamble("\x01") + strings.Repeat("x", 1<<20), // raft's, then garbage
-	preamble("\x02") + strings.Repeat("x", 1<<20), // that for forwarding, then garbage
+	"HFST\x01\x02\x00\x00",                        // an unsupported version
+	preamble("\x01") + strings.Repeat("x", 1<<20), // Raft preamble, then garbage
+	preamble("\x02") + strings.Repeat("x", 1<<20), // forwarding preamble, then garbage
 	preamble("\x02") + strings.Repeat("\xff", 13),
-	preamble("\x03") + strings.Repeat("x", 1<<20), // that for joining, then garbage
+	preamble("\x03") + strings.Repeat("x", 1<<20), // join preamble, then garbage
 }
 
 func portCases() []Case {
@@ -43,7 +43,7 @@ func portCases() []Case {
 		},
 		{
 			Name: "peer port: claims", count: 2 * 400, attack: claim,
-			// For each protocol as many as its limit on connections.
+			// Each protocol keeps connections open up to its limit.
 			want:        map[string]int{held: 128, heldAsPeer: 256, closed: 1 + 2*400 - 128 - 256},
 			description: "%d connections use the member's own identity, announce a Raft request of 32 MiB or a forwarded request of 2 MiB, and send no more",
 		},
@@ -92,7 +92,7 @@ func readEnd(c *conn) string {
 	return closed
 }
 
-// greet opens a connection for a protocol of the peer port, with an identity, and returns that of the member.
+// greet connects to the peer port with the given protocol and identity, and returns the member's identity.
 func (s *stage) greet(proto, identity string) (*conn, string, error) {
 	c, err := s.dial(s.peer)
 	if err != nil {
@@ -105,22 +105,21 @@ func (s *stage) greet(proto, identity string) (*conn, string, error) {
 	return c, string(reply[6:]), err
 }
 
-// identityBytes is the length of an identity: the level of features, the cluster, and its lineage.
+// identityBytes is the length of an identity: feature level, cluster ID and lineage.
 const identityBytes = 2 + 8 + 16
 
-// claim opens connections that announce a large request and do not send it. The member tells everybody its identity,
-// so the attacker uses it.
+// claim opens connections that announce a large request but never send it. The attacker reuses the member's own
+// identity, which the handshake reveals to any peer.
 func claim(ctx context.Context, s *stage) error {
 	_, learned, err := s.greet("\x02", strings.Repeat("\x00", identityBytes))
 	if err != nil {
 		return err
 	}
 	beginnings := [][2]string{
-		{"\x01", "\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00"}, // raft: an append of 32 MiB
+		{"\x01", "\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00"}, // a Raft append of 32 MiB
 		{"\x02", "\x00\x20\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01"},             // a proposal of 2 MiB
 	}
-	// One at a time, because of the connections that have not sent anything yet the oldest are
-	// closed.
+	// Connect sequentially, because the daemon evicts the oldest connections that have not sent anything yet.
 	if err := each(ctx, s.count, 1, func(i int) error {
 		sleep(ctx, time.Millisecond)
 		b := beginnings[i%len(beginnings)]

@@ -71,12 +71,12 @@ func requestCases() []Case {
 			{put("/v2/keys/split", "value=%0d%0aInjected:yes"), written},
 			{"GET /v2/keys/\rInjected:yes HTTP/1.1\r\nHost: h\r\n\r\n", bad},
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX: a\rInjected: yes\r\n\r\n", bad},
-			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX: a\r\n Injected: yes\r\n\r\n", "200"}, // continues the header above,
+			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX: a\r\n Injected: yes\r\n\r\n", "200"}, // folded header line
 			{"GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX : a\r\n\r\n", bad},
 		}),
 		requests("other protocols", 20, "%d times each: HTTP/0.9, HTTP/3.0, HTTP/2's preface, TLS, SSH, zeros", []request{
 			{"GET /v2/keys\r\n\r\n", bad},
-			{"GET /v2/keys HTTP/3.0\r\nHost: h\r\n\r\n", "200"}, // as HTTP/1.1,
+			{"GET /v2/keys HTTP/3.0\r\nHost: h\r\n\r\n", "200"}, // treated as HTTP/1.1
 			{"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00", bad},
 			{clientHello(), bad},
 			{"SSH-2.0-OpenSSH_9.6\r\n\r\n", bad},
@@ -89,18 +89,18 @@ func chunked(body string) string {
 	return formHead + "Transfer-Encoding: chunked\r\n\r\n" + body
 }
 
-// clientHello is the first message of an HTTPS client.
+// clientHello returns a TLS ClientHello message.
 func clientHello() string {
 	ours, theirs := net.Pipe()
 	hello := make(chan string)
 	go func() {
 		var b [4096]byte
-		n, _ := ours.Read(b[:]) // after an error this is empty, which no response matches
+		n, _ := ours.Read(b[:]) // an error leaves the message empty, which fails the case
 		_ = ours.Close()
 		hello <- string(b[:n])
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = tls.Client(theirs, &tls.Config{ServerName: "h"}).HandshakeContext(ctx) // there is no response
+	_ = tls.Client(theirs, &tls.Config{ServerName: "h"}).HandshakeContext(ctx) // always fails; only the ClientHello is needed
 	return <-hello
 }

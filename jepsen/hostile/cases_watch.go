@@ -12,7 +12,7 @@ import (
 
 const (
 	manyWatches = 10_000
-	// largeValues values of largeValueBytes exceed the socket buffers.
+	// The large values together must exceed the socket buffers.
 	largeValues     = 300
 	largeValueBytes = 256 << 10
 )
@@ -41,7 +41,7 @@ func watchCases() []Case {
 			},
 		},
 		{
-			// The history is full of large values before the attack, so that its memory does not count.
+			// Fill the history with large values beforehand, so that its memory is part of the baseline.
 			Name: "watchers that do not read", count: 100, want: map[string]int{accepted: 100},
 			flags: []string{"--history-events", "50"}, prepare: writeLargeValues,
 			description: "%d watchers, half of them with streams, read nothing while 300 values of 256 KiB are written",

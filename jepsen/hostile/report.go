@@ -14,26 +14,26 @@ import (
 	"holdfast/jepsen/bench"
 )
 
-// The limits that apply to every case.
+// Limits that apply to every case.
 const (
-	// How much more the daemon may use after an attack than before it.
+	// Maximum growth in the daemon's resource usage after an attack.
 	maxExtraGoroutines  = 10
 	maxExtraDescriptors = 10
 	maxExtraResident    = 32 << 20
-	// maxExtraPeak is how much higher the peak memory may be than under a case's control.
+	// maxExtraPeak is the maximum increase in peak memory over a case's control run.
 	maxExtraPeak = 64 << 20
 	// maxLatency is how long a well-behaved client may wait for a response.
 	maxLatency  = 5 * time.Second
 	maxLogBytes = 64 << 10
 )
 
-// Result is the result of a case.
+// Result holds the outcome and measurements of a case.
 type Result struct {
 	Case
-	// Err says why the case failed or could not be run.
+	// Err is non-nil if the case failed or could not be run.
 	Err error
 
-	responses           map[string]int // to the attacker
+	responses           map[string]int // counts of the responses that the attacker received
 	before, peak, after sample
 	bystander           bystander
 	logBytes            int64 // written during the attack

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// settleTime is how soon the daemon must release the resources that an attack used.
+	// settleTime is the time allowed for the daemon to release resources after an attack.
 	settleTime = 5 * time.Second
 	// warmupTime lets the well-behaved client fill pools and caches before the first sample.
 	warmupTime   = time.Second
@@ -42,7 +42,7 @@ type Config struct {
 	Progress io.Writer
 }
 
-// Run runs the cases and returns a result for each. The error joins those of the results.
+// Run runs the cases and returns a result for each. The returned error joins the errors of all results.
 func Run(ctx context.Context, config Config) (results []Result, err error) {
 	if slices.ContainsFunc(config.Cases, func(c Case) bool { return c.count >= 1000 }) {
 		if err := raiseFileLimit(largeCaseFiles); err != nil {
@@ -72,12 +72,12 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 				return nil
 			})
 		}
-		_ = group.Wait() // the errors are in err
+		_ = group.Wait() // errors are collected in err
 	}
 	return results, errors.Join(err, ctx.Err())
 }
 
-// raiseFileLimit raises the limit on open files of this process and of the daemons that it starts.
+// raiseFileLimit raises the open file limit for this process and its children.
 func raiseFileLimit(files uint64) error {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur >= files {
@@ -168,8 +168,8 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 	return r.check()
 }
 
-// comparePeaks runs the control and the attack against new daemons. It uses the lower peak of two
-// rounds each, because the amount of garbage at the peak varies.
+// comparePeaks runs the control and the attack twice each against new daemons. It compares the lower peak of each pair,
+// because the amount of uncollected garbage varies.
 func (r *Result) comparePeaks(ctx context.Context, config Config) error {
 	peaks := [2]int64{math.MaxInt64, math.MaxInt64}
 	for round := range 4 {

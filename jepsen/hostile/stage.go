@@ -27,13 +27,13 @@ const (
 	responseTimeout = 50 * time.Second
 	// observeTime is how long a complete attack is sustained so that it can be measured.
 	observeTime = time.Second
-	// dialers is the number of connections that are opened concurrently, where that does not matter.
+	// dialers is the default number of concurrent connection attempts.
 	dialers = 64
 )
 
 // A stage holds the daemon under attack, the attacker's connections, and the count of each response.
 type stage struct {
-	count             int // of the case
+	count             int // copied from Case.count
 	pid               int
 	logFile           string
 	client, peer, ops string   // the host:port of each of the daemon's ports
@@ -60,7 +60,7 @@ func (s *stage) logBytes() int64 {
 	return 0
 }
 
-// dial opens a connection that stays open until the attack has ended.
+// dial opens a connection that stays open for the rest of the attack.
 func (s *stage) dial(address string) (*conn, error) { return s.dialFrom(nil, address) }
 
 func (s *stage) dialFrom(local net.IP, address string) (*conn, error) {
@@ -73,7 +73,7 @@ func (s *stage) dialFrom(local net.IP, address string) (*conn, error) {
 	return c, err
 }
 
-// closeAll closes all connections. No attacker may be running.
+// closeAll closes all connections. It must not be called while an attack is running.
 func (s *stage) closeAll() {
 	for _, c := range s.conns {
 		_ = c.Close() // the attacker or the daemon may have closed it already
@@ -81,7 +81,7 @@ func (s *stage) closeAll() {
 	s.conns = nil
 }
 
-// clients calls f with each of n new connections to address, at most parallel at a time.
+// clients opens n connections to address and calls f for each, with at most parallel concurrent calls.
 func (s *stage) clients(ctx context.Context, address string, n, parallel int, f func(c *conn, i int) error) error {
 	return each(ctx, n, parallel, func(i int) error {
 		c, err := s.dial(address)
@@ -92,7 +92,7 @@ func (s *stage) clients(ctx context.Context, address string, n, parallel int, f 
 	})
 }
 
-// each calls f for 0 to n-1, at most parallel at a time, and stops at the first error.
+// each calls f for each i in [0, n), with at most parallel concurrent calls. It stops at the first error.
 func each(ctx context.Context, n, parallel int, f func(i int) error) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
@@ -108,14 +108,14 @@ func (s *stage) sendAll(ctx context.Context, address string, n, parallel int, re
 	return s.clients(ctx, address, n, parallel, func(c *conn, i int) error {
 		var sender sync.WaitGroup
 		defer sender.Wait()
-		sender.Go(func() { _, _ = io.Copy(c, request(i)) }) // if this fails, the response has the reason
+		sender.Go(func() { _, _ = io.Copy(c, request(i)) }) // on failure, the response reports the cause
 		s.record(c.readResponse())
 		return c.Close()
 	})
 }
 
-// open sends a request whose response is long or never ends, and records the outcome without
-// reading the body of a success.
+// open sends a request with a long or unbounded response and records the outcome. It does not read the body of a
+// successful response.
 func (s *stage) open(c *conn, request string) {
 	switch response, err := c.send(request); {
 	case err != nil:
@@ -154,7 +154,7 @@ type conn struct {
 
 // dial connects from a local address, or from any address if local is nil.
 func dial(local net.IP, address string) (*conn, error) {
-	// connect should choose the port: with thousands of open connections, bind takes seconds to find one.
+	// Let connect choose the port, because bind takes seconds to find one when thousands are in use.
 	dialer := net.Dialer{Timeout: responseTimeout, LocalAddr: &net.TCPAddr{IP: local}, Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
 	}}
