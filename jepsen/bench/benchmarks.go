@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A benchmark is an entry of the table.
+// A benchmark is an entry in the benchmarks table.
 type benchmark struct {
 	name string
-	// against lists the protocols of the other products that the benchmark can compare with. If it is
-	// empty, the benchmark measures Holdfast alone. Otherwise it can also compare two Holdfast builds.
+	// against lists the protocols of the stores that the benchmark can be compared with, in addition to another
+	// Holdfast build. If it is empty, the benchmark measures Holdfast alone.
 	against []Protocol
 	run     func(context.Context, *runner) error
 }
@@ -83,10 +83,10 @@ type Sizes struct {
 	StableFor    time.Duration   // how long the leader must survive a full load
 	LargeKeys    int             // keys in the large store
 	Restarts     int             // restarts of the large store
-	Settle       time.Duration   // how long a store is idle while, or before, its usage is measured
+	Settle       time.Duration   // idle time before or during a resource usage measurement
 
-	// The points of the scaling benchmarks, in increasing order. ClusterWatches are spread over four
-	// members, because a member accepts only 16,384 connections.
+	// Parameter values for the scaling benchmarks, in increasing order. ClusterWatches are spread over four members,
+	// because a member accepts only 16,384 connections.
 	Keys, Clients, ValueBytes, MemberWatches, ClusterWatches, Watchers []int
 }
 
@@ -111,7 +111,7 @@ type loadCase struct {
 	follower      bool // the clients connect to a follower instead of the leader
 	workload      Workload
 	clients, rate int
-	// The limits of the ratios to etcd's throughput, throughput per CPU second and p99 latency.
+	// Thresholds for throughput, throughput per CPU second and p99 latency, as ratios to etcd.
 	minRate, minPerCPU, maxP99 float64
 }
 

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// quietTime precedes each single write. It exceeds the delay after which either store notifies
-	// its followers of a commit anyway.
+	// quietTime is the pause before each write. It exceeds the interval at which either store notifies idle followers
+	// of a commit.
 	quietTime = 150 * time.Millisecond
-	// readInterval separates the reads that wait for a single write.
+	// readInterval is the interval between reads that poll for a write.
 	readInterval = 200 * time.Microsecond
 )
 
@@ -78,7 +78,7 @@ func (s *store) timeWrite(ctx context.Context, round int, read, event *Row) (rea
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// idleCost measures three members without clients.
+// idleCost measures the CPU time and Raft traffic of an idle three-member cluster.
 func idleCost(ctx context.Context, r *runner) error {
 	cpu, requests := r.row("CPU time", "ms/s", Threshold{}), r.row("Raft requests", "1/s", Threshold{})
 	stores, err := r.startAll(ctx, 3)

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// bufferBytes is the size of a connection's read buffer, and so the longest header line.
+	// bufferBytes is the size of a connection's read buffer, which limits the length of a header line.
 	bufferBytes  = 16 << 10
 	maxHeadLines = 200
-	// sampleBytes is how much of an error response is shown.
+	// sampleBytes is the maximum number of bytes of an error response to show.
 	sampleBytes = 160
 )
 
@@ -26,7 +26,7 @@ const (
 type socket struct {
 	address string
 	tls     *tls.Config   // nil for plain TCP
-	timeout time.Duration // for connecting
+	timeout time.Duration // dial timeout
 
 	mu       sync.Mutex // guards the fields below
 	raw      net.Conn   // nil if not connected
@@ -65,7 +65,7 @@ func (s *socket) setDeadline(at time.Time) {
 	}
 }
 
-// drop closes the current connection, but allows a new one.
+// drop closes the current connection. Unlike close, it allows redialing.
 func (s *socket) drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,9 +102,8 @@ func (c *conn) connect() error {
 	return err
 }
 
-// do sends a request and reads the response. It returns up to keep bytes of the body, or of an
-// error response up to sampleBytes. They are valid until the next call. After an error the
-// connection is closed.
+// do sends a request and returns the status and up to keep bytes of the body (for an error status, the limit is at
+// least sampleBytes). The body is valid until the next call. On error, do closes the connection.
 func (c *conn) do(request []byte, keep int) (status int, body []byte, err error) {
 	h, err := c.send(request)
 	if err == nil {
@@ -119,7 +118,7 @@ func (c *conn) do(request []byte, keep int) (status int, body []byte, err error)
 	return h.status, c.kept, err
 }
 
-// send sends a request and reads the head of the response.
+// send sends a request and reads the response header.
 func (c *conn) send(request []byte) (head, error) {
 	if err := c.connect(); err != nil {
 		return head{}, err
@@ -137,8 +136,8 @@ func (c *conn) send(request []byte) (head, error) {
 // head holds the parts of a response header that the client needs.
 type head struct {
 	status  int
-	length  int  // of the body; -1 if unknown
-	chunked bool // the body comes in chunks
+	length  int  // body length; -1 if unknown
+	chunked bool // the body uses chunked encoding
 	last    bool // the server closes the connection after this response
 }
 
@@ -169,7 +168,7 @@ func (c *conn) readHead() (head, error) {
 	return head{}, fmt.Errorf("more than %d header lines", maxHeadLines)
 }
 
-// parseLine parses a header line if it is needed.
+// parseLine parses a header line, ignoring headers that the client does not need.
 func (h *head) parseLine(line []byte) error {
 	switch line[0] | 0x20 {
 	case 'c':
@@ -190,7 +189,7 @@ func (h *head) parseLine(line []byte) error {
 	return nil
 }
 
-// headerValue returns the value of a header line if it has this name. name ends in a colon.
+// headerValue returns the value of a header line that starts with name, which must include the colon.
 func headerValue(line []byte, name string) ([]byte, bool) {
 	if len(line) < len(name) || !bytes.EqualFold(line[:len(name)], []byte(name)) {
 		return nil, false
@@ -198,7 +197,7 @@ func headerValue(line []byte, name string) ([]byte, bool) {
 	return bytes.TrimSpace(line[len(name):]), true
 }
 
-// line reads a line and returns it without the line end.
+// line reads a line and strips the line terminator.
 func (c *conn) line() ([]byte, error) {
 	line, err := c.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
@@ -236,7 +235,7 @@ func (c *conn) readBody(h head, keep int) error {
 	}
 }
 
-// chunk reads the length of the next chunk. 0 is the last one.
+// chunk reads the length of the next chunk. A length of 0 marks the last chunk.
 func (c *conn) chunk() (int, error) {
 	line, err := c.line()
 	if err != nil {
@@ -250,7 +249,7 @@ func (c *conn) chunk() (int, error) {
 	return int(n), nil
 }
 
-// chunkEnd reads the empty line after a chunk. Servers with this API send no trailers.
+// chunkEnd reads the empty line after a chunk. Trailers are not supported.
 func (c *conn) chunkEnd() error {
 	line, err := c.line()
 	if err == nil && len(line) > 0 {
@@ -262,7 +261,7 @@ func (c *conn) chunkEnd() error {
 	return nil
 }
 
-// readBytes reads n bytes. It appends them to kept until that has keep bytes.
+// readBytes reads n bytes and appends them to c.kept, discarding any that would grow it beyond keep bytes.
 func (c *conn) readBytes(n, keep int) error {
 	before := len(c.kept)
 	wanted := max(0, min(n, keep-before))

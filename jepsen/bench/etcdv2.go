@@ -27,7 +27,7 @@ var dialects = map[Protocol]*dialect{
 
 const (
 	modifiedIndex = `"modifiedIndex":`
-	// wholeBody keeps a complete response. In a node, the index follows the value.
+	// wholeBody keeps the entire response body, which is needed because a node's index follows its value.
 	wholeBody = math.MaxInt32
 )
 
@@ -35,8 +35,8 @@ const (
 type httpSession struct {
 	conn
 	*dialect
-	headers string // completes the request line and holds the headers of every request
-	request []byte // reused
+	headers string // rest of the request line, and the headers common to all requests
+	request []byte // buffer reused across requests
 }
 
 func newHTTPSession(s *socket, t Target) *httpSession {
@@ -83,7 +83,7 @@ func checkStatus(status int, body []byte) error {
 	if status == http.StatusOK || status == http.StatusCreated {
 		return nil
 	}
-	// The body may be printed on a terminal.
+	// Replace control characters, because the body may be printed to a terminal.
 	text := bytes.TrimSpace(bytes.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

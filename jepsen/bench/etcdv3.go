@@ -36,7 +36,7 @@ func newGRPCSession(s *socket) *grpcSession {
 
 // call sends one message to a method and passes each field of the response messages to visit.
 func (s *grpcSession) call(method string, message []byte, visit visitor) error {
-	frame := make([]byte, 5, 5+len(message)) // not compressed; the length
+	frame := make([]byte, 5, 5+len(message)) // compression flag (0) and message length
 	binary.BigEndian.PutUint32(frame[1:], uint32(len(message)))
 	req, err := http.NewRequest(http.MethodPost, "http://"+s.address+"/etcdserverpb."+method, bytes.NewReader(append(frame, message...)))
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *grpcSession) call(method string, message []byte, visit visitor) error {
 	if err := readMessages(resp.Body, visit); err != nil {
 		return fmt.Errorf("%s: %w", method, err)
 	}
-	// A response without messages has its status in the header.
+	// A response without messages carries its status in the headers instead of the trailers.
 	status, text := resp.Trailer.Get("Grpc-Status"), resp.Trailer.Get("Grpc-Message")
 	if status == "" {
 		status, text = resp.Header.Get("Grpc-Status"), resp.Header.Get("Grpc-Message")

@@ -98,7 +98,7 @@ type client struct {
 	dir     string
 	load    Load
 	random  *rand.Rand
-	name    []byte // reused for keys
+	name    []byte // buffer reused for key names
 	value   []byte
 	puts    uint64
 	indexes map[int]uint64 // the last known index of each hot key
@@ -146,7 +146,7 @@ func (c *client) nextValue() []byte {
 	return c.value
 }
 
-// request sends one request. A compare-and-swap that loses to another client does not count.
+// request sends one request and reports whether it counts toward the rate. A failed compare-and-swap does not.
 func (c *client) request() (counts bool, err error) {
 	switch w, n := c.load.Workload, c.random.IntN(c.load.Keys); {
 	case w == CAS:
@@ -176,7 +176,7 @@ func (c *client) swapHotKey(n int) (swapped bool, err error) {
 // A tally counts the results of requests.
 type tally struct {
 	count     int64 // in the workload's unit
-	requests  int64 // successful ones; for the watch workloads, the writes
+	requests  int64 // successful requests; for the watch workloads, successful writes
 	failures  int64
 	lastError error
 }
@@ -199,7 +199,7 @@ func (t *tally) fail(err error) {
 type slice struct {
 	tally
 	elapsed, cpu            time.Duration // cpu is 0 if the processes are unknown
-	resident                int64         // bytes at the end of the slice
+	resident                int64         // resident memory in bytes at the end of the slice
 	p50, p99, p999, slowest float64       // latencies in milliseconds
 }
 
@@ -324,8 +324,8 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	return sum
 }
 
-// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back
-// until ctx is done, and at least one.
+// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back until ctx is done.
+// In that case it always sends at least one.
 func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hdrhistogram.Histogram) (t tally) {
 	for more := true; more; more = schedule != nil || ctx.Err() == nil {
 		start := time.Now()
@@ -375,5 +375,5 @@ func pace(ctx context.Context, schedule chan<- time.Time, rate int, length time.
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, maxLatencyMicros, 3) }
 
 func record(h *hdrhistogram.Histogram, d time.Duration) {
-	_ = h.RecordValue(min(max(d.Microseconds(), 0), maxLatencyMicros)) // fails only out of range
+	_ = h.RecordValue(min(max(d.Microseconds(), 0), maxLatencyMicros)) // cannot fail, because the value is clamped
 }

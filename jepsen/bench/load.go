@@ -30,8 +30,7 @@ var Workloads = []Workload{Put, Get, QuorumGet, Mixed, CAS, Watch, WatchStream, 
 // Watches reports whether w has a single writer and many watchers.
 func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
 
-// needsKeys reports whether the keys must exist in advance. Put needs them so that every write
-// replaces a value.
+// needsKeys reports whether the keys must exist in advance. Put needs them so that every write replaces a value.
 func (w Workload) needsKeys() bool { return w != TTL && !w.Watches() }
 
 // unit returns what the rate of w counts.
@@ -48,11 +47,11 @@ func (w Workload) unit() string {
 // Load describes the requests and the duration of one measurement. Start from [DefaultLoad].
 type Load struct {
 	Workload Workload
-	Clients  int // each has a connection; the watch workloads always have one writer
+	Clients  int // one connection each; the watch workloads always use a single writer
 	// Rate is the total number of requests per second, or 0 for a closed loop.
 	Rate int
 
-	Slices int // per store
+	Slices int // number of time slices per store
 	Slice  time.Duration
 	Warmup time.Duration // per store, before the first slice
 	// Timeout limits the wait for a response after the end of a slice, and the wait for an event.

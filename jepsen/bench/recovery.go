@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// failoverInterval separates attempts after a failure. It is 1% of the default election timeout.
+	// failoverInterval is the retry interval after a failure. It is 1% of the default election timeout.
 	failoverInterval = 10 * time.Millisecond
-	// startInterval separates attempts to reach a starting member. A refused connection is cheap.
+	// startInterval is the retry interval for reaching a starting member. It is short because a refused connection is
+	// cheap.
 	startInterval = 2 * time.Millisecond
 	// writesBeforeFailover is the number of writes before each leader failure.
 	writesBeforeFailover = 100
@@ -27,7 +28,6 @@ const (
 	snapshotTimeout = 5 * time.Minute
 )
 
-// probeKey is written by probe.
 var probeKey = []byte("probe")
 
 // probe writes probeKey over a new connection to the n-th address.
@@ -173,9 +173,9 @@ func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
 	}
 }
 
-// rejoin kills a follower, calls meanwhile, and restarts the follower at the worst moment: just
-// after the leader has failed to reach it. The other follower is killed first, so that every commit
-// needs the returning one. The measurement holds the lock measuring.
+// rejoin kills a follower, calls meanwhile, and restarts the follower at the worst moment: just after the leader has
+// failed to reach it. The other follower is killed first, so that every commit depends on the restarted member.
+// measuring is held during the measurement.
 func (s *store) rejoin(ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Member) error) error {
 	leader, followers, err := s.roles(ctx)
 	if err != nil {

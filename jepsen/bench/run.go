@@ -26,7 +26,7 @@ type Config struct {
 	Program, Against process.Program
 	// Dir is an existing directory for data and logs.
 	Dir string
-	// Only selects benchmarks by name. Those that do not support Against are left out.
+	// Only selects benchmarks by name. Benchmarks that do not support Against are skipped.
 	Only *regexp.Regexp
 	// MinRatio, if not 0, replaces the thresholds of the load benchmarks that compare two stores:
 	// throughput, per second and per CPU second, must be at least this multiple of the other store's.
@@ -55,7 +55,7 @@ func protocolOf(p process.Program) Protocol {
 	return EtcdV2
 }
 
-// isHoldfast relies on the fact that no other store has an operations port.
+// isHoldfast reports whether p is Holdfast, the only store with an operations port.
 func isHoldfast(p process.Program) bool { return p.Ops }
 
 func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) && !c.Against.Consul }
@@ -121,8 +121,8 @@ type runner struct {
 	processes []*process.Member
 }
 
-// addRows adds rows to the report. Benchmarks add their rows first, so that a threshold fails if
-// the measurement does.
+// addRows adds rows to the report. Benchmarks add their rows before measuring, so that a failed measurement also fails
+// its threshold.
 func (r *runner) addRows(rows ...*Row) {
 	for _, row := range rows {
 		if row.Benchmark = r.name; len(r.programs) > 1 {
@@ -154,7 +154,7 @@ func (r *runner) newDir(title string) (string, error) {
 	return os.MkdirTemp(r.Dir, strings.NewReplacer("/", "-", " ", "-").Replace(r.name+"-"+title+"-"))
 }
 
-// own registers processes for stop.
+// own registers processes to be killed by stop.
 func (r *runner) own(members ...*process.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -179,7 +179,7 @@ func (r *runner) stop() error {
 	return err
 }
 
-// A store is a running cluster of one side.
+// A store is the running cluster for one side of a comparison.
 type store struct {
 	*process.Cluster
 	process.Program

@@ -78,7 +78,7 @@ func (r *runner) memorySeries(parameter string, g growth) *series {
 	return &series{runner: r, growth: g, name: "resident memory", unit: "bytes", parameter: parameter}
 }
 
-// scaleLoad measures workloads on one member, with the load that vary returns for each point.
+// scaleLoad measures workloads on one member, calling vary to adjust the load for each point.
 func (r *runner) scaleLoad(ctx context.Context, workloads []Workload, parameter string, points []int, limit growth, vary func(*Load, int), flags ...string) error {
 	s, err := r.start(ctx, ours, 1, flags...)
 	if err != nil {
@@ -182,7 +182,7 @@ func cpuDuring(m *process.Member, f func() error) (time.Duration, error) {
 // returns its CPU time. It watches the data directory, because serving metrics would cost more
 // than a small snapshot.
 func (s *store) snapshotCPU(ctx context.Context) (time.Duration, error) {
-	const interval = 100 // entries
+	const interval = 100 // log entries between snapshots
 	m := s.Members[0]
 	defer func(env []string) { m.Env = env }(m.Env)
 	m.Env = append(slices.Clone(m.Env), fmt.Sprint("HOLDFAST_SNAPSHOT_COUNT=", interval))
@@ -253,7 +253,7 @@ func (r *runner) measureIdleWatches(ctx context.Context, members int, points []i
 	for _, n := range points {
 		more := n - open
 		for i, m := range s.Members {
-			share := (more + i) / members // the shares add up to more
+			share := (more + i) / members // spread the remainder over the members
 			if err := r.startIdleWatches(s.target(m), open, share); err != nil {
 				return err
 			}

@@ -16,7 +16,7 @@ import (
 // Protocol is the client API of a store.
 type Protocol int
 
-// The protocols.
+// Supported protocols.
 const (
 	EtcdV2 Protocol = iota
 	EtcdV3          // gRPC without TLS or authentication; only puts, gets and lists
@@ -40,9 +40,9 @@ type Target struct {
 // errNotFound is returned for a key that does not exist.
 var errNotFound = errors.New("key not found")
 
-// A session sends one request at a time over its own connection, which it opens on demand. It is
-// all that the benchmarks know of a protocol. Keys have no leading slash, and neither keys nor
-// values need escaping. Operations that a protocol lacks return errors.ErrUnsupported.
+// A session sends one request at a time over its own connection, which it opens on demand. It hides the protocol from
+// the benchmarks. Keys have no leading slash, and neither keys nor values need escaping. Unsupported operations return
+// errors.ErrUnsupported.
 type session interface {
 	// put sets a key, which expires after ttl seconds unless ttl is 0.
 	put(key, value []byte, ttl int) error
@@ -85,7 +85,7 @@ func (t Target) call(ctx context.Context, n int, timeout time.Duration, f func(s
 const (
 	// maxAttempts limits the number of concurrent attempts in firstSuccess.
 	maxAttempts = 1024
-	// attemptTimeout is longer than any of the stores lets a write wait.
+	// attemptTimeout exceeds the write timeout of every supported store.
 	attemptTimeout = 10 * time.Second
 	// recoveryTimeout limits a start, an election or a wait for the first successful request.
 	recoveryTimeout = 2 * time.Minute

@@ -14,7 +14,7 @@ type Table struct {
 	rows  [][]string
 }
 
-// Add adds a row. Its cells are written as by fmt.Sprint.
+// Add appends a row, formatting each cell with fmt.Sprint.
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {

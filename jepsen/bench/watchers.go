@@ -20,8 +20,8 @@ type watchers struct {
 	group    sync.WaitGroup
 }
 
-// startWatchers starts n watches, on key(i) each, and waits until the store has registered them.
-// The caller must stop the result even after an error.
+// startWatchers starts n watches, the i-th on key(i), and waits until the store has registered them. The caller must
+// stop the returned watchers even on error.
 func startWatchers(ctx context.Context, t Target, n int, key func(i int) []byte, after uint64, stream bool, timeout time.Duration) (*watchers, error) {
 	w := &watchers{base: time.Now(), received: make([]atomic.Int64, n), done: make(chan struct{}, 1), failed: make(chan error, 1)}
 	// Connecting in batches avoids overflowing the server's accept queue.
