@@ -1,5 +1,5 @@
-// Command etcd35 is etcd 3.5, the last one with the v2 API, built from its own module for comparisons.
+// Command etcd35 is an unmodified etcd 3.5, the last release with the v2 API, built for comparisons.
 //
-// It is a module of its own, so that nothing of it enters Holdfast's go.mod: no "./..." of Holdfast's reaches it, and
-// "make etcd35" builds it. It is etcd and nothing else; it is not for use as a store.
+// It is a separate module, which keeps its dependencies out of Holdfast's go.mod. Build it with
+// "make etcd35". It is not intended for production use.
 package main

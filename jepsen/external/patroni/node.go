@@ -22,18 +22,18 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// account is the user that runs PostgreSQL, which refuses to run as root.
+// account is the system user for PostgreSQL, which cannot run as root.
 const account = "postgres"
 
-// askTime limits one request to a Patroni, and answerBytes its answer.
+// Limits on requests to Patroni's REST API.
 const (
-	askTime     = 2 * time.Second
-	answerBytes = 1 << 20
+	requestTimeout   = 2 * time.Second
+	maxResponseBytes = 1 << 20
 )
 
-// settings is the configuration of Patroni, with its default for all times. It demotes its primary
-// when it could not renew the lock for retry_timeout. With half of these times even etcd loses a
-// primary when it elects a leader on a busy machine.
+// settings is the template for Patroni's configuration, with default timeouts. Patroni demotes the primary if it cannot
+// renew the lock within retry_timeout. With halved timeouts, even etcd loses the primary during an election on a busy
+// machine.
 const settings = `scope: holdfast
 name: %[1]s
 restapi: {listen: "%[2]s", connect_address: "%[2]s"}
@@ -52,17 +52,17 @@ postgresql:
   parameters: {unix_socket_directories: %[5]s, shared_buffers: 16MB}
 `
 
-// node is a PostgreSQL and the Patroni that runs it.
+// A node is a PostgreSQL server and the Patroni instance that manages it.
 type node struct {
 	*process.Member
-	dir string // of the settings and of PostgreSQL's data
-	api string // URL of Patroni's own API
+	dir string // holds the configuration and PostgreSQL's data
+	api string // URL of Patroni's REST API
 }
 
-// programs has the paths of the programs that a node needs.
+// programs holds the paths of the executables that a node needs.
 type programs struct{ patroni, setpriv, postgres string }
 
-// find looks for the programs in Debian's directories.
+// find locates the required executables, assuming Debian's layout.
 func find() (p programs, err error) {
 	var missing error
 	p.patroni, missing = exec.LookPath("patroni")
@@ -80,10 +80,10 @@ func find() (p programs, err error) {
 	return p, nil
 }
 
-// place creates the directory and the settings of a node without starting it.
-func place(p programs, dir, name string, stores []string, keys *credentials) (*node, error) {
+// newNode creates a node's directory and configuration without starting the node.
+func newNode(p programs, dir, name string, stores []string, keys *credentials) (*node, error) {
 	n := &node{dir: filepath.Join(dir, name)}
-	var addresses []string // of Patroni's API and of PostgreSQL
+	var addresses []string // listen addresses for Patroni's API and PostgreSQL
 	for range 2 {
 		url, err := process.FreeURL()
 		if err != nil {
@@ -104,16 +104,15 @@ func place(p programs, dir, name string, stores []string, keys *credentials) (*n
 	if err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)
 	}
-	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir, filepath.Dir(p.postgres), round/time.Second, proof)
+	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir, filepath.Dir(p.postgres), loopWait/time.Second, proof)
 	file := filepath.Join(n.dir, "patroni.yml")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)
 	}
-	// Patroni stops PostgreSQL when it is terminated. So it gets SIGTERM, not SIGKILL, when this
-	// process ends.
+	// Send SIGTERM rather than SIGKILL when this process exits, so that Patroni stops PostgreSQL.
 	args := []string{"--pdeathsig", "TERM"}
 	if os.Geteuid() == 0 {
-		if err := give(n.dir); err != nil {
+		if err := chownToAccount(n.dir); err != nil {
 			return nil, fmt.Errorf("place %s: %w", name, err)
 		}
 		args = append(args, "--reuid", account, "--regid", account, "--init-groups")
@@ -122,8 +121,8 @@ func place(p programs, dir, name string, stores []string, keys *credentials) (*n
 	return n, nil
 }
 
-// give changes the owner of a directory to the account.
-func give(dir string) error {
+// chownToAccount makes the postgres user the owner of dir.
+func chownToAccount(dir string) error {
 	u, err := user.Lookup(account)
 	if err != nil {
 		return fmt.Errorf("%w; install PostgreSQL: apt-get install postgresql", err)
@@ -133,21 +132,21 @@ func give(dir string) error {
 	return errors.Join(err, gidErr, os.Chown(dir, uid, gid))
 }
 
-// ask returns the state of a node.
-func (n *node) ask(ctx context.Context) (o office, err error) {
+// status queries Patroni for the node's status.
+func (n *node) status(ctx context.Context) (o nodeStatus, err error) {
 	err = n.call(ctx, http.MethodGet, "/patroni", "", &o)
 	return o, err
 }
 
-// wake makes a Patroni start its next round at once by writing its settings unchanged.
+// wake makes Patroni run its loop immediately by submitting an unchanged configuration.
 func (n *node) wake(ctx context.Context) error {
 	var all struct{}
 	return n.call(ctx, http.MethodPatch, "/config", `{"loop_wait": 10}`, &all)
 }
 
-// call sends a JSON request to a node's Patroni.
-func (n *node) call(ctx context.Context, method, path, body string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+// call sends a request to Patroni's REST API and decodes the JSON response into result.
+func (n *node) call(ctx context.Context, method, path, body string, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, n.api+path, strings.NewReader(body))
 	if err != nil {
@@ -159,14 +158,14 @@ func (n *node) call(ctx context.Context, method, path, body string, answer any) 
 		return fmt.Errorf("query %s: %w", n.Name, err)
 	}
 	defer response.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(response.Body, answerBytes)).Decode(answer); err != nil {
+	if err := json.NewDecoder(io.LimitReader(response.Body, maxResponseBytes)).Decode(result); err != nil {
 		return fmt.Errorf("query %s: %s: status %d: %w", n.Name, path, response.StatusCode, err)
 	}
 	return nil
 }
 
-// end stops Patroni, which stops PostgreSQL. A PostgreSQL without its Patroni is stopped too. It
-// has a session of its own, so nothing else would stop it.
+// end stops Patroni, which stops PostgreSQL. It also stops an orphaned PostgreSQL server, which runs in its own session
+// and would otherwise keep running.
 func (n *node) end() error {
 	err := n.Stop()
 	if errors.Is(err, process.ErrNotRunning) {
@@ -181,7 +180,7 @@ func (n *node) end() error {
 	if bad != nil {
 		return errors.Join(err, fmt.Errorf("end the PostgreSQL of %s: %w", n.Name, bad))
 	}
-	// Another process may have this number by now.
+	// The PID may have been reused.
 	if !process.RunsIn(pid, filepath.Join(n.dir, "data")) {
 		return err
 	}

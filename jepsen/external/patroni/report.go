@@ -14,57 +14,57 @@ import (
 	"time"
 )
 
-// ErrLost is wrapped by the error about a primary that has changed.
+// ErrLost is wrapped by [Report.Err] if the primary changed during the run.
 var ErrLost = errors.New("the primary was lost")
 
-// round is the interval at which Patroni renews the lock of its primary: loop_wait.
-const round = 10 * time.Second
+// loopWait is the interval at which Patroni renews the leader lock.
+const loopWait = 10 * time.Second
 
-// shownBytes is how much of a message is compared. The details of a failed request come after that.
+// shownBytes is the length of the prefix by which log messages are grouped. It excludes the details of failed requests.
 const shownBytes = 72
 
-// office is the state of a node that changes when it is no longer the primary, even for a moment.
-type office struct {
+// nodeStatus holds the status fields that change if a node is demoted, even briefly.
+type nodeStatus struct {
 	State    string `json:"state"`
 	Role     string `json:"role"`
 	Timeline int    `json:"timeline"`
 	Started  string `json:"postmaster_start_time"`
 }
 
-// primary reports whether the node is the primary. Newer versions use another word for it.
-func (o office) primary() bool {
+// primary reports whether the node is the primary. Older versions of Patroni call this role "master".
+func (o nodeStatus) primary() bool {
 	return o.State == "running" && (o.Role == "master" || o.Role == "primary")
 }
 
-// String returns the state, the role and the timeline, which a promotion increases.
-func (o office) String() string {
+// String formats the state, role, timeline and start time. Each promotion increments the timeline.
+func (o nodeStatus) String() string {
 	return fmt.Sprintf("%s as %s on timeline %d since %.19s", o.State, o.Role, o.Timeline, o.Started)
 }
 
-// Said is the output of a Patroni while members were killed.
-type Said struct {
+// LogSummary summarizes what one Patroni instance logged while members were being killed.
+type LogSummary struct {
 	Name string
-	// Lines counts its messages, without their times and ends.
+	// Lines counts the log messages, truncated and without timestamps.
 	Lines map[string]int
-	// Renewed is how often it renewed the leader's lock, Missed how often it was late by half a
-	// round or more, and Longest the longest time between two renewals.
+	// Renewed counts renewals of the leader lock, and Missed counts those that were late by at least half of loop_wait.
+	// Longest is the longest interval between renewals.
 	Renewed, Missed int
 	Longest         time.Duration
 }
 
-// Report says what happened to the primary.
+// Report describes what happened to the primary during a run.
 type Report struct {
-	// Primary is the first primary.
+	// Primary is the name of the initial primary.
 	Primary string
-	Nodes   []Said
-	// Wrong has each change of the primary, and each message about one.
+	Nodes   []LogSummary
+	// Wrong lists the observed changes of the primary and the log messages that report them.
 	Wrong []string
 
-	now office
+	now nodeStatus
 }
 
-// look compares the state of the primary with the one before.
-func (r *Report) look(now office) (wrong string) {
+// look records the primary's status. It returns a description of the change, or "" if there is none.
+func (r *Report) look(now nodeStatus) (wrong string) {
 	if now == r.now {
 		return ""
 	}
@@ -74,24 +74,24 @@ func (r *Report) look(now office) (wrong string) {
 }
 
 var (
-	// message matches a line of Patroni: time, level and text.
+	// message matches a Patroni log line: time, level and text.
 	message = regexp.MustCompile(`^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) [A-Z]+: (.+)`)
 	// changed matches Patroni's messages about a change of the primary.
 	changed = regexp.MustCompile(`(?i)\bdemot(ed|ing)\b|\bpromoted self\b`)
 )
 
-// read adds the lines of a node's log after its first from bytes.
+// read adds a summary of a node's log, starting at byte offset from.
 func (r *Report) read(name, log string, from int64) error {
 	text, err := os.ReadFile(log)
 	if err != nil {
 		return err
 	}
-	s := Said{Name: name, Lines: map[string]int{}}
+	s := LogSummary{Name: name, Lines: map[string]int{}}
 	var before time.Time
 	for line := range bytes.Lines(text[min(from, int64(len(text))):]) {
 		m := message.FindSubmatch(line)
 		if m == nil {
-			continue // PostgreSQL's
+			continue // a PostgreSQL log line
 		}
 		said := string(m[2])
 		s.Lines[said[:min(len(said), shownBytes)]]++
@@ -107,7 +107,7 @@ func (r *Report) read(name, log string, from int64) error {
 		}
 		if apart := at.Sub(before); s.Renewed > 0 {
 			s.Longest = max(s.Longest, apart)
-			if apart >= round*3/2 {
+			if apart >= loopWait*3/2 {
 				s.Missed++
 			}
 		}
@@ -117,7 +117,7 @@ func (r *Report) read(name, log string, from int64) error {
 	return nil
 }
 
-// Write prints the messages of each Patroni with their numbers, and the changes of the primary.
+// Write prints each node's log messages with their counts, followed by any changes of the primary.
 func (r *Report) Write(w io.Writer) error {
 	var b bytes.Buffer
 	for _, n := range r.Nodes {

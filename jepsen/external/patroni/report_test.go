@@ -58,13 +58,13 @@ func TestSaid(t *testing.T) {
 // A primary that was restarted, follows another, or has another timeline was lost, even if it is
 // the primary again at the next check.
 func TestLook(t *testing.T) {
-	good := office{State: "running", Role: "master", Timeline: 1, Started: "2026-12-18 15:58:00"}
+	good := nodeStatus{State: "running", Role: "master", Timeline: 1, Started: "2026-12-18 15:58:00"}
 	require.True(t, good.primary())
-	for name, change := range map[string]func(*office){
-		"stopped":  func(o *office) { o.State = "stopped" },
-		"follower": func(o *office) { o.Role = "replica" },
-		"timeline": func(o *office) { o.Timeline++ },
-		"started":  func(o *office) { o.Started = "2026-12-18 16:00:00" },
+	for name, change := range map[string]func(*nodeStatus){
+		"stopped":  func(o *nodeStatus) { o.State = "stopped" },
+		"follower": func(o *nodeStatus) { o.Role = "replica" },
+		"timeline": func(o *nodeStatus) { o.Timeline++ },
+		"started":  func(o *nodeStatus) { o.Started = "2026-12-18 16:00:00" },
 	} {
 		r := Report{Primary: "pg1", now: good}
 		assert.Empty(t, r.look(good), name)

@@ -16,32 +16,31 @@ import (
 
 const (
 	members = 3
-	// startTime limits the start of the stores, setUpTime that of three PostgreSQL, two of which
-	// copy the first.
-	startTime = time.Minute
-	setUpTime = 3 * time.Minute
-	// lookEvery is the interval at which the state of the nodes is read.
-	lookEvery = time.Second
-	// after is how long the run continues after the last return: the lifetime of Patroni's lock
-	// plus a round.
-	after = 40 * time.Second
+	// startTimeout bounds the startup of the store. setupTimeout bounds the startup of PostgreSQL, including cloning
+	// the two replicas.
+	startTimeout = time.Minute
+	setupTimeout = 3 * time.Minute
+	// pollInterval is the interval at which node status is polled.
+	pollInterval = time.Second
+	// finalWait is how long the run continues after the last restart: the TTL of Patroni's lock plus loop_wait.
+	finalWait = 40 * time.Second
 )
 
 // Config describes a run.
 type Config struct {
 	Program process.Program
-	// Dir is the directory for data, settings and logs. PostgreSQL's account must reach it.
+	// Dir is the directory for data, configuration and logs. The postgres user must be able to access it.
 	Dir string
-	// Returns is how often a member comes back. Away is how long it was down.
+	// Returns is the number of member restarts, and Away is the downtime before each.
 	Returns int
 	Away    time.Duration
-	// Secured makes the stores ask for certificates and passwords.
+	// Secured enables TLS and password authentication.
 	Secured bool
-	// Progress gets a line for every step.
+	// Progress receives a line for each step.
 	Progress io.Writer
 }
 
-// run is the state of one run.
+// run holds the state of a call to Run.
 type run struct {
 	Config
 	begin   time.Time
@@ -51,18 +50,18 @@ type run struct {
 	report  *Report
 }
 
-// Run starts everything and kills members. A change of the primary is in the report's own Err. All
-// processes have ended when it returns.
+// Run starts the store and PostgreSQL, and then repeatedly kills and restarts members. It stops all processes before
+// returning. Use [Report.Err] to check whether the primary changed.
 func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	p, err := find()
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(cfg.Dir, 0o755); err != nil { // for PostgreSQL's account
+	if err := os.Chmod(cfg.Dir, 0o755); err != nil { // let the postgres user access it
 		return nil, fmt.Errorf("patroni: %w", err)
 	}
 	r := &run{Config: cfg, begin: time.Now()}
-	starting, cancel := context.WithTimeout(ctx, startTime)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if r.stores, err = process.StartCluster(starting, cfg.Program, cfg.Dir, members); err != nil {
 		return nil, err
@@ -76,7 +75,7 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 		}
 	}
 	for i := range members {
-		n, err := place(p, cfg.Dir, fmt.Sprintf("pg%d", i+1), urls, keys)
+		n, err := newNode(p, cfg.Dir, fmt.Sprintf("pg%d", i+1), urls, keys)
 		if err != nil {
 			return nil, err
 		}
@@ -92,14 +91,14 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = r.trouble(ctx)
+	err = r.injectFaults(ctx)
 	for i, n := range r.nodes {
 		err = errors.Join(err, r.report.read(n.Name, n.LogFile, lengths[i]))
 	}
 	return r.report, err
 }
 
-// end ends all nodes at once: a primary that stops waits for those that follow it.
+// end stops all nodes concurrently, because a primary waits for its replicas when it shuts down.
 func (r *run) end() error {
 	errs := make([]error, len(r.nodes))
 	var wg sync.WaitGroup
@@ -110,15 +109,15 @@ func (r *run) end() error {
 	return errors.Join(errs...)
 }
 
-// settle waits until one PostgreSQL is the primary and the others follow it.
+// settle waits until one node is the primary and the others are running as replicas.
 func (r *run) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, setUpTime)
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 	for {
 		running := 0
 		var last error
 		for _, n := range r.nodes {
-			s, err := n.ask(ctx)
+			s, err := n.status(ctx)
 			last = errors.Join(last, err)
 			if ended := n.Unexpected(); ended != nil {
 				return ended
@@ -134,13 +133,13 @@ func (r *run) settle(ctx context.Context) error {
 			r.progress("%s is the primary, the others follow", r.primary.Name)
 			return nil
 		}
-		if err := pause(ctx, lookEvery); err != nil {
+		if err := pause(ctx, pollInterval); err != nil {
 			return fmt.Errorf("wait for %d PostgreSQL: %d run: %w; the last output of %s:\n%s", members, running, errors.Join(err, last), r.nodes[0].Name, r.nodes[0].LogTail())
 		}
 	}
 }
 
-// lengths returns the length of each log, to skip what is about the start.
+// lengths returns the current size of each log, so that startup messages can be skipped.
 func (r *run) lengths() (all []int64, err error) {
 	for _, n := range r.nodes {
 		info, err := os.Stat(n.LogFile)
@@ -152,10 +151,9 @@ func (r *run) lengths() (all []int64, err error) {
 	return all, nil
 }
 
-// trouble kills a member and waits. Then it starts it at the moment at which it kills another one:
-// a follower, and every other time the leader. At the same moment the primary's Patroni reads the
-// store.
-func (r *run) trouble(ctx context.Context) error {
+// injectFaults kills a member and, after the downtime, restarts it while killing another, alternating between a
+// follower and the leader. It makes the primary's Patroni read the store at that moment.
+func (r *run) injectFaults(ctx context.Context) error {
 	gone, err := r.pick(ctx, false)
 	if err != nil {
 		return err
@@ -180,16 +178,16 @@ func (r *run) trouble(ctx context.Context) error {
 		}
 		r.progress("%s is back, %s is killed; was leader: %v", gone.Name, next.Name, n%2 == 1)
 		if err := r.primary.wake(ctx); err != nil {
-			r.progress("%v", err) // its round then comes later
+			r.progress("%v", err) // not fatal; Patroni runs its loop on schedule
 		}
 		gone = next
 	}
-	return r.watch(ctx, after)
+	return r.watch(ctx, finalWait)
 }
 
-// pick returns a running member that is the leader, or one that is not.
+// pick returns the leader if leader is true, and a running follower otherwise.
 func (r *run) pick(ctx context.Context, leader bool) (*process.Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if leader {
 		return r.stores.Leader(ctx)
@@ -197,22 +195,22 @@ func (r *run) pick(ctx context.Context, leader bool) (*process.Member, error) {
 	return r.stores.Follower(ctx)
 }
 
-// watch reads the state of the primary for some time and records changes.
+// watch polls the primary's status for the given duration and records any changes.
 func (r *run) watch(ctx context.Context, long time.Duration) error {
 	for end := time.Now().Add(long); time.Now().Before(end); {
-		if s, err := r.primary.ask(ctx); err == nil {
+		if s, err := r.primary.status(ctx); err == nil {
 			if wrong := r.report.look(s); wrong != "" {
 				r.progress("%s", wrong)
 			}
 		}
-		if err := pause(ctx, lookEvery); err != nil {
+		if err := pause(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pause waits, unless ctx ends.
+// pause sleeps for d or until ctx is done.
 func pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

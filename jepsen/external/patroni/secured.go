@@ -12,9 +12,9 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// credentials are what a secured store asks a Patroni for.
+// credentials authenticate Patroni to a secured store.
 type credentials struct {
-	dir            string // with ca.crt, patroni.crt and patroni.key
+	dir            string // contains ca.crt, patroni.crt and patroni.key
 	user, password string
 }
 
@@ -23,8 +23,8 @@ const (
 	patroniPassword = "only for this test as well"
 )
 
-// save copies the files into the directory of a node. It returns what Patroni's settings say about etcd, besides
-// the addresses.
+// save copies the certificates and key into dir. It returns the TLS and authentication settings for the etcd section of
+// Patroni's configuration.
 func (c *credentials) save(dir string) (settings string, err error) {
 	if c == nil {
 		return "", nil
@@ -36,7 +36,7 @@ func (c *credentials) save(dir string) (settings string, err error) {
 			return "", err
 		}
 		path := filepath.Join(dir, file.name)
-		if err := os.WriteFile(path, content, 0o644); err != nil { // the directory is Patroni's alone
+		if err := os.WriteFile(path, content, 0o644); err != nil { // only Patroni can access the directory
 			return "", err
 		}
 		settings += ", " + file.setting + ": " + path
@@ -44,9 +44,9 @@ func (c *credentials) save(dir string) (settings string, err error) {
 	return settings, nil
 }
 
-// secure does what docs/tls.md and docs/security.md say, with the lines that they say: TLS among the members and for
-// clients, and a user who may write only the keys of Patroni. It returns the new URLs. This package goes on to ask
-// the members for their state at the old ones, without a name.
+// secure runs the commands from docs/tls.md and docs/security.md to enable peer and client TLS and to create a user
+// that can write only Patroni's keys. It returns the HTTPS URLs. This package continues to poll the members anonymously
+// at their HTTP URLs.
 func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err error) {
 	dir := filepath.Join(r.Dir, "certificates")
 	if err := os.Mkdir(dir, 0o755); err != nil {
