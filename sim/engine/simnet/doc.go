@@ -1,2 +1,2 @@
-// Package simnet is the network of a guest of package engine. It is available only with GOOS=wasip1.
+// Package simnet provides network access to guests of package engine. It is available only with GOOS=wasip1.
 package simnet

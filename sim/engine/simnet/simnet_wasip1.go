@@ -15,10 +15,9 @@ import (
 	"unsafe"
 )
 
-// These functions are implemented by package engine. Each returns a value ≥ 0, or a negated
-// WASI errno, which has the same numbers as syscall.Errno on this platform. None of them blocks. An
-// operation that would have to wait returns EAGAIN. When it can be tried again, the readiness file
-// becomes readable, and simReadySockets returns the socket.
+// These host functions are implemented by package engine. Each returns a nonnegative result or a negated syscall.Errno.
+// They never block; they return EAGAIN instead. When the operation can be retried, the readiness file becomes readable
+// and simReadySockets returns the socket.
 
 //go:wasmimport sim net_doorbell
 func simSetReadinessFile(fd int32)
@@ -54,32 +53,26 @@ func simClose(socket int32) int32
 func simShutdown(conn int32) int32
 
 const (
-	// readinessPath is a file that is readable while a socket has changed. simReadySockets returns
-	// which.
+	// readinessPath is a file that is readable while any socket has pending events.
 	readinessPath = "/dev/sim/doorbell"
-	// maxCallBytes is the largest amount of data in one call of the simulator, like the size of an
-	// operating system's socket buffer.
+	// maxCallBytes is the maximum number of bytes transferred per host call, analogous to a socket buffer size.
 	maxCallBytes    = 64 << 10
 	maxAddrBytes    = 64
-	maxReadySockets = 256 // number of ids that one call of simReadySockets returns at most
+	maxReadySockets = 256 // maximum number of IDs per simReadySockets call
 )
 
-// Host returns the network of the simulator in which this process runs. It exists only under
-// GOOS=wasip1, and works only inside the simulator, which supplies the module "sim". Addresses
-// are "ip:port"; there is no name resolution.
+// Host returns the simulated network. It works only inside the simulator, which provides the "sim" host module.
+// Addresses have the form "ip:port"; there is no DNS resolution.
 //
-// Connections are reliable, ordered byte streams with limited receive buffers: Write blocks while
-// the peer does not read. When a peer's process is killed, its operating system closes its sockets. What the
-// peer has sent arrives, followed by the end of the stream, or by a reset if the peer has left
-// something unread. What is sent to it later is answered with a reset. After a cut of the link or a
-// power cut at the peer nothing is answered.
+// Connections are reliable, ordered byte streams with bounded receive buffers, so Write blocks if the peer does not
+// read. When the peer's process is killed, Read returns the remaining data and then EOF, or a reset if the peer left
+// data unread. Later writes cause a reset. If the link is cut or the peer loses power, there is no response at all.
 func Host() *Network { return host() }
 
 var host = sync.OnceValue(func() *Network {
 	n := &Network{sockets: map[int32]*socket{}}
 	if err := n.startPoller(); err != nil {
-		// Without the readiness file no waiting goroutine would ever wake up. The process runs
-		// outside its simulator.
+		// The process is running outside the simulator, and blocked goroutines would never wake up.
 		panic(fmt.Errorf("sim: readiness file: %w; run this module inside the simulator", err))
 	}
 	return n
@@ -88,7 +81,7 @@ var host = sync.OnceValue(func() *Network {
 // Network listens and dials on the simulated machine. Use [Host] to get it.
 type Network struct {
 	mu      sync.Mutex
-	sockets map[int32]*socket // by the simulator's id; never iterated
+	sockets map[int32]*socket // keyed by socket ID; never iterated
 }
 
 // startPoller starts the goroutine that waits for ready sockets on behalf of all others.
@@ -107,9 +100,8 @@ func (n *Network) startPoller() error {
 	}
 	go func() {
 		ids := make([]int32, maxReadySockets)
-		// raw.Read calls the function at once, and then each time the file has become readable. The
-		// file stays readable until all changed sockets are fetched. By returning false the
-		// function makes raw.Read wait again.
+		// raw.Read calls the function immediately and, because it returns false, again whenever the file is readable.
+		// The file stays readable until all ready sockets have been fetched.
 		err := raw.Read(func(uintptr) bool {
 			for _, id := range ids[:simReadySockets(unsafe.Pointer(&ids[0]), maxReadySockets)] {
 				n.notify(id)
@@ -141,8 +133,8 @@ func (n *Network) register(id int32) *socket {
 	return s
 }
 
-// Listen opens a listener on "ip:port". An empty or unspecified ip means this host's. Port 0
-// chooses a free port.
+// Listen opens a listener on "ip:port". An empty or unspecified IP selects the machine's address, and port 0 selects a
+// free port.
 func (n *Network) Listen(addr string) (net.Listener, error) {
 	id := simListen(addr)
 	if id < 0 {
@@ -151,8 +143,7 @@ func (n *Network) Listen(addr string) (net.Listener, error) {
 	return &listener{s: n.register(id)}, nil
 }
 
-// Dial connects to "ip:port". It returns when the peer has accepted or refused the connection, or
-// when ctx ends.
+// Dial connects to "ip:port". It blocks until the connection is accepted or refused, or ctx is done.
 func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	fail := func(err error) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("%s: %w", addr, err)}
@@ -184,8 +175,8 @@ func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 }
 
-// notifier wakes one waiting goroutine, which then checks everything it may be waiting for: data, a
-// close, a deadline. A notification is kept until somebody waits.
+// notifier wakes one waiting goroutine, which must then check for data, closure and an expired deadline. If no
+// goroutine is waiting, the notification is buffered.
 type notifier chan struct{}
 
 func (n notifier) notify() {
@@ -236,13 +227,13 @@ func addrOf(id, remote int32) net.Addr {
 	if err != nil {
 		return &net.TCPAddr{}
 	}
-	p, _ := strconv.Atoi(port) // the simulator has written a valid number
+	p, _ := strconv.Atoi(port) // the simulator always returns a valid port
 	return &net.TCPAddr{IP: net.ParseIP(host), Port: p}
 }
 
 type listener struct {
 	s  *socket
-	mu sync.Mutex // only one Accept may wait: a notification wakes one goroutine
+	mu sync.Mutex // serializes Accept, because a notification wakes only one goroutine
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -274,7 +265,7 @@ func (l *listener) Addr() net.Addr { return l.s.local }
 
 type conn struct {
 	*socket
-	rmu, wmu                    sync.Mutex // one Read and one Write at a time: bytes must not interleave, and a notification wakes one goroutine
+	rmu, wmu                    sync.Mutex // serialize reads and writes, so that data does not interleave and each notifier has one waiter
 	readDeadline, writeDeadline deadline
 }
 
@@ -369,7 +360,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// CloseWrite closes the sending direction. This end can still read.
+// CloseWrite shuts down the writing side of the connection.
 func (c *conn) CloseWrite() error {
 	if c.closed.Load() {
 		return c.fail("close", net.ErrClosed)
@@ -403,10 +394,9 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is a read or write deadline that can be changed while an operation waits. Deadlines
-// are set for each request and hardly ever pass. So set only stores the time, and a timer runs only
-// while an operation waits. If the timer fires early, because the deadline was moved, it is started
-// again.
+// deadline is a read or write deadline that can change while an operation is blocked. Deadlines are set for every
+// request but rarely expire, so the timer runs only while an operation is blocked. It is restarted if it fires early
+// because the deadline was extended.
 type deadline struct {
 	notifier notifier
 
@@ -414,7 +404,7 @@ type deadline struct {
 	at      time.Time // zero: no deadline
 	waiting bool
 	timer   *time.Timer
-	firesAt time.Time // zero: the timer is not running
+	firesAt time.Time // zero if the timer is not running
 }
 
 func (d *deadline) set(t time.Time) {
@@ -426,7 +416,7 @@ func (d *deadline) set(t time.Time) {
 	}
 }
 
-// start makes sure that the timer fires at the deadline or earlier.
+// start ensures that the timer fires no later than the deadline.
 func (d *deadline) start() {
 	if d.at.IsZero() || !d.firesAt.IsZero() && !d.at.Before(d.firesAt) {
 		return
@@ -449,7 +439,7 @@ func (d *deadline) fired() {
 	}
 }
 
-// wait returns after a notification, which may be for the deadline. The caller checks why.
+// wait blocks until a notification arrives or the timer fires. The caller must determine the cause.
 func (d *deadline) wait() {
 	d.mu.Lock()
 	d.waiting = true
@@ -467,7 +457,7 @@ func (d *deadline) passed() bool {
 	return !d.at.IsZero() && time.Until(d.at) <= 0
 }
 
-// stop stops the timer.
+// stop clears the deadline and stops the timer.
 func (d *deadline) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

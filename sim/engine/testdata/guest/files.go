@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// files uses package os as a store does, and more. Arguments: none.
+// files exercises the file operations of package os. It takes no arguments.
 func files([]string) error {
 	for _, f := range []func(string) error{createFlags, appending, positions, renames, directories} {
 		dir, err := os.MkdirTemp("/", "files")
@@ -169,7 +169,7 @@ func directories(dir string) error {
 	if err := d.Sync(); err != nil {
 		return fmt.Errorf("sync a directory: %w", err)
 	}
-	got, err := d.Readdirnames(-1) // unsorted by package os
+	got, err := d.Readdirnames(-1) // Readdirnames does not sort
 	if err != nil || strings.Join(got, " ") != strings.Join(want, " ") {
 		return fmt.Errorf("names: %v %v", got, err)
 	}

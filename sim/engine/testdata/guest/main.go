@@ -1,7 +1,7 @@
 //go:build wasip1
 
-// Command guest is the guest for the tests of package engine. Its first argument selects a part. A part that does not get the
-// expected result prints FAILED and exits with status 1.
+// Command guest is the test guest for package engine. Its first argument selects a test. A failing test prints FAILED
+// and exits with status 1.
 package main
 
 import (
@@ -33,7 +33,7 @@ func main() {
 	}
 }
 
-// echo sends back all that it receives. Arguments: address.
+// echo runs an echo server. Arguments: address.
 func echo(args []string) error {
 	l, err := simnet.Host().Listen(args[0])
 	if err != nil {
@@ -46,13 +46,13 @@ func echo(args []string) error {
 		}
 		go func() {
 			defer c.Close()
-			_, _ = io.Copy(c, c) // a client that disconnects is no failure
+			_, _ = io.Copy(c, c) // a client disconnect is not a failure
 		}()
 	}
 }
 
-// ping exchanges lines with an echo until the time is up. It replaces a broken connection.
-// Arguments: address, duration.
+// ping exchanges lines with an echo server for the given duration, reconnecting after errors. Arguments: address,
+// duration.
 func ping(args []string) error {
 	end, err := time.ParseDuration(args[1])
 	if err != nil {
@@ -99,7 +99,7 @@ func pingOnce(addr string, until time.Time, rounds *int) error {
 	return nil
 }
 
-// bulk sends more through an echo than fits into any window. Arguments: address.
+// bulk sends more data through an echo server than fits in the receive window. Arguments: address.
 func bulk(args []string) error {
 	c, err := simnet.Host().Dial(context.Background(), args[0])
 	if err != nil {
@@ -127,8 +127,8 @@ func bulk(args []string) error {
 	return nil
 }
 
-// silence writes to a peer that never reads. The window must stop it first, then its deadline.
-// Arguments: address.
+// silence writes to a peer that never reads. The write must block on a full window and then time out. Arguments:
+// address.
 func silence(args []string) error {
 	c, err := simnet.Host().Dial(context.Background(), args[0])
 	if err != nil {
@@ -178,8 +178,7 @@ func refused(args []string) error {
 	return nil
 }
 
-// deadline checks what closing and deadlines do to blocked reads and writes. Arguments: address of
-// an echo.
+// deadline checks that deadlines and Close interrupt blocked calls. Arguments: address of an echo server.
 func deadline(args []string) error {
 	c, err := simnet.Host().Dial(context.Background(), args[0])
 	if err != nil {
@@ -235,8 +234,7 @@ func closedListener() error {
 	return nil
 }
 
-// count keeps a number in a file, which grows by one with each start, and keeps running. Arguments:
-// none.
+// count increments a counter on disk at each start and then sleeps forever. It takes no arguments.
 func count([]string) error {
 	b, err := os.ReadFile("/data/count")
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -254,7 +252,7 @@ func count([]string) error {
 	}
 }
 
-// sleepers starts timers of many lengths and compares each with the clock. Arguments: none.
+// sleepers runs concurrent sleeps of random lengths and checks their durations. It takes no arguments.
 func sleepers([]string) error {
 	var wg sync.WaitGroup
 	errs := make(chan error, 64)
@@ -295,7 +293,7 @@ func exit([]string) error {
 	return nil
 }
 
-// recovered goes on after a panic. Go resumes it at a place of its own, see directJumps in package engine.
+// recovered recovers from a panic, which uses a special resume point; see directJumps in package engine.
 func recovered([]string) error {
 	defer func() { _ = recover() }()
 	panic("expected")
