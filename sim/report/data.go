@@ -8,7 +8,7 @@ import (
 	"holdfast/sim"
 )
 
-// data is the data of a page for its script. Times are virtual nanoseconds; members are indices.
+// data is the JSON payload of a page. Times are virtual nanoseconds, and members are identified by index.
 type data struct {
 	Title   string   `json:"title"`
 	Facts   []string `json:"facts"`
@@ -30,15 +30,15 @@ type data struct {
 
 	Lines   []Line   `json:"lines"`
 	Finding []string `json:"finding"`
-	Promise string   `json:"promise"` // one of Finding: the property that the checker checks
+	Promise string   `json:"promise"` // the violated property; also an element of Finding
 	Checks  []check  `json:"checks"`
 
 	Roles    []role      `json:"roles"`
 	Lives    []span      `json:"lives"`
-	Applied  [][]step    `json:"applied"` // by member
-	Commits  [][]step    `json:"commits"` // by member
+	Applied  [][]step    `json:"applied"` // indexed by member
+	Commits  [][]step    `json:"commits"` // indexed by member
 	Faults   []fault     `json:"faults"`
-	Kinds    []string    `json:"kinds"` // of messages
+	Kinds    []string    `json:"kinds"` // message type names
 	Messages [][11]int64 `json:"messages"`
 	Ops      []operation `json:"ops"`
 	Focus    *subject    `json:"focus"`
@@ -50,7 +50,7 @@ type client struct {
 	Does    string `json:"does"`
 }
 
-// counts are the totals of the sim.Report. A test compares them with what the page shows.
+// counts holds the totals of the sim.Report, which tests compare with the rendered page.
 type counts struct {
 	Operations    int `json:"operations"`
 	OK            int `json:"ok"`
@@ -90,8 +90,7 @@ type span struct {
 	To     int64 `json:"to"`
 }
 
-// step is an index from a moment on: that of the log, and that of the store if known. Jump means
-// that it came with a snapshot.
+// step is a change of a member's log index and, if known, its store index. Jump is set if a snapshot caused the change.
 type step struct {
 	At    int64  `json:"at"`
 	Log   uint64 `json:"log"`
@@ -104,14 +103,14 @@ type fault struct {
 	Kind    string `json:"kind"`
 	At      int64  `json:"at"`
 	End     int64  `json:"end"`
-	Members []int  `json:"members"` // none: all
-	Struck  int    `json:"struck"`  // how often it took effect
+	Members []int  `json:"members"` // affected members; empty means all
+	Struck  int    `json:"struck"`  // number of times the fault was triggered
 	Text    string `json:"text"`
-	Index   int    `json:"index"` // index of the recording
+	Index   int    `json:"index"` // index into Recording.Faults
 }
 
 type operation struct {
-	Index   int    `json:"i"` // index of the history
+	Index   int    `json:"i"` // index into the history
 	Process int    `json:"p"`
 	Kind    string `json:"op"`
 	Reads   bool   `json:"reads"`
@@ -126,7 +125,7 @@ type operation struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// subject is what the page is about. Main and Ops are indices of the history.
+// subject describes the finding that the page highlights. Main and Ops are indexes into the history.
 type subject struct {
 	Main    int    `json:"main"`
 	Ops     []int  `json:"ops"`
@@ -137,24 +136,23 @@ type subject struct {
 	Checker string `json:"checker"`
 }
 
-// order is an explanation with its operations as indices of the history, and in words. Index -1 is
-// an operation that only the committed log has.
+// order is the display form of a jepsen.Explanation. An operation with Index -1 appears only in the committed log.
 type order struct {
 	Key    string   `json:"key"`
 	Of     int      `json:"of"`
 	Placed []placed `json:"placed"`
 	Next   []placed `json:"next"`
-	Before int      `json:"before"` // number of placed operations left out at the beginning
+	Before int      `json:"before"` // number of leading operations omitted from Placed
 }
 
 type placed struct {
 	Index int    `json:"i"`
-	At    int64  `json:"at"` // the time at which the order places it
+	At    int64  `json:"at"` // linearization point
 	Text  string `json:"text"`
-	State string `json:"state"` // the state after it; of an operation that cannot follow, the reason
+	State string `json:"state"` // resulting state, or the reason that the operation cannot come next
 }
 
-// data collects the data of the page.
+// data builds the JSON payload of the page.
 func (r *Report) data() *data {
 	rep, rec := r.src.Report, r.src.Recording
 	d := &data{
@@ -191,8 +189,8 @@ func (r *Report) data() *data {
 
 func (d *data) member(name string) int { return slices.Index(d.Members, name) }
 
-// clients describes what each client does. Clients are numbered in the order of the workloads. The
-// one that reads everything back is the last.
+// clients labels each client with its workload. Clients are numbered in workload order, followed by the client that
+// performs the final reads.
 func (d *data) clients(rep *sim.Report, h jepsen.History) {
 	var does []string
 	for _, w := range rep.Plan.Workloads {
@@ -200,7 +198,7 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 			does = append(does, w.Name)
 		}
 	}
-	seen := map[int]bool{} // read by key, and listed in order below
+	seen := map[int]bool{} // never iterated
 	last := 0
 	for i := range h {
 		seen[h[i].Process] = true
@@ -211,7 +209,7 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		switch {
 		case p < len(does):
 			c.Does = does[p]
-		case p > len(does)+1 && p < jepsen.Places: // only with real processes
+		case p > len(does)+1 && p < jepsen.Places: // occurs only in runs of real processes
 			c.Does = "nemesis"
 		case p >= jepsen.Places:
 			c.Does = fmt.Sprintf("for p%d", p%jepsen.Places)
@@ -242,8 +240,8 @@ func (d *data) lives(rec *sim.Recording) {
 	}
 }
 
-// steps collects the applied and the commit indices of the members. Commit indices come from
-// messages: those that a leader sends and those that a follower receives.
+// steps collects each member's applied and commit indexes. Commit indexes are inferred from the append messages that
+// leaders send and followers receive.
 func (d *data) steps(rec *sim.Recording) {
 	d.Applied, d.Commits = make([][]step, len(d.Members)), make([][]step, len(d.Members))
 	if rec.Run != nil {
@@ -283,7 +281,7 @@ func (d *data) committed(m int, at int64, index uint64) {
 	}
 }
 
-// thinned removes every second step until there are few enough. It keeps snapshots.
+// thinned drops every other step until the list fits on the page. Snapshot steps are always kept.
 func (d *data) thinned(list []step) []step {
 	for len(list) > MaxPageSteps/(2*len(d.Members)) {
 		var kept []step

@@ -8,7 +8,7 @@ import (
 	"holdfast/sim"
 )
 
-// finding describes the contradiction and its reason.
+// finding describes the violation and explains it.
 func (t *summarizer) finding() []string {
 	f := t.focus
 	var out []string
@@ -17,7 +17,7 @@ func (t *summarizer) finding() []string {
 	} else {
 		if f.main >= 0 {
 			o := &t.src.Recording.History[f.main]
-			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.", t.asks(o), seconds(o.Call), t.came(o)))
+			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.", t.describeRequest(o), seconds(o.Call), t.describeResult(o)))
 		}
 		out = append(out, strings.Split(squeeze(f.finding.Detail), "\n")...)
 		if f.finding.Checker == sim.FiredLimit || f.finding.Checker == "" {
@@ -37,7 +37,7 @@ func (t *summarizer) finding() []string {
 	return out
 }
 
-// unexplained describes why no order of the operations explains all answers.
+// unexplained describes why no ordering of the operations is consistent with all responses.
 func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
 	h := t.src.Recording.History
 	o := &h[t.focus.main]
@@ -45,14 +45,14 @@ func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
 	if of == "" {
 		of = "the entire tree"
 	}
-	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.asks(o), seconds(o.Call), t.came(o), of)}
+	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.describeRequest(o), seconds(o.Call), t.describeResult(o), of)}
 	state := "nothing"
 	if n := len(e.States); n > 0 {
 		state = e.States[n-1]
 	}
 	out = append(out, fmt.Sprintf("The longest valid ordering covers %d of %d operations and ends in state %s. No remaining operation can come next:", len(e.Order), len(e.Ops), state))
 	for _, n := range e.Next {
-		out = append(out, fmt.Sprintf("- %s at %s: %s.", t.asks(&e.Ops[n.Op]), seconds(e.Ops[n.Op].Call), n.Why))
+		out = append(out, fmt.Sprintf("- %s at %s: %s.", t.describeRequest(&e.Ops[n.Op]), seconds(e.Ops[n.Op].Call), n.Why))
 	}
 	return out
 }

@@ -10,7 +10,7 @@ import (
 
 // Source is the input of a report: a finished run and where it came from.
 type Source struct {
-	Log       string // name of its decision log; empty: none
+	Log       string // file name of the decision log, if any
 	Commit    string // commit of the simulator
 	Report    *sim.Report
 	Recording *sim.Recording
@@ -18,11 +18,11 @@ type Source struct {
 	Settings []string
 }
 
-// focus is what the report of a failed run is about.
+// focus is the finding that the report of a failed run highlights.
 type focus struct {
 	finding jepsen.Finding
-	// ops has the operations of the finding, as indices of the history. main is the one with the
-	// impossible result; -1: the finding is not about an operation.
+	// ops holds the history indexes of the operations involved. main is the operation with the invalid result, or -1 if
+	// the finding involves no operation.
 	ops  []int
 	main int
 	// explanation is set if the history is not linearizable, even if something more serious decided
@@ -34,14 +34,13 @@ type focus struct {
 // linearizable is the name of the checker that searches for an order of the operations.
 const linearizable = "linearizable"
 
-// unordered reports whether the verdict is that the history is not linearizable, and the reason is
-// known.
+// unordered reports whether the finding is a linearizability violation with an explanation.
 func (f *focus) unordered() bool { return f.finding.Checker == linearizable && f.explanation != nil }
 
-// explainLimit bounds the search for that reason, in real time.
+// explainLimit bounds the wall-clock time spent searching for an explanation.
 const explainLimit = 5 * time.Second
 
-// focusOn finds the reason for the verdict; nil for a successful run.
+// focusOn returns the finding that determined the verdict, or nil if the run passed.
 func focusOn(src *Source) *focus {
 	rep, rec := src.Report, src.Recording
 	if rep.Verdict == sim.VerdictOK {
@@ -65,7 +64,7 @@ func focusOn(src *Source) *focus {
 	f.findOps(rec)
 	f.from, f.to = f.finding.At, f.finding.At
 	if rep.Fired == "progress" {
-		f.from = rep.Plan.QuietAtNanos // progress was due from then on
+		f.from = rep.Plan.QuietAtNanos // progress is required from the start of the quiet period
 	}
 	for _, i := range f.ops {
 		f.from, f.to = min(f.from, rec.History[i].Call), max(f.to, rec.History[i].Return)
@@ -73,7 +72,7 @@ func focusOn(src *Source) *focus {
 	return f
 }
 
-// lastAct returns the time of the last line of that type, or else the given time.
+// lastAct returns the time of the last timeline entry of type what, or otherwise if there is none.
 func lastAct(rec *sim.Recording, what string, otherwise int64) int64 {
 	for i := len(rec.Acts) - 1; i >= 0; i-- {
 		if rec.Acts[i].What == what {
@@ -83,34 +82,33 @@ func lastAct(rec *sim.Recording, what string, otherwise int64) int64 {
 	return otherwise
 }
 
-// findOps finds the operations of the finding: those that its explanation rejects, or that its text
-// mentions.
+// findOps identifies the operations that the finding's explanation rejects or that its text mentions.
 func (f *focus) findOps(rec *sim.Recording) {
-	var told []int
+	var involved []int
 	switch {
 	case f.unordered():
 		for _, n := range f.explanation.Next {
 			o := &f.explanation.Ops[n.Op]
 			if i := find(rec.History, o.Process, o.Call); i >= 0 {
-				told = append(told, i)
+				involved = append(involved, i)
 			}
 		}
 	case rec.Run != nil:
 		for _, i := range rec.Run.Mentioned(&f.finding) {
 			o := &rec.Run.History[i]
 			if i := find(rec.History, o.Process, o.Call); i >= 0 {
-				told = append(told, i)
+				involved = append(involved, i)
 			}
 		}
 	}
-	if f.ops = told; len(told) == 0 {
+	if f.ops = involved; len(involved) == 0 {
 		return
 	}
-	f.main = told[0]
+	f.main = involved[0]
 	if f.unordered() {
 		return
 	}
-	for _, i := range told { // a wrong read shows the contradiction better than a write
+	for _, i := range involved { // prefer a read, which shows the violation more clearly than a write
 		if rec.History[i].Op.Reads() {
 			f.main = i
 			break
@@ -127,8 +125,7 @@ func find(h jepsen.History, process int, call int64) int {
 	return -1
 }
 
-// concerns reports whether an operation has to do with a key: it names the key, or a directory
-// above or below it.
+// concerns reports whether an operation involves key, one of its ancestors or one of its descendants.
 func concerns(o *jepsen.Operation, key string) bool {
 	return key != "" && (o.Key == key || o.Node == key || strings.HasPrefix(o.Key, key+"/") ||
 		strings.HasPrefix(key, strings.TrimSuffix(o.Key, "/")+"/") && !(o.Op.Reads() && !o.Recursive && o.Op != jepsen.List))

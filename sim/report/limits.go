@@ -7,19 +7,19 @@ import (
 	"holdfast/sim"
 )
 
-// Limits of a page. Items beyond them are left out: heartbeats before other messages, and those
-// farthest from the finding first. The page says how many.
+// Page size limits. Excess items are omitted, starting with heartbeats and the items farthest from the finding. The
+// page shows the number omitted.
 const (
 	MaxPageMessages   = 24_000
 	MaxPageOperations = 4_000
 	MaxPageFaults     = 1_000
-	MaxPageSteps      = 12_000 // applied and commit indices of all members together
+	MaxPageSteps      = 12_000 // applied and commit index changes, across all members
 	MaxPageLines      = 600    // lines of the summary
-	maxText           = 240    // bytes of the text about one operation or fault
+	maxText           = 240    // length in bytes of an operation or fault description
 	maxOrder          = 400    // operations of an explanation
 )
 
-// distance returns how far a time span is from the finding; 0: it overlaps.
+// distance returns the time between an interval and the finding, or 0 if they overlap.
 func (f *focus) distance(from, to int64) int64 {
 	switch {
 	case f == nil:
@@ -56,7 +56,7 @@ func nearest(n, limit int, rank func(i int) (class int, distance int64)) []int {
 	return kept
 }
 
-// All messages within this time around the finding are shown first.
+// Messages within this window around the finding have the highest priority.
 const (
 	wholeBefore = 3_000_000_000
 	wholeAfter  = 1_000_000_000
@@ -77,8 +77,7 @@ func (f *focus) messages(list []sim.Message) []int {
 	})
 }
 
-// idle reports whether a message has nothing new: it is a heartbeat, an answer to one, or the
-// continuation of another message.
+// idle reports whether a message is routine: a handshake, a heartbeat, an append response or a continuation.
 func idle(s *sim.Frame) bool {
 	return s.Kind == "" || s.Kind == sim.FrameHello || s.Kind == sim.FrameAppended || s.Kind == sim.FrameAppend && s.Entries == 0
 }

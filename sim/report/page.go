@@ -16,7 +16,7 @@ type Report struct {
 	focus   *focus
 }
 
-// Make makes the report of a run.
+// Make builds the report for a run.
 func Make(src *Source) *Report {
 	f := focusOn(src)
 	return &Report{Summary: summarize(src, f), src: src, focus: f}
@@ -28,13 +28,13 @@ func (r *Report) WriteText(w io.Writer) error { return r.Summary.WriteText(w) }
 //go:embed web
 var web embed.FS
 
-// scripts lists the parts of the page's script in their order.
+// scripts lists the page's JavaScript files in concatenation order.
 var scripts = []string{"data.js", "lanes.js", "draw.js", "pick.js", "panels.js", "input.js", "start.js"}
 
-// WritePage writes the report as one HTML page.
+// WritePage writes the report as a single HTML page.
 //
-// Values get into the page in two ways. The data is JSON with <, > and & escaped, so that it cannot
-// end its script element. The title and the text for readers without scripts are escaped HTML.
+// The data is embedded as JSON with <, > and & escaped, so that it cannot terminate its script element. The title and
+// the fallback text are HTML-escaped.
 func (r *Report) WritePage(w io.Writer) error {
 	values, err := json.Marshal(r.data())
 	if err != nil {
@@ -47,7 +47,7 @@ func (r *Report) WritePage(w io.Writer) error {
 	if err := r.WriteText(&text); err != nil {
 		return err
 	}
-	page := strings.NewReplacer( // one pass: inserted text is not searched again
+	page := strings.NewReplacer( // single pass, so substituted text is not expanded again
 		"{{title}}", html.EscapeString(r.Summary.Title), "{{style}}", part("page.css"), "{{script}}", script.String(),
 		"{{data}}", string(values), "{{text}}", html.EscapeString(text.String()),
 	)
@@ -57,7 +57,7 @@ func (r *Report) WritePage(w io.Writer) error {
 	return nil
 }
 
-// part returns a file of the page.
+// part returns the contents of an embedded web asset.
 func part(name string) string {
 	b, err := web.ReadFile("web/" + name)
 	if err != nil {

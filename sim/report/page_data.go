@@ -11,7 +11,7 @@ import (
 
 func hex(n uint64) string { return fmt.Sprintf("0x%x", n) }
 
-// clip shortens a text that is too long for a page.
+// clip truncates s to maxText bytes.
 func clip(s string) string {
 	if len(s) <= maxText {
 		return s
@@ -26,7 +26,7 @@ func (r *Report) faults(d *data) {
 	}) {
 		f := &rec.Faults[i]
 		if f.Detail == "" {
-			continue // it was not possible
+			continue // the fault could not be injected
 		}
 		text := describeFault(f)
 		if len(f.Hits) == 0 {
@@ -39,8 +39,7 @@ func (r *Report) faults(d *data) {
 	d.LeftOut.Faults = max(len(rec.Faults)-MaxPageFaults, 0)
 }
 
-// ends returns when a fault was over: when it was undone, when the killed member started again, or
-// when its time was up.
+// ends returns the time at which a fault was healed or expired, or at which the killed member restarted.
 func ends(f *sim.Struck, rec *sim.Recording) int64 {
 	switch f.Kind {
 	case "reset", "clock-step":
@@ -65,7 +64,7 @@ func ends(f *sim.Struck, rec *sim.Recording) int64 {
 	return f.At + f.For
 }
 
-// struckBy returns the members that a fault strikes; none means all.
+// struckBy returns the members affected by a fault, or nil if it affects all members.
 func (d *data) struckBy(f *sim.Struck) []int {
 	if f.Member == "" {
 		return nil
@@ -80,12 +79,12 @@ func (d *data) struckBy(f *sim.Struck) []int {
 	return one
 }
 
-// A message is an array: from, to, sent, latency (-1: it never arrived), type, flags, bytes, term,
-// index, entries, commit index. These are the flags:
+// Message flags. A message is encoded as the array [from, to, sent, latency, type, flags, bytes, term, index, entries,
+// commit index], with a latency of -1 if it never arrived.
 const (
-	wasResent  = 1 << iota // lost at first, then sent again
-	wasDelayed             // arrived later than it should have
-	saysYes                // a positive answer
+	wasResent   = 1 << iota // lost and retransmitted
+	wasDelayed              // delayed by a fault
+	wasAccepted             // a successful response
 )
 
 func (r *Report) messages(d *data) {
@@ -114,7 +113,7 @@ func (r *Report) messages(d *data) {
 			what |= wasDelayed
 		}
 		if m.Says.OK {
-			what |= saysYes
+			what |= wasAccepted
 		}
 		s := &m.Says
 		d.Messages = append(d.Messages, [11]int64{
@@ -139,13 +138,13 @@ func (r *Report) operations(d *data) {
 		o := &h[i]
 		d.Ops = append(d.Ops, operation{
 			Index: i, Process: o.Process, Kind: string(o.Op), Reads: o.Op.Reads(), Key: clip(o.Key), Call: o.Call, Return: o.Return,
-			Outcome: string(o.Outcome), Member: d.member(t.member(o.Member)), Asks: clip(t.asks(o)), Came: clip(t.came(o)),
+			Outcome: string(o.Outcome), Member: d.member(t.member(o.Member)), Asks: clip(t.describeRequest(o)), Came: clip(t.describeResult(o)),
 			At: o.ModifiedIndex, Error: clip(o.Error),
 		})
 	}
 }
 
-// subject sets what the page is about.
+// subject adds the highlighted finding to d.
 func (r *Report) subject(d *data) {
 	f := r.focus
 	if f == nil {
@@ -157,7 +156,7 @@ func (r *Report) subject(d *data) {
 	}
 }
 
-// order describes an explanation in words.
+// order converts an explanation to its display form.
 func (r *Report) order(e *jepsen.Explanation) *order {
 	t := &summarizer{src: r.src, focus: r.focus}
 	o := &order{Key: clip(e.Key), Of: len(e.Ops), Before: max(len(e.Order)-maxOrder, 0)}
@@ -165,16 +164,16 @@ func (r *Report) order(e *jepsen.Explanation) *order {
 	words := func(i int) placed {
 		op, h := &e.Ops[i], r.src.Recording.History
 		at, log := find(h, op.Process, op.Call), ""
-		if at >= 0 { // as its client saw it, not as the log shows it
+		if at >= 0 { // prefer the client's view of the operation to the log's
 			if h[at].Outcome != op.Outcome {
 				log = fmt.Sprintf(" (the write was committed at index %d)", op.ModifiedIndex)
 			}
 			op = &h[at]
 		}
-		return placed{Index: at, At: op.Call, Text: clip(t.asks(op) + "; " + t.came(op) + log)}
+		return placed{Index: at, At: op.Call, Text: clip(t.describeRequest(op) + "; " + t.describeResult(op) + log)}
 	}
 	for n, i := range e.Order {
-		at = max(at, e.Ops[i].Call) // the earliest time that the order allows
+		at = max(at, e.Ops[i].Call) // earliest possible linearization point
 		if n < o.Before {
 			continue
 		}

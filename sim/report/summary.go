@@ -14,7 +14,7 @@ import (
 // Summary describes a run in plain English.
 type Summary struct {
 	Title string   // the run and its result in one sentence
-	Facts []string // how to repeat the run, and some totals
+	Facts []string // reproduction details and totals
 	Lines []Line   // ordered by time
 	// Finding is the reason for the verdict, in sentences; empty for a successful run.
 	Finding []string
@@ -27,16 +27,15 @@ type Line struct {
 	At   int64  `json:"at"`   // virtual nanoseconds
 	Kind string `json:"kind"` // leader, fault, process, snapshot, operation, note
 	Text string `json:"text"`
-	// Op is the operation that the line is about, as an index of the history. Fault is the fault,
-	// as an index of the recording. -1: none.
+	// Op is an index into the history, and Fault is an index into Recording.Faults. Each is -1 if not applicable.
 	Op    int `json:"op"`
 	Fault int `json:"fault"`
 }
 
 // Limits for the summary of a failed run.
 const (
-	maxKeyOps  = 8               // operations on the finding's key, besides those of the finding
-	maxChanges = 24              // lines about members; if there are more, those earlier than lookBack are left out
+	maxKeyOps  = 8               // additional operations on the finding's key
+	maxChanges = 24              // member events; beyond this, events older than lookBack are omitted
 	lookBack   = 5 * time.Second // time before the finding's first operation
 )
 
@@ -47,7 +46,7 @@ type summarizer struct {
 	lines []Line
 }
 
-// Summarize makes the summary of a run.
+// Summarize returns the summary of a run.
 func Summarize(src *Source) *Summary { return summarize(src, focusOn(src)) }
 
 func summarize(src *Source, f *focus) *Summary {
@@ -77,7 +76,7 @@ func (t *summarizer) add(at int64, kind, format string, args ...any) *Line {
 	return &t.lines[len(t.lines)-1]
 }
 
-// member returns the name of the member with a client URL.
+// member returns the name of the member with the given client URL.
 func (t *summarizer) member(url string) string {
 	if r := t.src.Recording.Run; r != nil && r.Addrs[url] != "" {
 		return r.Addrs[url]
@@ -95,7 +94,7 @@ func (t *summarizer) title() string {
 	default:
 		outcome = "failed: " + string(rep.Verdict)
 	}
-	return fmt.Sprintf("%d members, %s of load, %s — %s.", rep.Plan.Nodes, after(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
+	return fmt.Sprintf("%d members, %s of load, %s — %s.", rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -145,18 +144,18 @@ func checked(rep *sim.Report) string {
 	return strings.Join(parts, ", ")
 }
 
-// leaders adds a line for each start and end of a leadership.
+// leaders adds a line each time a member gains or loses leadership.
 func (t *summarizer) leaders() {
 	if t.src.Recording.Run == nil {
 		return
 	}
-	leads := map[string]jepsen.Role{} // by member; read by key only
+	leads := map[string]jepsen.Role{} // keyed by member; never iterated
 	for _, r := range t.src.Recording.Run.Roles {
 		switch {
 		case r.State == "leader":
 			t.add(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
 			leads[r.Member] = r
-		case leads[r.Member].Life == r.Life: // a leader that died meanwhile has a line about its death
+		case leads[r.Member].Life == r.Life: // skip leaders that crashed, because the crash has its own line
 			t.add(r.At, "leader", "%s steps down as leader of term %d and becomes a %s in term %d.", r.Member, leads[r.Member].Term, r.State, r.Term)
 			delete(leads, r.Member)
 		}
@@ -171,7 +170,7 @@ func (t *summarizer) faults() {
 		}
 		text := describeFault(f)
 		if f.For > 0 && f.Kind != "clock-step" {
-			text += ", for " + after(f.For)
+			text += ", for " + formatDuration(f.For)
 		}
 		if len(f.Hits) == 0 {
 			text += "; never triggered"
@@ -232,7 +231,7 @@ func (t *summarizer) snapshots() {
 		member string
 		n      int
 	}
-	begun := map[life]int64{} // first role, by life; read by key only
+	begun := map[life]int64{} // time of each incarnation's first role; never iterated
 	for _, r := range run.Roles {
 		if at := (life{r.Member, r.Life}); begun[at] == 0 {
 			begun[at] = r.At
@@ -262,7 +261,7 @@ func (t *summarizer) cutToFocus() {
 		return
 	}
 	var kept []Line
-	lead := -1 // the last line about a leader before the cut: it says who leads when the summary begins
+	lead := -1 // keep the last omitted leader change, to show the initial leader
 	for i, l := range t.lines[:n] {
 		if l.Kind == "leader" {
 			lead = i
@@ -278,7 +277,7 @@ func (t *summarizer) cutToFocus() {
 	t.lines = append(kept, t.lines[n:]...)
 }
 
-// operations adds the operations of the finding and the last ones before them on its key.
+// operations adds the finding's operations and the most recent earlier operations on the same key.
 func (t *summarizer) operations() {
 	f, h := t.focus, t.src.Recording.History
 	var before []int
@@ -290,11 +289,11 @@ func (t *summarizer) operations() {
 	slices.SortStableFunc(before, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	before = before[max(len(before)-maxKeyOps, 0):]
 	for _, i := range append(before, f.ops...) {
-		t.add(h[i].Call, "operation", "%s; %s.", t.asks(&h[i]), t.came(&h[i])).Op = i
+		t.add(h[i].Call, "operation", "%s; %s.", t.describeRequest(&h[i]), t.describeResult(&h[i])).Op = i
 	}
 }
 
-// informative reports whether the result of an operation says anything about the state.
+// informative reports whether an operation reveals or may have changed the state.
 func informative(o *jepsen.Operation) bool {
 	return o.Outcome == jepsen.OK && o.Op != jepsen.Watch && o.Op != jepsen.Stream || o.Outcome == jepsen.Unknown && !o.Op.Reads()
 }

@@ -10,8 +10,7 @@ import (
 // textWidth is the line length of the text.
 const textWidth = 110
 
-// WriteText writes the summary for a terminal. Lines have at most 110 columns, except for longer
-// words.
+// WriteText writes the summary as plain text, wrapped at 110 columns.
 func (s *Summary) WriteText(w io.Writer) error {
 	var b strings.Builder
 	wrap(&b, "", s.Title)
@@ -38,8 +37,7 @@ func (s *Summary) WriteText(w io.Writer) error {
 	return nil
 }
 
-// wrap writes a text after a mark and indents its further lines. The text cannot end a line or move
-// the cursor.
+// wrap writes text after the prefix mark, wrapping it with a hanging indent. Control characters are replaced.
 func wrap(b *strings.Builder, mark, text string) {
 	at := 0
 	indent := strings.Repeat(" ", utf8.RuneCountInString(mark))
@@ -61,7 +59,7 @@ func wrap(b *strings.Builder, mark, text string) {
 	b.WriteString("\n")
 }
 
-// printable replaces control characters, because keys can contain any.
+// printable replaces control characters, which can occur in keys, with U+FFFD.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r == 0x7f || r >= 0x80 && r < 0xa0 {

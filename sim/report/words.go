@@ -20,7 +20,7 @@ func short(s string) string {
 	return squeeze(fmt.Sprintf("%q… (%d bytes)", strings.ToValidUTF8(s[:maxWords], ""), len(s)))
 }
 
-// squeeze replaces more than eight equal bytes by three, because long values consist of such runs.
+// squeeze abbreviates runs of more than eight identical bytes, which make up most long test values.
 func squeeze(s string) string {
 	var b strings.Builder
 	for i := 0; i < len(s); {
@@ -38,8 +38,8 @@ func squeeze(s string) string {
 	return strings.ReplaceAll(b.String(), "……", "…")
 }
 
-// after formats a duration.
-func after(nanos int64) string {
+// formatDuration formats a duration with a precision that suits its magnitude.
+func formatDuration(nanos int64) string {
 	d := time.Duration(nanos)
 	switch {
 	case d >= time.Second:
@@ -50,8 +50,8 @@ func after(nanos int64) string {
 	return d.Round(time.Microsecond).String()
 }
 
-// verbs has the words for what a client requests.
-var verbs = map[jepsen.Kind]string{ // read by key only
+// verbs maps each kind of operation to its description.
+var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.Read: "quorum GET of", jepsen.LocalRead: "local GET of", jepsen.List: "quorum list of", jepsen.LocalList: "local list of",
 	jepsen.Write: "PUTs", jepsen.Create: "creates", jepsen.Update: "updates", jepsen.CAS: "swaps", jepsen.Refresh: "refreshes",
 	jepsen.Delete: "DELETEs", jepsen.CAD: "DELETEs", jepsen.InOrder: "POSTs to", jepsen.MakeDir: "creates the directory",
@@ -62,8 +62,8 @@ var verbs = map[jepsen.Kind]string{ // read by key only
 	jepsen.RemoveDir: "removes the directory", jepsen.RemoveAll: "recursively removes", jepsen.Watch: "watch of", jepsen.Stream: "watch stream of",
 }
 
-// asks describes a request: "p2 PUTs /a = "3" through m1".
-func (t *summarizer) asks(o *jepsen.Operation) string {
+// describeRequest describes an operation's request, for example: p2 PUTs /a = "3" via m1.
+func (t *summarizer) describeRequest(o *jepsen.Operation) string {
 	var b strings.Builder
 	if o.Op.Reads() {
 		fmt.Fprintf(&b, "p%d's %s %s", o.Process, verbs[o.Op], o.Key)
@@ -92,9 +92,9 @@ func (t *summarizer) asks(o *jepsen.Operation) string {
 	return b.String()
 }
 
-// came describes the result of an operation.
-func (t *summarizer) came(o *jepsen.Operation) string {
-	took := after(o.Return - o.Call)
+// describeResult describes an operation's result.
+func (t *summarizer) describeResult(o *jepsen.Operation) string {
+	took := formatDuration(o.Return - o.Call)
 	switch {
 	case o.Outcome == jepsen.Unknown && o.Op.Reads():
 		return fmt.Sprintf("no response within %s", took)
@@ -109,7 +109,7 @@ func (t *summarizer) came(o *jepsen.Operation) string {
 	case o.Outcome == jepsen.Fail:
 		return fmt.Sprintf("failed after %s", took)
 	case o.Op == jepsen.Watch || o.Op == jepsen.Stream:
-		return fmt.Sprintf("in %s, received %s", took, shown(o.Events))
+		return fmt.Sprintf("in %s, received %s", took, describeEvents(o.Events))
 	case o.Op == jepsen.List || o.Op == jepsen.LocalList || o.Op == jepsen.Save || o.Op == jepsen.StaleSave:
 		return fmt.Sprintf("after %s, returned %s at index %d", took, count(len(o.Nodes), "node"), o.EtcdIndex)
 	case o.Op.Reads() && o.Missing:
@@ -120,8 +120,8 @@ func (t *summarizer) came(o *jepsen.Operation) string {
 	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
 }
 
-// shown lists the events that a watch received.
-func shown(events []jepsen.Event) string {
+// describeEvents summarizes the events that a watch received.
+func describeEvents(events []jepsen.Event) string {
 	if len(events) == 0 {
 		return "nothing"
 	}
@@ -137,8 +137,8 @@ func shown(events []jepsen.Event) string {
 	return strings.Join(parts, ", ")
 }
 
-// promises has for each checker the property that it checks.
-var promises = map[string]string{ // read by key only
+// promises maps each checker to the property that it verifies.
+var promises = map[string]string{ // never iterated
 	"invariants":    "All members must agree on a single history and on one leader per term.",
 	"members":       "Only voters may vote or lead, and the member table must eventually match the Raft configuration.",
 	"order":         "Indexes define a total order of all writes, and every response must be consistent with that order.",
@@ -215,7 +215,7 @@ func describeFault(f *sim.Struck) string {
 	if m == "" {
 		return f.Detail
 	}
-	return m + ": " + f.Detail // the details of the other kinds are clear enough
+	return m + ": " + f.Detail // for other kinds, Detail is self-explanatory
 }
 
 // named returns the kind and ID of a fault.
