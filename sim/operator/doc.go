@@ -1,3 +1,3 @@
-// Package operator changes the members of a running cluster over HTTP, as an operator does with
-// "holdfast member add" and "remove". The simulator runs it as a guest on a machine of its own.
+// Package operator changes the membership of a running cluster over HTTP, like "holdfast member add" and "holdfast
+// member remove". The simulator runs it as a guest on a dedicated machine.
 package operator

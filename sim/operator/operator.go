@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// pause is the time between two attempts, and eagerPause the same with Change.Eager.
+	// pause is the delay between attempts. eagerPause replaces it if Change.Eager is set.
 	pause      = 200 * time.Millisecond
 	eagerPause = 10 * time.Millisecond
-	// answerTimeout is how long an operator waits for one answer.
-	answerTimeout = 2 * time.Second
-	// maxAnswerBytes is how much of an answer is read.
-	maxAnswerBytes = 1 << 20
+	// responseTimeout bounds the wait for one response.
+	responseTimeout = 2 * time.Second
+	// maxResponseBytes is the maximum size of a response body.
+	maxResponseBytes = 1 << 20
 )
 
-// Run makes the changes of a task, and reports each when it has ended. After a change that was not
-// made it makes no other.
+// Run applies the task's changes in order and reports the result of each. It stops at the first failed change, unless
+// that change has Once set.
 func Run(network transport.Network, t Task, report func(Report)) error {
 	time.Sleep(t.Wait)
 	for i, c := range t.Changes {
@@ -42,17 +42,17 @@ func Run(network transport.Network, t Task, report func(Report)) error {
 	return nil
 }
 
-// operator makes one change.
+// operator applies one change.
 type operator struct {
 	network transport.Network
 	task    *Task
-	last    bool // it is the last change of the task
+	last    bool // whether this is the last change of the task
 	report  Report
-	// asked reports that a removal was requested, perhaps without an answer.
-	asked bool
+	// requested is set once a removal request has been sent, even if no response arrived.
+	requested bool
 }
 
-// make tries the change at one member after the other.
+// make tries the endpoints in turn until the change succeeds or the deadline passes.
 func (o *operator) make(until time.Time) {
 	for attempt := 0; ; attempt++ {
 		endpoint := o.task.Endpoints[attempt%len(o.task.Endpoints)]
@@ -62,7 +62,7 @@ func (o *operator) make(until time.Time) {
 		}
 		if done {
 			o.report.Outcome = Done
-			if o.last { // the next change follows without delay
+			if o.last { // verify only the last change, so that consecutive changes are not delayed
 				o.verify(o.task.Endpoints[(attempt+1)%len(o.task.Endpoints)])
 			}
 			return
@@ -81,7 +81,7 @@ func (o *operator) make(until time.Time) {
 	}
 }
 
-// try asks one member. It reports whether the change is made.
+// try sends the change to one member and reports whether it has been applied.
 func (o *operator) try(endpoint string) (done bool, err error) {
 	if o.report.Op == Add {
 		return o.add(endpoint)
@@ -91,16 +91,16 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 		if err != nil || status < fasthttp.StatusMultipleChoices || c.Also != "" && strings.Contains(body, c.Also) {
 			return err == nil, err
 		}
-		return false, o.refusal(status, body)
+		return false, o.rejection(status, body)
 	}
 	id, err := o.find(endpoint)
 	if err != nil {
 		return false, err
 	}
 	if id == "" {
-		return o.asked, fmt.Errorf("%s knows no member at %s", endpoint, o.report.Addr)
+		return o.requested, fmt.Errorf("%s knows no member at %s", endpoint, o.report.Addr)
 	}
-	o.asked = true
+	o.requested = true
 	status, body, err := o.change(endpoint, "DELETE", id)
 	switch {
 	case err != nil:
@@ -109,17 +109,18 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 		o.report.ID = id
 		return true, nil
 	}
-	return false, o.refusal(status, body)
+	return false, o.rejection(status, body)
 }
 
-// add adds the member. If an earlier request without an answer has done it, the address is in use.
+// add adds the member. A "peerURL exists" error counts as success, because an earlier attempt may have been applied
+// without a response.
 func (o *operator) add(endpoint string) (done bool, err error) {
 	status, body, err := o.change(endpoint, "POST", "")
 	if err != nil {
 		return false, err
 	}
 	if status != fasthttp.StatusCreated {
-		err := o.refusal(status, body)
+		err := o.rejection(status, body)
 		return strings.Contains(body, "peerURL exists"), err
 	}
 	var added member
@@ -164,22 +165,21 @@ func (o *operator) change(endpoint, method, id string) (status int, response str
 
 var errNotSent = errors.New("cannot connect")
 
-// refusal returns the error for an answer that is no success. It counts those that say why the change
-// was not made.
-func (o *operator) refusal(status int, body string) error {
+// rejection returns the error for an unsuccessful response, and counts 409 Conflict responses.
+func (o *operator) rejection(status int, body string) error {
 	if status == fasthttp.StatusConflict {
 		o.report.Refusals++
 	}
 	return fmt.Errorf("status %d: %s", status, strings.TrimSpace(body))
 }
 
-// member is a member in an answer of the members API.
+// member is an entry in a members API response.
 type member struct {
 	ID       string   `json:"id"`
 	PeerURLs []string `json:"peerURLs"`
 }
 
-// find returns the id of the member at the address of the change; "" if there is none.
+// find returns the ID of the member at the change's address, or "" if there is none.
 func (o *operator) find(endpoint string) (id string, err error) {
 	status, body, err := o.request(endpoint, "GET", "/v2/members", "")
 	if err != nil {
@@ -199,16 +199,16 @@ func (o *operator) find(endpoint string) (id string, err error) {
 	return "", nil
 }
 
-// request sends one request on a connection of its own.
-func (o *operator) request(endpoint, method, path, body string) (status int, answer string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+// request sends one request on a new connection.
+func (o *operator) request(endpoint, method, path, body string) (status int, response string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
 	conn, err := o.network.Dial(ctx, strings.TrimPrefix(endpoint, "http://"))
 	if err != nil {
 		return 0, "", fmt.Errorf("%w to %s: %w", errNotSent, endpoint, err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return 0, "", fmt.Errorf("ask %s: %w", endpoint, err)
 	}
 	var req fasthttp.Request
@@ -225,7 +225,7 @@ func (o *operator) request(endpoint, method, path, body string) (status int, ans
 		err = out.Flush()
 	}
 	if err == nil {
-		err = resp.ReadLimitBody(bufio.NewReader(conn), maxAnswerBytes)
+		err = resp.ReadLimitBody(bufio.NewReader(conn), maxResponseBytes)
 	}
 	if err != nil {
 		return 0, "", fmt.Errorf("ask %s: %w", endpoint, err)

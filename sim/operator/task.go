@@ -8,30 +8,30 @@ import (
 	"holdfast/jepsen"
 )
 
-// Task is what an operator has to do.
+// Task is a sequence of changes for an operator to apply.
 type Task struct {
-	// Endpoints has http://ip:port of the members to ask, the first one first.
+	// Endpoints lists the members' URLs (http://ip:port) in the order in which they are tried.
 	Endpoints []string `json:"endpoints"`
-	// Changes are made one after the other.
+	// Changes are applied in order.
 	Changes []Change `json:"changes"`
-	// Patience is how long it tries each of them.
+	// Patience is how long each change is retried.
 	Patience time.Duration `json:"patience"`
-	// Wait is the time before the first.
+	// Wait is the delay before the first change.
 	Wait time.Duration `json:"wait,omitempty"`
 }
 
-// Change is one change of members.
+// Change is a membership change or another administrative request.
 type Change struct {
 	Op   string `json:"op"`   // Add, Remove or Request
-	Addr string `json:"addr"` // of the member's peer port: "10.0.0.4:2380"
-	// Once asks one member that answers, and goes on with the next change whatever it says.
+	Addr string `json:"addr"` // the member's peer address, such as "10.0.0.4:2380"
+	// Once disables retries after a rejection, and lets the task continue even if the change fails.
 	Once bool `json:"once,omitempty"`
-	// Method, Path and Body describe a Request. It is done with a status below 300, or with a response that contains Also.
+	// Method, Path and Body describe a Request. It succeeds if the status is below 300 or the response contains Also.
 	Method string `json:"method,omitempty"`
 	Path   string `json:"path,omitempty"`
 	Body   string `json:"body,omitempty"`
 	Also   string `json:"also,omitempty"`
-	// Eager repeats the request almost without a pause.
+	// Eager shortens the delay between retries.
 	Eager bool `json:"eager,omitempty"`
 }
 
@@ -47,24 +47,24 @@ type Outcome string
 
 // The outcomes of a change.
 const (
-	Done    Outcome = "done"    // the cluster confirmed it, or had it already
-	Refused Outcome = "refused" // the cluster gave a reason, to the end
-	Unknown Outcome = "unknown" // there was no answer to the end
+	Done    Outcome = "done"    // the change was applied, or was already in effect
+	Refused Outcome = "refused" // the cluster rejected the change
+	Unknown Outcome = "unknown" // no definite response before the deadline
 )
 
-// Report is what came of a change.
+// Report describes the result of a change.
 type Report struct {
 	Change
 	Outcome Outcome `json:"outcome"`
-	ID      string  `json:"id,omitempty"` // of the member, if the cluster confirmed the change itself
-	// Refusals counts the answers with a reason, Detail is the last one, or the last error.
+	ID      string  `json:"id,omitempty"` // member ID, if the cluster confirmed the change
+	// Refusals is the number of 409 Conflict responses. Detail is the last error message.
 	Refusals int    `json:"refusals,omitempty"`
 	Detail   string `json:"detail,omitempty"`
-	// Requests has the requests of an Add or Remove that may change the membership, with times in Unix nanoseconds.
+	// Requests records the mutating requests sent for an Add or Remove. Times are in Unix nanoseconds.
 	Requests []jepsen.MemberRequest `json:"requests,omitempty"`
 }
 
-// Arg returns the task as an argument of a process. ParseArgs reads it.
+// Arg encodes the task as a command-line argument for [ParseArgs].
 func (t Task) Arg() string { return encode(t) }
 
 // String returns the report in JSON.
