@@ -1,10 +1,11 @@
-// Command hostbuild is go build for holdfast-sim, with three edits of wazero that make runs faster on Linux.
+// Command hostbuild runs go build for holdfast-sim with three wazero patches that speed up simulations on Linux.
 //
 //	go run ./sim/hostbuild -o bin/ ./cmd/holdfast-sim
 //
-// wazero compares each address that a guest uses with the size of its memory. That is more than half of the machine code. The
-// simulator puts guard pages behind each memory (sim/memory_linux.go), so the processor can do it instead. A guest that gets there,
-// which in Go takes a fault of unsafe code, then ends the simulator's process instead of its own.
+// wazero bounds-checks every guest memory access, which accounts for more than half of the generated code. The
+// simulator places guard pages after each memory (see sim/engine/memory_linux.go), so the hardware can do these checks
+// instead. An out-of-bounds access, which in Go requires a bug in unsafe code, then crashes the simulator rather than
+// the guest.
 //
-// A simulator that was built by go build alone plays the same runs with the same hashes; .ci/run compares the two.
+// A simulator built with plain go build produces the same runs and hashes; .ci/run verifies this.
 package main

@@ -16,12 +16,12 @@ var edits = []patch.Edit{
 		Old: "	builder.InsertInstruction(exitIfNZ)\n\n	// Load the value from memBase + extBaseAddr.\n",
 		New: "	if runtime.GOOS != \"linux\" {\n		builder.InsertInstruction(exitIfNZ)\n	}\n",
 	},
-	{ // a program without guard pages must not find this code in the cache
+	{ // change the cache key, so that unpatched builds do not load this code
 		Module: wazero, File: "internal/engine/wazevo/engine_cache.go",
 		Old: "	s.Write(magic)\n",
 		New: "	s.Write(magic)\n	s.Write([]byte(\"guard pages\"))\n",
 	},
-	{ // large pages for the code, if the system has any
+	{ // use huge pages for generated code, if available
 		Module: wazero, File: "internal/platform/mmap_linux.go",
 		Old: "	return unix.Mmap(-1, 0, size, prot, flag)\n",
 		New: "	b, err := unix.Mmap(-1, 0, size, prot, flag)\n	_ = unix.Madvise(b, unix.MADV_HUGEPAGE)\n	return b, err\n",
