@@ -1,8 +1,8 @@
-// Package interrupt lets the simulator's goroutines lose their turn between two statements. A guest has one thread, and
-// Go switches goroutines only where they block. So without this no other goroutine ever sees what one has done by half:
-// between the release of a lock and the next statement, or between two writes of atomics.
+// Package interrupt inserts preemption points into the guest's source code. A guest has one thread, and its goroutines
+// switch only when they block. Without these points, a goroutine could never observe another's intermediate state, such
+// as between an unlock and the next statement, or between two atomic writes.
 //
-// File inserts calls of runtime.Interrupt into a source file: behind each release of a lock and each write of an atomic,
-// deferred or not, before each lock, and where a block or a variable depends on an atomic. The call does nothing unless the run
-// has chosen this point (see build_interrupt.go of package sim).
+// [File] inserts calls to runtime.Interrupt before each lock, after each unlock and atomic write (including deferred
+// ones), and after each condition or assignment that reads an atomic. A call does nothing unless the run has enabled
+// that point; see sim/build/interrupt.go.
 package interrupt

@@ -16,10 +16,10 @@ import (
 // ErrSource is wrapped by errors about a source that cannot be parsed.
 var ErrSource = errors.New("insert interrupts")
 
-// Raft is the module whose sources get interrupts, too.
+// Raft is the path of the Raft module, which is also instrumented.
 const Raft = "github.com/hashicorp/raft"
 
-// Folders returns the folders of the packages of a member that have locks or atomics.
+// Folders returns the directories of the server packages that use locks or atomics.
 func Folders() []string {
 	return []string{
 		"node/replica", "node/logs", "node/watch", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
@@ -28,9 +28,9 @@ func Folders() []string {
 	}
 }
 
-// File returns a source file of the package in a folder with its interrupts. Lines keep their numbers. The number of a
-// point depends only on its folder, its function, and how many there are before it. So a change of one function leaves the
-// points of all others as they are.
+// File returns source with preemption points inserted, preserving line numbers. A point's ID depends only on its
+// folder, its function and its position within that function, so editing one function does not renumber the points of
+// others.
 func File(folder, source string) (string, error) {
 	files := token.NewFileSet()
 	parsed, err := parser.ParseFile(files, folder, source, parser.SkipObjectResolution)
@@ -64,12 +64,12 @@ func (in *inserter) insert(at token.Pos, text string) {
 	in.insertions = append(in.insertions, patch.Insertion{Offset: in.offset(at), Text: text})
 }
 
-// add inserts an interrupt, between two texts.
-func (in *inserter) add(at token.Pos, before, behind string) {
+// add inserts a preemption point, surrounded by the given prefix and suffix.
+func (in *inserter) add(at token.Pos, before, after string) {
 	h := fnv.New32a()
 	fmt.Fprint(h, in.function, in.points)
 	in.points++
-	in.insert(at, fmt.Sprintf("%sinterrupts.Interrupt(%d)%s", before, h.Sum32(), behind))
+	in.insert(at, fmt.Sprintf("%sinterrupts.Interrupt(%d)%s", before, h.Sum32(), after))
 }
 
 func (in *inserter) visit(n ast.Node) bool {
@@ -99,7 +99,7 @@ func (in *inserter) list(statements []ast.Stmt) {
 			}
 		case *ast.DeferStmt:
 			if publishes(s.Call) {
-				in.add(s.Pos(), "defer ", "; ") // what is deferred first runs last
+				in.add(s.Pos(), "defer ", "; ") // deferred first, so that it runs after the original call
 			}
 		case *ast.AssignStmt:
 			if readsAtomic(s) {
@@ -122,13 +122,13 @@ func publishes(e ast.Expr) bool {
 func readsAtomic(code ast.Node) (reads bool) {
 	ast.Inspect(code, func(n ast.Node) bool {
 		switch n := n.(type) {
-		case *ast.FuncLit: // it has points of its own
+		case *ast.FuncLit: // function literals are instrumented separately
 			return false
 		case *ast.CallExpr:
 			switch method(n) {
 			case "Load", "Swap", "CompareAndSwap":
 				reads = true
-			case "Add": // times have this method, too
+			case "Add": // match only ±1, to exclude time.Time.Add
 				reads = reads || len(n.Args) == 1 && strings.TrimPrefix(types.ExprString(n.Args[0]), "-") == "1"
 			}
 		}
@@ -137,7 +137,7 @@ func readsAtomic(code ast.Node) (reads bool) {
 	return reads
 }
 
-// method returns the name of the method that an expression calls, "" if it calls none.
+// method returns the name of the method that e calls, or "" if e is not a method call.
 func method(e ast.Expr) string {
 	if call, ok := e.(*ast.CallExpr); ok {
 		if f, ok := call.Fun.(*ast.SelectorExpr); ok {
