@@ -6,17 +6,16 @@ import (
 	"strings"
 )
 
-// Rotted describes the damage that Rot did.
+// Rotted describes the corruption caused by [Disk.Rot].
 type Rotted struct {
 	Path   string
 	Offset int64 // offset of the first damaged byte
 	Bits   int   // number of flipped bits, all within one sector
 }
 
-// Rot flips one bit, or up to eight bits of one sector, as can happen on a disk at rest. The bits
-// are in a file below a path, or in the file with that path. It chooses evenly among the durable
-// bytes: those in a synced sector of a file whose whole path is synced. Zeros at the end of a file
-// are left alone, because they hold no data. It returns false if there are no such bytes.
+// Rot simulates bit rot by flipping one to eight bits in one sector of a file at or below the given path. The location
+// is chosen uniformly among synced bytes of files with a fully synced path, excluding trailing zeros. It returns false
+// if there are no such bytes.
 func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 	type candidate struct {
 		path string
@@ -50,7 +49,7 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 	return Rotted{}, false
 }
 
-// durably is like walk, but follows only synced names.
+// durably is like walk, but follows only synced directory entries.
 func (d *Disk) durably(path string) (*inode, bool) {
 	n := d.root
 	for _, name := range split(path) {
@@ -61,15 +60,15 @@ func (d *Disk) durably(path string) (*inode, bool) {
 	return n, true
 }
 
-// inBoth returns the names that are the same in both halves of a directory.
+// inBoth returns the directory entries that are identical in the volatile and durable states.
 func inBoth(d *dir) []entry {
 	return slices.DeleteFunc(slices.Clone(d.entries), func(e entry) bool { return lookup(d.synced, e.name) != e.node })
 }
 
-// synced counts the bytes that are the same in both halves because they were synced.
+// synced returns the number of synced bytes, excluding trailing zeros.
 func (f *file) synced() int {
 	n := f.syncedEnd()
-	for s := range f.before { // only added up
+	for s := range f.before { // iteration order does not matter
 		n -= len(sector(f.data[:f.syncedEnd()], s))
 	}
 	return n
@@ -79,7 +78,7 @@ func (f *file) syncedEnd() int {
 	return len(bytes.TrimRight(f.data[:min(len(f.data), f.durableSize)], "\x00"))
 }
 
-// flip damages the n-th synced byte, and perhaps others in its sector.
+// flip corrupts the nth synced byte and possibly other bytes in the same sector.
 func (f *file) flip(n int, by *dice) (first, bits int) {
 	s := 0
 	for ; ; s++ {
@@ -107,9 +106,8 @@ func (f *file) flip(n int, by *dice) (first, bits int) {
 	return s*SectorBytes + slices.Min(flipped)/8, len(flipped)
 }
 
-// Wipe removes a file or a directory tree durably, like an operator who empties a data directory or
-// replaces a disk ("" or ".": everything). All other changes of names become durable as well, and
-// open files no longer work. It returns false if the path does not exist.
+// Wipe durably removes a file or directory tree; "" or "." erases the whole disk. It also syncs all pending directory
+// operations and invalidates open files. It returns false if the path does not exist.
 func (d *Disk) Wipe(path string) bool {
 	n, errno := d.walk(path)
 	if errno != 0 {
@@ -126,7 +124,7 @@ func (d *Disk) Wipe(path string) bool {
 		n.dir = dir{}
 		return true
 	}
-	above, name, _ := d.parent(path) // it exists, so its parent does
+	above, name, _ := d.parent(path) // cannot fail, because path exists
 	above.dir.entries = set(above.dir.entries, name, nil)
 	above.dir.synced = set(above.dir.synced, name, nil)
 	return true

@@ -9,8 +9,8 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// NoSpace is the error of a full disk. It stands for ENOSPC, which wazero cannot pass on. No operation on a file has
-// another use for ERANGE.
+// NoSpace is the error returned when the disk is full. wazero cannot represent ENOSPC, so ERANGE, which file operations
+// do not otherwise use, stands in for it.
 const NoSpace = sys.ERANGE
 
 // Limits of one disk.
@@ -18,22 +18,21 @@ const (
 	// MaxBytes is the size of a disk, unless SetCapacity makes it smaller. Writes beyond it fail
 	// with NoSpace.
 	MaxBytes = 1 << 30
-	// MaxNameBytes is the maximum length of one name in a path.
+	// MaxNameBytes is the maximum length of a path element.
 	MaxNameBytes = 255
 )
 
-// Disk is the file system of one member. Use New to make one. It must not be used by two goroutines
-// at once.
+// Disk is the file system of one simulated machine. Create it with [New]. It is not safe for concurrent use.
 type Disk struct {
 	root     *inode
 	lastIno  uint64
-	used     int64 // bytes of all files that have a name
-	capacity int64 // bytes
+	used     int64 // total size of all linked files
+	capacity int64 // in bytes
 	hooks    Hooks
-	unsynced []*nameOp // operations on names that a power cut may undo, oldest first
-	writing  entered   // the write that the process has started and not finished
-	// life counts mounts, power cuts and wipes. Files that were opened in an earlier life no longer
-	// work.
+	unsynced []*nameOp // directory operations that a power cut may undo, oldest first
+	writing  entered   // the write in progress
+	// life is a generation number, incremented by each mount, power cut and wipe. Files opened in an earlier generation
+	// are invalid.
 	life uint64
 }
 
@@ -45,15 +44,15 @@ func New() *Disk {
 	return d
 }
 
-// Mount returns the disk as a file system for one process. It reports each operation to hooks.
-// Files that an earlier process has left open answer EIO.
+// Mount returns the disk as a file system for one process, reporting each operation to hooks. Files left open by an
+// earlier process return EIO.
 func (d *Disk) Mount(hooks Hooks) sys.FS {
 	d.hooks = hooks
 	d.life++
 	return &mount{d: d, hooks: hooks, life: d.life}
 }
 
-// Copy returns a disk with the same files, as the process sees them. All of them are durable.
+// Copy returns a new disk with the current contents of d, fully synced.
 func (d *Disk) Copy() *Disk {
 	c := New()
 	c.root, c.used = c.copied(d.root), d.used
@@ -71,14 +70,14 @@ func (d *Disk) copied(n *inode) *inode {
 	return c
 }
 
-// SetCapacity sets the size of the disk, at most MaxBytes. A write beyond it writes as much as fits
-// and then fails with NoSpace. Existing data stays, even if it is more.
+// SetCapacity sets the size of the disk, up to MaxBytes. A write that exceeds it is cut short and then fails with
+// NoSpace. Existing data is kept even if it exceeds the new capacity.
 func (d *Disk) SetCapacity(bytes int64) { d.capacity = min(bytes, MaxBytes) }
 
-// Used returns the number of bytes in all files that have a name.
+// Used returns the total size in bytes of all linked files.
 func (d *Disk) Used() int64 { return d.used }
 
-// Unsynced counts what a power cut could lose: sectors of named files, and names.
+// Unsynced returns the number of sectors and directory entries that a power cut could lose.
 func (d *Disk) Unsynced() (sectors, names int) {
 	d.root.files("", volatile, func(_ string, n *inode) { sectors += n.file.unsynced() })
 	return sectors, d.unsyncedNames()
@@ -90,7 +89,7 @@ func (d *Disk) newInode(mode fs.FileMode) *inode {
 	return &inode{ino: d.lastIno, mode: mode, mtime: now, atime: now}
 }
 
-// walk finds the node of a cleaned, relative path; "." and "" are the root.
+// walk returns the inode for a clean relative path. "." and "" refer to the root.
 func (d *Disk) walk(path string) (*inode, sys.Errno) {
 	n := d.root
 	for _, name := range split(path) {
@@ -104,7 +103,7 @@ func (d *Disk) walk(path string) (*inode, sys.Errno) {
 	return n, 0
 }
 
-// parent finds the directory that has the last name of path.
+// parent returns the parent directory of path and the final path element.
 func (d *Disk) parent(path string) (*inode, string, sys.Errno) {
 	names := split(path)
 	if len(names) == 0 {
@@ -124,7 +123,7 @@ func (d *Disk) parent(path string) (*inode, string, sys.Errno) {
 	return n, name, 0
 }
 
-// above returns the directories on the way to path's last name, without the root.
+// above returns the ancestor directories of path, excluding the root.
 func (d *Disk) above(path string) []*inode {
 	names := split(path)
 	var out []*inode
@@ -143,13 +142,13 @@ func split(path string) []string {
 	return strings.Split(path, "/")
 }
 
-// link adds the name of a new node to a directory.
+// link adds an entry for a new inode to a directory.
 func (d *Disk) link(dir *inode, name string, n *inode) {
 	n.nlink = 1
 	d.do(&nameOp{changes: []change{{dir, name, n}}})
 }
 
-// unlink removes the name of a node from a directory.
+// unlink removes an entry from a directory.
 func (d *Disk) unlink(dir *inode, name string) {
 	n := dir.dir.get(name)
 	o := &nameOp{changes: []change{{dir, name, nil}}}
@@ -157,7 +156,7 @@ func (d *Disk) unlink(dir *inode, name string) {
 	d.do(o)
 }
 
-// free updates the used bytes when a node loses its name.
+// free releases the space of an unlinked inode.
 func (d *Disk) free(o *nameOp, n *inode) {
 	n.nlink = 0
 	d.used -= int64(len(n.file.data))
@@ -166,35 +165,35 @@ func (d *Disk) free(o *nameOp, n *inode) {
 	}
 }
 
-// resized updates the used bytes for a file that was size bytes long.
+// resized updates the space accounting after n has changed from the given size.
 func (d *Disk) resized(n *inode, size int) {
-	if n.nlink > 0 { // files without a name do not count
+	if n.nlink > 0 { // unlinked files do not count
 		d.used += int64(len(n.file.data) - size)
 	}
 }
 
-// entered is a write that has been started but not done; node nil: none.
+// entered is a write in progress. node is nil if there is none.
 type entered struct {
 	node *inode
 	p    []byte
 	off  int
 }
 
-// Tears reports whether the current operation is a write that a power cut can visibly tear: it
-// crosses the end of a sector and is not all zeros. Call it from within Hooks.Before.
+// Tears reports whether the current operation is a write that a power cut could visibly tear, that is, a nonzero write
+// that spans sectors. Call it from Hooks.Before.
 func (d *Disk) Tears() bool {
 	w := d.writing
 	return len(w.p) > 0 && w.off/SectorBytes != (w.off+len(w.p)-1)/SectorBytes && len(bytes.TrimRight(w.p, "\x00")) > 0
 }
 
-// tear writes some of the sectors of a write to the volatile half: the first few or, if scattered,
-// any subset. It returns the number of bytes, and whether they were a part of the write.
+// tear applies a random prefix of a write's sectors to the volatile state, or a random subset if scattered is set. It
+// returns the number of bytes written and whether the write was partial.
 func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
 	if w.node == nil || len(w.p) == 0 {
 		return 0, false
 	}
 	first, last := w.off/SectorBytes, (w.off+len(w.p)-1)/SectorBytes
-	prefix := by.below(last - first + 2) // sectors
+	prefix := by.below(last - first + 2) // in sectors
 	scattered = scattered && by.coin()
 	before := len(w.node.file.data)
 	for s := first; s <= last; s++ {
@@ -209,12 +208,12 @@ func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
 	return n, n > 0 && n < len(w.p)
 }
 
-// half selects one of the two halves of a directory.
+// half selects either the volatile or the durable entries of a directory.
 type half func(*dir) []entry
 
 func volatile(d *dir) []entry { return d.entries }
 
-// files calls each for every file below n in one half, ordered by name in each directory.
+// files calls each for every file below n in lexical order, following the entries that in selects.
 func (n *inode) files(path string, in half, each func(path string, n *inode)) {
 	if !n.isDir() {
 		each(path, n)
@@ -225,8 +224,8 @@ func (n *inode) files(path string, in half, each func(path string, n *inode)) {
 	}
 }
 
-// Files returns the sorted paths of all files below a path, or the path itself if it is a file, as
-// the process sees them. It is empty if the path does not exist.
+// Files returns the sorted paths of all files at or below a path, including unsynced files. The result is empty if the
+// path does not exist.
 func (d *Disk) Files(under string) []string {
 	var out []string
 	if n, errno := d.walk(under); errno == 0 {
@@ -236,7 +235,7 @@ func (d *Disk) Files(under string) []string {
 	return out
 }
 
-// ReadFile returns a copy of a file as the process sees it; false if there is no file of that path.
+// ReadFile returns a copy of a file's current contents. It returns false if path is not a regular file.
 func (d *Disk) ReadFile(path string) ([]byte, bool) {
 	n, errno := d.walk(path)
 	if errno != 0 || n.isDir() {

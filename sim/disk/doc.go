@@ -1,40 +1,33 @@
-// Package disk is the disk of a simulated machine: a file system in memory that the member's
-// process uses through WASI.
+// Package disk implements an in-memory file system for a simulated machine, accessed through WASI.
 //
-// It supports what package os needs on GOOS=wasip1. Its contents outlive the process that wrote
-// them. Directories are read in the order of their names. It always knows what a power cut can
-// still lose. All faults are decided by random numbers that the caller provides, so the same
-// numbers give the same disk.
+// It supports the operations that package os needs on GOOS=wasip1. Its contents outlive the process that wrote them.
+// Directory listings are sorted by name. All faults are driven by random numbers from the caller, so they are
+// reproducible.
 //
-// A disk has two halves. The volatile half is what the process sees. The durable half is what has
-// been synced. The bytes of a file are synced by an fsync of the file. A change of a name (create,
-// rename, remove) is synced by an fsync of its directory. The difference is recorded by sector (512
-// bytes) and by operation on names. So the cost of a sync depends on what has changed since the
-// last one, not on the size of the file.
+// A disk has a volatile state, which the process sees, and a durable state, which has been synced. An fsync of a file
+// syncs its data. An fsync of a directory syncs its creates, renames and removes. Unsynced changes are tracked per
+// 512-byte sector and per directory operation, so the cost of a sync is proportional to the changes, not to the file
+// size.
 //
-// # What a power cut may leave
+// # Power cuts
 //
-// Of the unsynced operations on names any subset may persist. Each persists completely or not at
-// all: a rename never leaves both names or none, as on a journaling file system. An operation never
-// persists without the earlier ones on the same name or the same file. The contents of a directory
-// and its own name are independent of each other.
+// Any subset of the unsynced directory operations may persist. Each is atomic, as on a journaling file system: a rename
+// never leaves both names or neither. An operation persists only if all earlier operations on the same name or file do.
+// A directory's contents persist independently of its own entry.
 //
-// Of an unsynced file any subset of the changed sectors may persist. In some power cuts it is the
-// first ones, as on a disk that writes in order. The length of the file is the synced one, the
-// newest one, or a sector boundary in between. Bytes within it that were not written are zeros. If
-// the file was truncated since the last sync, this either persists completely, before everything
-// written after it, or not at all.
+// Any subset of a file's unsynced sectors may persist. Some power cuts keep a prefix, as on a disk that writes in
+// order. The resulting length is the synced length, the latest length, or a sector boundary in between; unwritten bytes
+// read as zeros. An unsynced truncation either persists completely, before all later writes, or not at all.
 //
-// A file that loses its name also loses its bytes. What is left is durable.
+// A file whose directory entry is lost also loses its data. Everything that survives is durable.
 //
 // # Faults
 //
-// Hooks.Before can make any operation fail. A sync that fails may have made part of the data
-// durable. The rest may count as clean from then on, so that a later successful sync does not save
-// it. Several kernels behave like that. Bytes that are written again are saved again.
+// Hooks.Before can fail any operation. A failed sync may persist part of the data and mark the rest clean, as several
+// kernels do, so that a later successful sync skips it unless it is rewritten.
 //
-// A full disk answers NoSpace.
+// Writes to a full disk fail with [NoSpace].
 //
-// There are no links. Permissions are recorded but not enforced. Modes and times are always
-// durable. Only one process at a time can use a disk.
+// Links are not supported. Permissions are recorded but not enforced. Modes and timestamps are always durable. Only one
+// process can use a disk at a time.
 package disk

@@ -9,7 +9,7 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// mount is a Disk as one process sees it.
+// mount is one process's view of a Disk.
 type mount struct {
 	sys.UnimplementedFS
 	d     *Disk
@@ -24,7 +24,7 @@ func (m *mount) enter(op Op, path string) Fault {
 		return dead
 	}
 	fault := m.hooks.Before(op, path)
-	if m.life != m.d.life { // the power was cut, or the process was replaced, meanwhile
+	if m.life != m.d.life { // a power cut or remount occurred during the hook
 		return dead
 	}
 	return fault
@@ -35,7 +35,7 @@ func (m *mount) done(op Op, path string, a, b int64, errno sys.Errno) sys.Errno 
 	return errno
 }
 
-// stat answers a stat and reports the whole answer to the hooks.
+// stat returns the metadata of n and reports all of it to the hooks.
 func (m *mount) stat(path string, n *inode) (wsys.Stat_t, sys.Errno) {
 	st := n.stat()
 	data := append([]byte(path), 0)
@@ -104,10 +104,10 @@ func (m *mount) Stat(path string) (wsys.Stat_t, sys.Errno) {
 	return m.stat(path, n)
 }
 
-// Lstat implements sys.FS. There are no links.
+// Lstat implements sys.FS. It is equivalent to Stat, because links are not supported.
 func (m *mount) Lstat(path string) (wsys.Stat_t, sys.Errno) { return m.Stat(path) }
 
-// Readlink implements sys.FS. There are no links.
+// Readlink implements sys.FS. It always fails, because links are not supported.
 func (m *mount) Readlink(path string) (string, sys.Errno) {
 	errno := m.enter(OpReadlink, path).Errno
 	if errno == 0 {
@@ -178,7 +178,7 @@ func (m *mount) rename(from, to string) sys.Errno {
 		return sys.ENOENT
 	}
 	if n.isDir() && strings.HasPrefix(strings.Trim(to, "/")+"/", strings.Trim(from, "/")+"/") && from != to {
-		return sys.EINVAL // into itself
+		return sys.EINVAL // cannot move a directory into itself
 	}
 	o := &nameOp{changes: []change{{fromDir, fromName, nil}, {toDir, toName, n}}}
 	if old := toDir.dir.get(toName); old == n {

@@ -9,13 +9,13 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// handle is an open file or directory. Closing it writes nothing. So a killed process leaves
-// exactly the bytes that it had written.
+// handle is an open file or directory. Writes are unbuffered, so a killed process leaves exactly the bytes that it
+// wrote.
 type handle struct {
 	sys.UnimplementedFile
 	m                 *mount
 	node              *inode
-	path              string // as opened, for the hooks
+	path              string // path at the time of opening, reported to hooks
 	offset            int64
 	append            bool
 	canRead, canWrite bool
@@ -94,7 +94,7 @@ func (h *handle) Write(p []byte) (int, sys.Errno) {
 
 // Pwrite implements sys.File.
 func (h *handle) Pwrite(p []byte, off int64) (int, sys.Errno) {
-	fits, errno := h.room(off, int64(len(p)))
+	fits, errno := h.writable(off, int64(len(p)))
 	if errno == 0 {
 		h.m.d.writing = entered{h.node, p[:fits], int(off)}
 		defer func() { h.m.d.writing = entered{} }()
@@ -117,9 +117,8 @@ func (h *handle) Pwrite(p []byte, off int64) (int, sys.Errno) {
 	return fits, h.after(OpWrite, off, int64(fits), p, 0)
 }
 
-// room returns how many of the bytes to be written at off fit on the disk, or an errno if none can
-// be written.
-func (h *handle) room(off, bytes int64) (int, sys.Errno) {
+// writable returns how many of the bytes at offset off fit on the disk, or an errno if none can be written.
+func (h *handle) writable(off, bytes int64) (int, sys.Errno) {
 	switch {
 	case h.node.isDir():
 		return 0, sys.EISDIR
@@ -156,7 +155,7 @@ func (h *handle) truncate(size int64) sys.Errno {
 	}
 	before := len(h.node.file.data)
 	more := size - int64(before)
-	if fits, errno := h.room(int64(before), max(more, 0)); errno != 0 {
+	if fits, errno := h.writable(int64(before), max(more, 0)); errno != 0 {
 		return errno
 	} else if int64(fits) < more {
 		return NoSpace
@@ -167,7 +166,7 @@ func (h *handle) truncate(size int64) sys.Errno {
 	return 0
 }
 
-// fileOffset is there because go vet would otherwise take Seek for that of io.Seeker.
+// fileOffset is an alias that stops go vet from checking Seek against the io.Seeker signature.
 type fileOffset = int64
 
 // Seek implements sys.File.
@@ -215,7 +214,7 @@ func (h *handle) Readdir(n int) ([]sys.Dirent, sys.Errno) {
 		left = left[:n]
 	}
 	out := make([]sys.Dirent, 0, len(left))
-	var names []byte // each followed by a zero byte and the inode
+	var names []byte // each name is followed by a NUL byte and the inode number
 	for _, e := range left {
 		out = append(out, sys.Dirent{Ino: e.node.ino, Name: e.name, Type: e.node.mode & fs.ModeType})
 		names = binary.LittleEndian.AppendUint64(append(append(names, e.name...), 0), e.node.ino)
@@ -224,8 +223,7 @@ func (h *handle) Readdir(n int) ([]sys.Dirent, sys.Errno) {
 	return out, h.after(OpReaddir, int64(h.read), int64(len(out)), names, 0)
 }
 
-// Sync implements sys.File. It syncs the bytes and the length of a file, or the names in a
-// directory.
+// Sync implements sys.File. It syncs a file's data and length, or a directory's entries.
 func (h *handle) Sync() sys.Errno {
 	fault := h.enter(OpSync)
 	var failing *dice

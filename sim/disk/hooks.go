@@ -25,34 +25,31 @@ const (
 
 // Hooks connects a disk to the simulator.
 type Hooks interface {
-	// Before is called when the process starts an operation on a path (for a rename: the old path,
-	// a zero byte, the new path). It may take some virtual time (a slow disk), cut the power
-	// (Disk.PowerCut), or not return at all (a killed process). The operation changes the disk only
-	// after it has returned. Its result can make the operation fail.
+	// Before is called at the start of an operation, before the disk is modified. For a rename, path is the old and new
+	// paths separated by a NUL byte. Before may sleep in virtual time, call Disk.PowerCut, or never return if the
+	// process is killed. It returns the fault to inject, if any.
 	Before(op Op, path string) Fault
-	// After is called with the arguments and results of the operation: the path and the numbers of
-	// the call, the bytes read or written, and the error. For a listing or a stat the bytes are the
-	// path or the names, and everything else that the process gets.
+	// After is called with the arguments and results of an operation. data holds the bytes read or written or, for a
+	// listing or a stat, an encoding of the result.
 	After(op Op, path string, a, b int64, data []byte, errno sys.Errno)
-	// Now returns the wall time for the times of files, in nanoseconds since 1970.
+	// Now returns the time to use for file timestamps, in Unix nanoseconds.
 	Now() int64
 }
 
 // Fault describes how an operation fails. The zero value lets it succeed.
 type Fault struct {
-	// Errno is the error for the process, usually EIO; 0: none.
+	// Errno is the error returned to the process, usually EIO. Zero means success.
 	Errno sys.Errno
-	// Chance decides, if there is an Errno, which part of the operation is done although it fails:
-	// some of the first sectors of a write, or some of the sectors or names of a sync. Other
-	// operations do nothing, and so do all if it is nil.
+	// Chance determines how much of a failing operation takes effect: a prefix of a write's sectors, or a subset of a
+	// sync's sectors or directory entries. If Chance is nil, the operation has no effect.
 	Chance Chance
 }
 
-// Chance is the source of random numbers for one fault: 64 evenly distributed bits for each n,
-// counted from 0. It must depend on n only.
+// Chance is the random source for one fault. It returns the nth uniformly distributed value, starting at 0, and must be
+// a pure function of n.
 type Chance func(n uint64) uint64
 
-// dice returns the numbers of a Chance one after the other.
+// dice draws successive values from a Chance.
 type dice struct {
 	chance Chance
 	n      uint64
@@ -68,7 +65,7 @@ func (d *dice) below(n int) int { return int(d.draw() % uint64(n)) }
 
 func (d *dice) coin() bool { return d.draw()&1 == 1 }
 
-// quarters returns true in q of four cases.
+// quarters returns true with probability q/4.
 func (d *dice) quarters(q int) bool { return d.below(4) < q }
 
 type quiet struct{}

@@ -11,7 +11,7 @@ import (
 // SectorBytes is the unit in which unsynced bytes persist or are lost.
 const SectorBytes = 512
 
-// inode is a file or a directory. It exists as long as a name or an open file refers to it.
+// inode is a file or a directory. It exists as long as a directory entry or an open file refers to it.
 type inode struct {
 	ino   uint64
 	mode  fs.FileMode
@@ -32,21 +32,21 @@ func (n *inode) stat() sys.Stat_t {
 	}
 }
 
-// file has the bytes of a file in both halves.
+// file holds the volatile and durable contents of a file.
 type file struct {
-	data []byte // the volatile half
+	data []byte // volatile contents
 	// durableSize is the length at the last sync.
 	durableSize int
 	// lowest is the smallest length since the last sync.
 	lowest int
-	// before has the old content of every sector below durableSize that has changed since the last
-	// sync. It is a map, but only read by key or where the order does not matter.
+	// before holds the durable content of each sector below durableSize that has changed since the last sync. Results
+	// must not depend on its iteration order.
 	before map[int][]byte
-	// skipped has the sectors that a failed sync did not save and that count as clean since then.
+	// skipped holds the sectors that a failed sync marked clean without saving them.
 	skipped map[int]struct{}
 }
 
-// remember saves the sectors that a change of data[from:to] will change.
+// remember saves the durable content of the sectors overlapping data[from:to] before they are modified.
 func (f *file) remember(from, to int) {
 	to = min(to, f.durableSize)
 	for s := from / SectorBytes; s*SectorBytes < to; s++ {
@@ -56,8 +56,7 @@ func (f *file) remember(from, to int) {
 		if f.before == nil {
 			f.before = map[int][]byte{}
 		}
-		// Not beyond the end of data: the bytes up to durableSize were saved when the file was
-		// truncated.
+		// Stop at the end of data; later bytes were saved when the file was truncated.
 		start := min(s*SectorBytes, len(f.data))
 		end := min((s+1)*SectorBytes, f.durableSize, len(f.data))
 		f.before[s] = slices.Clone(f.data[start:max(start, end)])
@@ -100,23 +99,23 @@ func (f *file) truncate(size int) {
 	f.remember(size, len(f.data))
 	f.data = f.data[:size]
 	f.lowest = min(f.lowest, size)
-	for s := range f.skipped { // decided independently
+	for s := range f.skipped { // iteration order does not matter
 		if s*SectorBytes >= size {
 			delete(f.skipped, s)
 		}
 	}
 }
 
-// sync makes the volatile half durable, except for sectors that an earlier sync failed to save.
+// sync makes the file's contents durable, except for sectors that an earlier failed sync marked clean.
 func (f *file) sync() {
 	if len(f.skipped) == 0 {
 		f.durableSize, f.lowest = len(f.data), len(f.data)
 		clear(f.before)
 		return
 	}
-	// The length is saved: truncated bytes are gone.
+	// The length is always synced, so truncated bytes are discarded.
 	old, saved := f.durable()[:min(f.durableSize, f.lowest)], slices.Clone(f.data)
-	for s := range f.skipped { // in any order: sectors do not overlap
+	for s := range f.skipped { // iteration order does not matter
 		part := saved[s*SectorBytes : min((s+1)*SectorBytes, len(saved))]
 		clear(part)
 		copy(part, old[min(s*SectorBytes, len(old)):])
@@ -124,8 +123,7 @@ func (f *file) sync() {
 	f.setDurable(saved)
 }
 
-// syncFailing is a sync that fails. A part of the data becomes durable, like after a power cut. The
-// rest may count as clean.
+// syncFailing simulates a failed sync. A random part of the data becomes durable, and the rest may be marked clean.
 func (f *file) syncFailing(by *dice) {
 	f.setDurable(f.surviving(KeptSome, by.below(5), by))
 	if by.coin() {
@@ -139,7 +137,7 @@ func (f *file) syncFailing(by *dice) {
 	}
 }
 
-// setDurable replaces the durable half.
+// setDurable replaces the durable contents with b.
 func (f *file) setDurable(b []byte) {
 	f.durableSize, f.lowest = len(b), min(len(b), len(f.data))
 	f.before = nil
@@ -154,12 +152,12 @@ func (f *file) setDurable(b []byte) {
 	}
 }
 
-// sector returns the part of b in a sector.
+// sector returns the part of b that lies in sector s.
 func sector(b []byte, s int) []byte {
 	return b[min(s*SectorBytes, len(b)):min((s+1)*SectorBytes, len(b))]
 }
 
-// clean reports whether both halves are the same.
+// clean reports whether the file has no unsynced changes.
 func (f *file) clean() bool {
 	return len(f.before) == 0 && len(f.data) == f.durableSize && f.lowest == f.durableSize
 }
@@ -174,7 +172,7 @@ func (f *file) unsynced() int {
 func (f *file) durable() []byte {
 	out := make([]byte, f.durableSize)
 	copy(out, f.data)
-	for s, old := range f.before { // order does not matter: sectors do not overlap
+	for s, old := range f.before { // iteration order does not matter
 		at := s * SectorBytes
 		end := min(at+SectorBytes, len(out))
 		clear(out[at:end])

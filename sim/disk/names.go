@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// MaxUnsyncedOps is the maximum number of unsynced operations on names. Beyond it the oldest
-// becomes durable, as on a real disk after some seconds.
+// MaxUnsyncedOps is the maximum number of unsynced directory operations. Beyond this limit, the oldest becomes durable,
+// which models background writeback.
 const MaxUnsyncedOps = 512
 
-// entry is a name in a directory.
+// entry is a directory entry.
 type entry struct {
 	name string
 	node *inode
 }
 
-// dir has the names of a directory in both halves, each sorted by name.
+// dir holds the entries of a directory, sorted by name.
 type dir struct {
-	entries []entry // the volatile half
-	synced  []entry // the durable half
+	entries []entry // volatile state
+	synced  []entry // durable state
 }
 
 func find(entries []entry, name string) (int, bool) {
@@ -34,7 +34,7 @@ func lookup(entries []entry, name string) *inode {
 
 func (d *dir) get(name string) *inode { return lookup(d.entries, name) }
 
-// set makes a name refer to node; nil removes the name.
+// set binds name to node, or removes name if node is nil.
 func set(entries []entry, name string, node *inode) []entry {
 	i, ok := find(entries, name)
 	switch {
@@ -48,23 +48,22 @@ func set(entries []entry, name string, node *inode) []entry {
 	return entries
 }
 
-// change is the effect of an operation on one name; node nil: the name is removed.
+// change is the effect of an operation on one directory entry. A nil node removes the entry.
 type change struct {
 	dir  *inode
 	name string
 	node *inode
 }
 
-// nameOp is an unsynced operation on names.
+// nameOp is an unsynced directory operation.
 type nameOp struct {
 	changes []change
-	// within has the directories above the target of a rename to another directory. They must
-	// persist too, or a file that was safe before would be lost.
+	// within lists the ancestors of the target of a cross-directory rename. They must also persist, or a previously
+	// durable file would be lost.
 	within []*inode
-	// removed is the directory that it removes. Files that were moved out of it must not be lost
-	// with it.
+	// removed is the directory that the operation removes, if any. Earlier renames out of it must persist first.
 	removed *inode
-	// needs has the earlier operations without which this one cannot persist.
+	// needs lists the earlier operations that must persist for this operation to persist.
 	needs []*nameOp
 	kept  bool
 }
@@ -73,9 +72,8 @@ func (o *nameOp) touches(dir *inode) bool {
 	return slices.ContainsFunc(o.changes, func(c change) bool { return c.dir == dir })
 }
 
-// follows reports whether o cannot persist without the earlier operation. That is so if they share
-// a name, or if o needs a directory that the earlier one created or emptied. Operations on the same
-// file share a name, because o finds the file under the name that the earlier one gave it.
+// follows reports whether o depends on an earlier operation: they modify the same entry, or o needs a directory that
+// earlier created or emptied. Successive operations on one file always share an entry.
 func (o *nameOp) follows(earlier *nameOp) bool {
 	for _, e := range earlier.changes {
 		if e.dir == o.removed || slices.Contains(o.within, e.node) {
@@ -88,7 +86,7 @@ func (o *nameOp) follows(earlier *nameOp) bool {
 	return false
 }
 
-// do applies an operation to the volatile half.
+// do applies an operation to the volatile state.
 func (d *Disk) do(o *nameOp) {
 	for _, earlier := range d.unsynced {
 		if o.follows(earlier) {
@@ -106,7 +104,7 @@ func (d *Disk) do(o *nameOp) {
 	}
 }
 
-// keep marks operations that will become durable, and those that they need.
+// keep marks the selected operations and their dependencies to be made durable.
 func (d *Disk) keep(which func(*nameOp) bool) {
 	for _, o := range slices.Backward(d.unsynced) {
 		if o.kept = which(o) || o.kept; !o.kept {
@@ -135,19 +133,19 @@ func (d *Disk) settle() {
 	d.unsynced = rest
 }
 
-// syncDir makes the names of a directory durable: all of them or, if the sync fails, a random part.
+// syncDir makes a directory's entries durable. If failing is not nil, only a random subset is synced.
 func (d *Disk) syncDir(n *inode, failing *dice) {
 	d.keep(func(o *nameOp) bool { return o.touches(n) && (failing == nil || failing.coin()) })
 	d.settle()
 }
 
-// unsyncedNames counts the names that differ, or may differ, between the halves.
+// unsyncedNames returns the number of directory entries modified by unsynced operations.
 func (d *Disk) unsyncedNames() int {
 	type place struct {
 		dir  *inode
 		name string
 	}
-	seen := map[place]struct{}{} // only counted
+	seen := map[place]struct{}{} // never iterated
 	for _, o := range d.unsynced {
 		for _, c := range o.changes {
 			seen[place{c.dir, c.name}] = struct{}{}

@@ -2,48 +2,46 @@ package disk
 
 import "slices"
 
-// Mode is the type of a power cut.
+// Mode determines which unsynced changes survive a power cut.
 type Mode string
 
-// The modes. Each power cut draws one.
+// Power cut modes. Each power cut picks one at random.
 const (
 	KeptNothing Mode = "kept nothing" // no unsynced change persists
 	KeptAll     Mode = "kept all"
-	KeptZeros   Mode = "kept zeros" // names and lengths persist, bytes do not
-	KeptSome    Mode = "kept some"  // some names, lengths and bytes, each drawn independently
-	KeptStart   Mode = "kept start" // the first changed sectors of each file, as on a disk that writes in order; names as above
+	KeptZeros   Mode = "kept zeros" // directory entries and lengths persist, but data does not
+	KeptSome    Mode = "kept some"  // a random subset of entries, lengths and sectors persists
+	KeptStart   Mode = "kept start" // like KeptSome, but a prefix of each file's changed sectors persists
 )
 
 // Loss counts what a power cut lost.
 type Loss struct {
 	Mode    Mode
-	Sectors int   // sectors with their old content, or lost with their file or its length
-	Zeroed  int   // sectors full of zeros
-	Names   int   // names whose changes were undone: one for a created or removed file, two for a rename
+	Sectors int   // sectors that were reverted or lost
+	Zeroed  int   // sectors that now contain only zeros
+	Names   int   // reverted directory entries: one per create or remove, two per rename
 	Bytes   int64 // bytes that are lost or changed
-	Torn    bool  // a write in progress was written in part
+	Torn    bool  // a write in progress was partially applied
 }
 
-// PowerCut cuts the power. A random part of the unsynced data persists (the package documentation
-// says which parts can), and everything that is left is durable. Open files no longer work. If it
-// is called from within Hooks.Before of a write, any subset of that write's sectors counts as
-// written.
+// PowerCut simulates a power failure. A random part of the unsynced data persists, as described in the package
+// documentation, and open files become invalid. If it is called from Hooks.Before during a write, a random subset of
+// that write's sectors is applied first.
 //
-// The process that used the disk must make no further step. If it is to be killed, do that after
-// PowerCut.
+// The process must not run afterward. Kill it after calling PowerCut, not before.
 func (d *Disk) PowerCut(chance Chance) Loss {
 	by := &dice{chance: chance}
 	loss := Loss{Mode: []Mode{
 		KeptNothing, KeptAll, KeptZeros, KeptSome, KeptSome, KeptStart, KeptStart, KeptStart,
 	}[by.below(8)]}
-	names, sectors := by.below(5), by.below(5) // how many quarters persist, in the modes that keep some
+	names, sectors := by.below(5), by.below(5) // survival probabilities in quarters, for the partial modes
 	_, loss.Torn = d.tear(d.writing, by, true)
 	d.writing = entered{}
 
 	var had []survivor
 	d.root.files("", volatile, func(_ string, n *inode) {
 		had = append(had, survivor{n: n, was: n.file.data, clean: n.file.clean()})
-		n.nlink = 0 // until its name is found again
+		n.nlink = 0 // restored below if the entry survives
 	})
 	d.keep(func(*nameOp) bool {
 		switch loss.Mode {
@@ -78,14 +76,14 @@ func (d *Disk) PowerCut(chance Chance) Loss {
 	return loss
 }
 
-// survivor is a file that had a name when the power was cut, with its content.
+// survivor records a file and its contents at the time of a power cut.
 type survivor struct {
 	n     *inode
 	was   []byte
 	clean bool
 }
 
-// restart copies the durable half of a directory tree to the volatile half.
+// restart reverts a directory tree to its durable entries and calls each for every file.
 func (n *inode) restart(each func(*inode)) {
 	if !n.isDir() {
 		each(n)
@@ -102,8 +100,8 @@ func (f *file) restart(b []byte) {
 	*f = file{data: b, durableSize: len(b), lowest: len(b)}
 }
 
-// surviving returns what a power cut leaves of a file. Parameter quarters is how many quarters of
-// the changed sectors persist in the modes that keep some.
+// surviving returns the contents of the file after a power cut. In mode KeptSome, each changed sector persists with
+// probability quarters/4.
 func (f *file) surviving(mode Mode, quarters int, by *dice) []byte {
 	base := f.durable()
 	switch {
@@ -131,9 +129,8 @@ func (f *file) surviving(mode Mode, quarters int, by *dice) []byte {
 	return out
 }
 
-// firstSectors returns the file if its changed sectors became durable in order, up to one of them,
-// as at the torn end of an append. The rest is as it was. A file that has grown ends there or has
-// its newest length.
+// firstSectors returns the file's contents with a random prefix of its changed sectors applied, as after a torn append.
+// A file that has grown either ends after that prefix or has its latest length.
 func (f *file) firstSectors(base []byte, by *dice) []byte {
 	out := make([]byte, max(len(base), len(f.data)))
 	copy(out, base)
@@ -171,7 +168,7 @@ func (f *file) survivingSize(was int, by *dice) int {
 	return is
 }
 
-// add counts what a file has lost.
+// add records the difference between a file's contents before and after the power cut.
 func (l *Loss) add(was, is []byte) {
 	for s := 0; s*SectorBytes < len(was); s++ {
 		before, now := sector(was, s), sector(is, s)
