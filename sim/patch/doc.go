@@ -1,14 +1,10 @@
-// Package patch changes source files for one build without changing the tree.
+// Package patch modifies source files for a single build without touching the working tree.
 //
-// An Edit applies exactly at its place, or the build fails. The bytes of the built file do not
-// depend on where the changed sources are stored.
+// An [Edit] must match exactly once, or the build fails. The resulting binary does not depend on where the patched
+// sources are stored.
 //
-// The go command gets changed files by an overlay. It accepts one for our own files and for those
-// of GOROOT, but not for the module cache. So a module there is moved: a copy of go.mod has a
-// replace line for it. This points to a directory of our module that exists only in the overlay,
-// where each file is the one from the cache or a changed copy. So the path of the replacement,
-// which becomes part of the built file, is the same on every machine. A GOROOT in the module cache
-// is reached through a symbolic link.
-//
-// Changes that are meant to stay belong into the sources.
+// Patched files reach the go command through an overlay, which cannot replace files in the module cache. A patched
+// dependency is therefore redirected, by a replace directive in a copy of go.mod, to a directory of the main module
+// that exists only in the overlay. That path, which is embedded in the binary, is the same on every machine. A GOROOT
+// in the module cache is accessed through a symbolic link.
 package patch

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// ErrStale is wrapped by errors about edits whose old text is not in the file exactly once. The
-// source has changed since the edit was written.
+// ErrStale indicates that an edit's Old text does not occur exactly once, because the source has changed since the edit
+// was written.
 var ErrStale = errors.New("the source has changed; update the edit")
 
-// GOROOT is the Module for files of the standard library. Their paths are relative to its src.
+// GOROOT is the Edit.Module value for standard library files, whose paths are relative to $GOROOT/src.
 const GOROOT = "GOROOT"
 
 // Edit replaces a piece of a source file.
 type Edit struct {
-	// Module is the path of the module that has the file; empty: the main module; or GOROOT.
+	// Module is the path of the module that contains the file, GOROOT, or empty for the main module.
 	Module string
-	// File is the path of the file in the module, with slashes.
+	// File is the slash-separated path of the file within the module.
 	File string
 	// Old is the text to replace. It must occur exactly once in the file. New replaces it. Later
 	// edits of a file see the result of earlier ones.

@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// Insertion is text to put into a source at an offset in bytes. Of several at one offset those with a lower Order come
-// first.
+// Insertion is text to insert at a byte offset. Insertions at the same offset are sorted by Order.
 type Insertion struct {
 	Offset, Order int
 	Text          string
 }
 
-// Insert returns a source with its insertions.
+// Insert returns source with the insertions applied.
 func Insert(source string, insertions []Insertion) string {
 	sorted := slices.SortedStableFunc(slices.Values(insertions), func(a, b Insertion) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Order, b.Order))

@@ -17,14 +17,14 @@ import (
 	"strings"
 )
 
-// ErrConflict is wrapped by the error about a file that both an edit and the given overlay change.
+// ErrConflict indicates that both an edit and the base overlay modify the same file.
 var ErrConflict = errors.New("changed twice")
 
 // Sources describes what to change.
 type Sources struct {
 	Dir     string // a directory in the main module; empty: the working directory
-	Overlay string // a file for go build -overlay to start from, with paths relative to Dir; empty: none
-	Modfile string // another go.mod to start from, with its go.sum beside it; empty: that of the module
+	Overlay string // base overlay for go build -overlay, with paths relative to Dir; optional
+	Modfile string // alternative go.mod, with a go.sum next to it; optional
 	// Variants are alternative sets of edits, by name. All of them are compiled into the program, and VariantVariable
 	// selects one when it starts. They are applied after the other edits, and can only change the bodies of functions.
 	Variants map[string][]Edit
@@ -34,23 +34,23 @@ type Sources struct {
 	Folders []string
 	Modules []string
 
-	toolchain string // the GOTOOLCHAIN setting; empty: that of the environment
+	toolchain string // GOTOOLCHAIN setting; if empty, inherited from the environment
 }
 
 // Toolchain is the Go release that builds programs with edits of GOROOT. Such edits depend on the exact text of the runtime,
 // so they cannot use whichever release is installed. The go command downloads this one if necessary.
 const Toolchain = "go1.26.8"
 
-// Flags has the files for the flags of the go command with the same names; empty: not needed.
+// Flags holds the values of the go command's -overlay and -modfile flags. A field is empty if the flag is not needed.
 type Flags struct {
 	Overlay, Modfile string
 	toolchain        string // see Sources
-	goroot           string // another path of GOROOT, by which the overlay names its files
+	goroot           string // symbolic link to GOROOT, used in overlay paths
 }
 
-// Build returns the command go build with the flags, followed by args. Its Env is set and can be added to.
+// Build returns a go build command with these flags, followed by args. Callers may append to its Env.
 func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
-	name, env := "go", append(os.Environ(), "GOWORK=off") // a workspace allows no -modfile
+	name, env := "go", append(os.Environ(), "GOWORK=off") // -modfile cannot be used in workspace mode
 	if f.toolchain != "" {
 		env = append(env, f.toolchain)
 	}
@@ -62,13 +62,12 @@ func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// virtualDir is the directory of the main module in which replaced modules seem to be. No file is
-// ever written there.
+// virtualDir is the overlay-only directory of the main module that contains replaced modules. No file is ever written
+// there.
 const virtualDir = ".cache/patched"
 
-// Write writes the files that a build with the edits needs to the directory into, which must exist
-// until the build ends. Errors wrap ErrStale, ErrConflict, or the error of the go command or the
-// disk.
+// Write writes the overlay and patched files to the directory into, which must exist until the build finishes. Errors
+// wrap ErrStale, ErrConflict, or an error from the go command or the file system.
 func Write(ctx context.Context, into string, s Sources, edits []Edit) (Flags, error) {
 	into, err := filepath.Abs(into)
 	if err != nil {
@@ -85,7 +84,7 @@ func Write(ctx context.Context, into string, s Sources, edits []Edit) (Flags, er
 	return flags, nil
 }
 
-// Check reports an error if Write would not accept the edits.
+// Check verifies that the edits apply, without writing any files.
 func Check(ctx context.Context, s Sources, edits []Edit) error {
 	if _, err := s.apply(ctx, edits); err != nil {
 		return fmt.Errorf("patch: %w", err)
@@ -96,12 +95,12 @@ func Check(ctx context.Context, s Sources, edits []Edit) error {
 // patched is the result of the edits in memory.
 type patched struct {
 	main         string // root of the main module
-	gomod        string // its go.mod, or the given one
-	cachedGOROOT string // GOROOT if it is in the module cache, where the go command puts a toolchain that it downloads
+	gomod        string // path of the go.mod in use
+	cachedGOROOT string // GOROOT, if it is a downloaded toolchain in the module cache
 	toolchain    string
 	replace      map[string]string
-	changed      map[string]string // new content, by the path that it replaces
-	moved        []module          // modules with a changed file, by path
+	changed      map[string]string // patched content, keyed by original path
+	moved        []module          // dependencies with patched files, sorted by path
 }
 
 // module is a module or GOROOT, and its directory.
@@ -173,7 +172,7 @@ func (s Sources) rewrite(p *patched, modules map[string]module) error {
 			return fmt.Errorf("rewrite %s: %w", folder, err)
 		}
 		for _, path := range paths {
-			if by, given := p.replace[path]; strings.HasSuffix(path, "_test.go") || given && by == "" { // taken away
+			if by, given := p.replace[path]; strings.HasSuffix(path, "_test.go") || given && by == "" { // a test, or deleted by the overlay
 				continue
 			}
 			before, err := p.content(path)
@@ -201,13 +200,12 @@ func (p *patched) content(path string) (string, error) {
 	return string(b), err
 }
 
-// overlay is the format of the go command.
+// overlay is the JSON format of the go command's -overlay file.
 type overlay struct {
 	Replace map[string]string
 }
 
-// given reads the overlay to start from. It makes the paths absolute, relative to the directory in
-// which the go command runs.
+// given reads the base overlay and resolves its paths relative to s.Dir.
 func (s Sources) given() (map[string]string, error) {
 	if s.Overlay == "" {
 		return map[string]string{}, nil
@@ -237,7 +235,7 @@ func (s Sources) given() (map[string]string, error) {
 	return replace, nil
 }
 
-// locate asks the go command for the directories of the modules to edit.
+// locate runs the go command to find the directories of the modules to edit.
 func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[string]module, error) {
 	out, err := s.run(ctx, "env", "GOROOT", "GOMODCACHE", "GOMOD")
 	if err != nil {
@@ -293,10 +291,10 @@ func (s Sources) run(ctx context.Context, args ...string) (string, error) {
 	if s.toolchain != "" {
 		cmd.Env = append(cmd.Env, s.toolchain)
 	}
-	var out, said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &said
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, bytes.TrimSpace(said.Bytes()))
+		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out.String(), nil
 }
@@ -344,12 +342,10 @@ func (p *patched) write(into string, s Sources) (Flags, error) {
 	return flags, err
 }
 
-// virtual returns the directory in which a moved module seems to be, relative to the root of the
-// main module.
+// virtual returns the overlay directory of a moved module, relative to the root of the main module.
 func (m module) virtual() string { return "./" + virtualDir + "/" + m.path }
 
-// move makes all files of a module appear in its virtual directory, the changed ones with their
-// changes.
+// move maps all files of a module, including patched files, into its virtual directory.
 func (p *patched) move(m module) error {
 	return filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || strings.HasSuffix(path, "_test.go") {
@@ -363,7 +359,7 @@ func (p *patched) move(m module) error {
 		if !changed {
 			by = path
 		}
-		delete(p.replace, path) // the go command refuses it: the path is in the module cache
+		delete(p.replace, path) // the go command rejects overlays for files in the module cache
 		virtual := filepath.Join(p.main, filepath.FromSlash(m.virtual()), rel)
 		p.replace[virtual] = by
 		if filepath.Ext(path) == ".s" { // the assembler runs in the directory of its package

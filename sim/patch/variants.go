@@ -19,7 +19,7 @@ var ErrNotSelectable = errors.New("a variant may only change function bodies and
 
 // declaration is a top-level declaration or an import.
 type declaration struct {
-	name string // of a function, its signature; otherwise the whole text
+	name string // the signature of a function, or the full text of any other declaration
 	// For a function: the text of its body and of its results, and the offset just inside the body.
 	body, results string
 	inside        int
