@@ -1,24 +1,19 @@
-// Package shrink makes a failing run small enough to be understood. It removes everything from a
-// decision log that the failure does not need, and returns a log that fails in the same way.
+// Package shrink minimizes the decision log of a failing run, so that the failure is easier to debug.
 //
-// It removes, in this order: faults, upgrades, special schedules of members' goroutines, clients,
-// operations, members, time, single operations. For faults, clients and single operations it uses
-// delta debugging (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002):
-// it tries to remove halves first, then smaller parts, then single items. Rates and times are
-// halved. It repeats all steps until none removes anything. So each single fault and client that is
-// left is needed. There are many single operations, and each costs a run. So they come last, and
-// then everything is repeated.
+// It reduces, in order: faults, upgrades, limits, scheduling options, clients, operation rate, members, duration and
+// individual operations. Faults, clients and individual operations are removed by delta debugging (Zeller and
+// Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002); rates and durations are halved. The passes
+// repeat until none makes progress, so every remaining fault and client is necessary. Individual operations come last,
+// because they are numerous and each costs a run.
 //
-// A client may be needed only because without it everything happens a little earlier. The same is
-// true of operations and schedules. So with fewer of them a few other seeds are tried as well, with
-// the same plan and the same faults.
+// A client, operation or scheduling option may be necessary only because it affects timing. Candidates without them are
+// therefore also tried with a few other seeds, keeping the same plan and faults.
 //
-// # Promise
+// # Guarantees
 //
-// The same log and a Test with the same answers give the same result, however many tests run at a
-// time. The result has been tested, and so has every step on the way. If a decision is removed, all
-// others stay as they were (see package sim). This is why logs can be shrunk.
+// Given the same log and a deterministic [Test], the result is the same at any level of concurrency. The result and
+// every intermediate log have been tested. Shrinking works because removing one decision leaves all others unchanged
+// (see package sim).
 //
-// The package runs nothing itself and knows neither files nor processes. That is the task of its
-// Test.
+// The package performs no I/O; running a simulation is left to the Test function.
 package shrink

@@ -8,7 +8,7 @@ import (
 	"holdfast/sim"
 )
 
-// clone copies a log. The copy counts as edited.
+// clone copies a log and marks the copy as edited.
 func clone(d *sim.Decisions) *sim.Decisions {
 	c := *d
 	c.Faults = slices.Clone(d.Faults)
@@ -17,7 +17,7 @@ func clone(d *sim.Decisions) *sim.Decisions {
 	return &c
 }
 
-// withFaults returns a log with some of the faults only.
+// withFaults returns a copy of d with only the faults at the indexes in keep.
 func withFaults(d *sim.Decisions, keep []int) *sim.Decisions {
 	c := clone(d)
 	c.Faults = c.Faults[:0]
@@ -27,7 +27,7 @@ func withFaults(d *sim.Decisions, keep []int) *sim.Decisions {
 	return c
 }
 
-// withLimits returns a log with some of the small limits only.
+// withLimits returns a copy of d with only the reduced limits at the indexes in keep.
 func withLimits(d *sim.Decisions, keep []int) *sim.Decisions {
 	c := clone(d)
 	c.Plan.Limits = nil
@@ -37,7 +37,7 @@ func withLimits(d *sim.Decisions, keep []int) *sim.Decisions {
 	return c
 }
 
-// plainer returns logs without one of the conditions that are special in some runs.
+// plainer returns candidates that each disable one optional feature of the plan.
 func plainer(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
 	for _, change := range []func(*sim.Plan){
@@ -56,8 +56,8 @@ func plainer(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// fewerUpgrades returns logs in which all members have one version, or one more member is not
-// upgraded: it has the present version from the start, or the earlier one until the end.
+// fewerUpgrades returns a candidate with no upgrades, followed by candidates in which one member stays on the new or
+// the old version for the whole run.
 func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 	if !d.Mixed() {
 		return nil
@@ -77,9 +77,8 @@ func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// simplerSchedule returns logs in which the members' goroutines are never delayed, run in a
-// uniformly drawn order, or both. Delays move everything after them, and by other times once
-// something is removed. So the log with both changes is also tried with some other seeds.
+// simplerSchedule returns candidates without goroutine delays, without priorities, or without both. Removing delays
+// shifts all later events, so the last variant is also tried with other seeds.
 func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
 	uniform := d.Plan.Priorities == (sim.Priorities{})
 	if d.Plan.Punctual && uniform {
@@ -99,8 +98,8 @@ func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// redrawn returns a log with another seed. Its faults of kinds that always strike the leader strike
-// the member that is then the leader.
+// redrawn returns a copy of d with n added to its seed. Faults that target the leader are retargeted at the leader of
+// the new run.
 func redrawn(d *sim.Decisions, n uint64) *sim.Decisions {
 	c := clone(d)
 	c.Seed += n
@@ -111,7 +110,7 @@ func redrawn(d *sim.Decisions, n uint64) *sim.Decisions {
 	return c
 }
 
-// clients lists all clients, each by the index of its workload.
+// clients returns the workload index of each client.
 func clients(d *sim.Decisions) []int {
 	var out []int
 	for i, w := range d.Plan.Workloads {
@@ -122,15 +121,14 @@ func clients(d *sim.Decisions) []int {
 	return out
 }
 
-// withClients returns a log with some of the clients only; nil if none would be left, because such
-// a run shows nothing.
+// withClients returns a copy of d with only the clients in keep, or nil if keep is empty.
 func withClients(d *sim.Decisions, keep []int) *sim.Decisions {
 	if len(keep) == 0 {
 		return nil
 	}
 	all, c := clients(d), clone(d)
 	c.Plan.Skips = nil
-	for now, before := range keep { // each keeps its skips under its new number
+	for now, before := range keep { // renumber the skips of the remaining clients
 		for _, s := range d.Plan.Skips {
 			if s.Client == before {
 				s.Client = now
@@ -145,13 +143,13 @@ func withClients(d *sim.Decisions, keep []int) *sim.Decisions {
 		c.Plan.Workloads[all[i]].Clients++
 	}
 	c.Plan.Workloads = slices.DeleteFunc(c.Plan.Workloads, func(w sim.Work) bool { return w.Clients == 0 })
-	// The rate of each client stays the same. Fewer operations are another step.
+	// Keep the per-client rate unchanged; a separate pass reduces it.
 	c.Plan.OpsPerSecond = max(d.Plan.OpsPerSecond*int64(len(keep))/int64(len(all)), 1)
 	return c
 }
 
-// fewerClientsRedrawn returns logs with less than half of the clients, or with some of one workload
-// only, and another seed. So what they do, and how long everything takes, is drawn anew.
+// fewerClientsRedrawn returns candidates with a different seed and a few clients, taken either from one workload or
+// from every other client. The new seed changes their operations and timing.
 func fewerClientsRedrawn(d *sim.Decisions) []*sim.Decisions {
 	all := clients(d)
 	var some [][]int
@@ -182,7 +180,7 @@ func fewerClientsRedrawn(d *sim.Decisions) []*sim.Decisions {
 	for n := range uint64(redrawnSeeds) {
 		for _, keep := range some {
 			c := redrawn(withClients(d, keep), n+1)
-			if n%2 == 0 { // the same total rate as before; operations that are not needed are removed later
+			if n%2 == 0 { // keep the total rate; a later pass removes unnecessary operations
 				c.Plan.OpsPerSecond = d.Plan.OpsPerSecond
 			}
 			out = append(out, c)
@@ -191,14 +189,14 @@ func fewerClientsRedrawn(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// The maximum number of clients that are left then, and the number of other seeds.
+// The maximum number of clients in a reseeded candidate, and the number of alternative seeds to try.
 const (
 	redrawnClients = 3
 	redrawnSeeds   = 6
 )
 
-// fewerOperations returns logs whose clients write only small values, or do half as much in the
-// same time, also with some other seeds.
+// fewerOperations returns candidates with only small values or half the operation rate. The halved rate is also tried
+// with other seeds.
 func fewerOperations(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
 	if d.Plan.BulkBytes > 0 {
@@ -225,8 +223,7 @@ func fewerOperations(d *sim.Decisions) []*sim.Decisions {
 // operation is the n-th operation of a client.
 type operation struct{ client, n int }
 
-// operations lists the operations that clients began and that the log does not leave out. It does
-// not include those of the client that reads everything back.
+// operations lists the operations that clients started and that the log does not skip, excluding the final reads.
 func operations(d *sim.Decisions, began []int) []operation {
 	out := make([]operation, 0, 64)
 	for client := range min(len(clients(d)), len(began)) {
@@ -246,16 +243,16 @@ func leftOut(d *sim.Decisions, client, n int) bool {
 	return slices.ContainsFunc(d.Plan.Skips, func(s sim.Skip) bool { return s.Client == client && s.From <= n && n < s.To })
 }
 
-// withOperations returns a log that leaves out all of the given operations, except for some.
+// withOperations returns a copy of d that skips all operations in began except those at the indexes in keep.
 func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisions {
 	c := clone(d)
 	c.Plan.Skips = nil
-	kept := make(map[operation]bool, len(keep)) // read by key only
+	kept := make(map[operation]bool, len(keep)) // never iterated
 	for _, i := range keep {
 		kept[began[i]] = true
 	}
-	out := map[operation]bool{} // read by key only
-	most := map[int]int{}       // by client: the number after its last operation; read by key only
+	out := map[operation]bool{} // never iterated
+	most := map[int]int{}       // number of operations per client; never iterated
 	for _, s := range d.Plan.Skips {
 		for n := s.From; n < s.To; n++ {
 			out[operation{s.Client, n}] = true
@@ -281,11 +278,11 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 	return c
 }
 
-// fewerMembers returns logs with fewer spare machines, and then those of smaller clusters, the smallest
-// first. The faults of removed members are left out, or strike others.
+// fewerMembers returns candidates with fewer spare machines, then candidates with fewer members, smallest first. Faults
+// on removed members are dropped or reassigned.
 func fewerMembers(d *sim.Decisions) []*sim.Decisions {
 	if d.Plan.Forms() {
-		return nil // the mode determines the servers
+		return nil // the formation mode determines the number of servers
 	}
 	var out []*sim.Decisions
 	for spares := range d.Plan.Spares {
@@ -316,7 +313,7 @@ func fewerMembers(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// memberNumber returns n for mn, 0 for other names.
+// memberNumber returns the number in a member name such as "m3", or 0 for other names.
 func memberNumber(name string) (n int) {
 	if _, err := fmt.Sscanf(name, "m%d", &n); err != nil {
 		return 0
@@ -332,11 +329,11 @@ func movedTo(name string, nodes int) string {
 	return fmt.Sprintf("m%d", (n-1)%nodes+1)
 }
 
-// Shortening a run by less than stepNanos is not worth another test.
+// stepNanos is the smallest reduction in duration that is worth testing.
 const stepNanos = 250_000_000
 
-// lessTime returns logs that end earlier, and logs whose faults last half as long. The quiet period
-// can start when the last fault ends. After that the time of the clients in it can be shortened.
+// lessTime returns candidates with an earlier or shorter quiet period, and candidates that halve the duration of one
+// fault. The quiet period never starts before the last fault ends.
 func lessTime(d *sim.Decisions) []*sim.Decisions {
 	last := int64(firstQuiet)
 	for i := range d.Faults {
@@ -375,8 +372,7 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 	return out
 }
 
-// The minimum length of a run: the least that a plan may have, and enough for a leader that faults
-// can strike.
+// Lower bounds on the end of a run and on the start of its quiet period, which must leave time to elect a leader.
 const (
 	shortestEnd = int64(sim.MinDuration) * 7 / 10
 	firstQuiet  = 2_500_000_000

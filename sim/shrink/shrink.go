@@ -10,59 +10,55 @@ import (
 	"holdfast/sim"
 )
 
-// Test runs decisions and returns the result. It is called by several goroutines at a time. An
-// error ends the shrinking.
+// Test replays a decision log and returns the outcome. It must be safe for concurrent use. An error aborts shrinking.
 type Test func(ctx context.Context, d *sim.Decisions) (Outcome, error)
 
 // Outcome is the result of a run.
 type Outcome struct {
-	// Fails reports whether it failed like the first one.
+	// Fails reports whether the run reproduced the original failure.
 	Fails bool
-	// Operations has the number of operations that each client began, including those that the plan
-	// leaves out (see sim.Report).
+	// Operations is the number of operations that each client started, including skipped operations (see sim.Report).
 	Operations []int
-	// Faults has the faults of the log with the members that they struck; nil: as in the log.
+	// Faults lists the faults with their targets resolved. If nil, the log's faults are used unchanged.
 	Faults []sim.Fault
 }
 
-// Shrinker describes how to make a log smaller.
+// Shrinker minimizes decision logs.
 type Shrinker struct {
 	Test Test // required
-	// Operations has the number of operations that each client began when the log was run.
+	// Operations is the number of operations that each client started in the original run.
 	Operations []int
-	// Jobs is the number of tests that run at a time; 0: one.
+	// Jobs is the number of concurrent tests. Zero means 1.
 	Jobs int
-	// Spent, if set, is called before each test. Once it returns true no new test starts. The
-	// exception are tests whether each fault is needed, if there are few (see Result.Needed).
+	// Spent, if set, is called before each test and reports whether the budget is exhausted. After that, only the tests
+	// for Result.Needed run.
 	Spent func() bool
-	// Tell, if set, is called after each test.
-	Tell func(Progress)
+	// OnProgress, if set, is called after each test.
+	OnProgress func(Progress)
 }
 
-// Progress is the state of the shrinking.
+// Progress is a status update from a Shrinker.
 type Progress struct {
-	What     string // what is being removed
+	What     string // name of the current pass
 	Tests    int
-	Smallest *sim.Decisions // must not be changed
+	Smallest *sim.Decisions // smallest failing log so far; read-only
 }
 
 // Result is the smallest log that was found.
 type Result struct {
 	Decisions *sim.Decisions
 	Tests     int
-	// Minimal reports that nothing more can be removed. If it is false the budget was spent before
-	// that was known.
+	// Minimal reports whether nothing more can be removed. It is false if the budget ran out first.
 	Minimal bool
-	// Needed reports that without any one of its faults the log does not fail. If at most
-	// mostFaults are left this is tested even if the budget is spent.
+	// Needed reports whether every remaining fault is required for the failure. If at most maxFaults remain, this is
+	// checked even after the budget is exhausted.
 	Needed bool
 }
 
-// mostFaults is the maximum number of faults that are tested one by one after the budget is spent.
-const mostFaults = 16
+// maxFaults is the maximum number of faults that are tested individually after the budget is exhausted.
+const maxFaults = 16
 
-// Run shrinks a log that fails. If it returns an error the result is the smallest log until then.
-// The given log is not changed.
+// Run shrinks a failing log without modifying d. On error, it also returns the smallest log found so far.
 func (s Shrinker) Run(ctx context.Context, d *sim.Decisions) (Result, error) {
 	w := &work{Shrinker: s, ctx: ctx, best: clone(d), known: map[string]Outcome{}}
 	w.Jobs = max(w.Jobs, 1)
@@ -81,17 +77,17 @@ func (s Shrinker) Run(ctx context.Context, d *sim.Decisions) (Result, error) {
 func (w *work) result() (Result, error) {
 	minimal := !w.stopped()
 	needed := minimal
-	if w.err == nil && !minimal && len(w.best.Faults) <= mostFaults {
+	if w.err == nil && !minimal && len(w.best.Faults) <= maxFaults {
 		// The last removals may have made a fault unnecessary.
 		w.what, w.spent, w.Spent = "faults", false, nil
-		w.minimise(len(w.best.Faults), withFaults)
+		w.minimize(len(w.best.Faults), withFaults)
 		needed = w.err == nil
 	}
 	return Result{Decisions: w.best, Tests: w.tests, Minimal: minimal, Needed: needed}, w.err
 }
 
-// settle repeats all passes until none of them makes the log smaller. They remove much at a time,
-// single operations little. While there are many of those they would use up the budget.
+// settle repeats the coarse passes until none makes progress. They run before individual operations are removed, which
+// could otherwise exhaust the budget.
 func (w *work) settle() {
 	for {
 		before := w.best
@@ -105,18 +101,17 @@ func (w *work) settle() {
 	}
 }
 
-// passes lists the ways to make a log smaller in the order in which they are tried, except for
-// single operations.
+// passes lists the coarse shrinking passes in the order in which they run.
 var passes = []struct {
 	name   string
 	shrink func(*work)
 }{
-	{"faults", func(w *work) { w.minimise(len(w.best.Faults), withFaults) }},
+	{"faults", func(w *work) { w.minimize(len(w.best.Faults), withFaults) }},
 	{"upgrades", func(w *work) { w.descend(fewerUpgrades) }},
-	{"limits", func(w *work) { w.minimise(len(w.best.Plan.Limits), withLimits) }},
+	{"limits", func(w *work) { w.minimize(len(w.best.Plan.Limits), withLimits) }},
 	{"special conditions", func(w *work) { w.descend(plainer) }},
 	{"scheduling options", func(w *work) { w.descend(simplerSchedule) }},
-	{"clients", func(w *work) { w.minimise(len(clients(w.best)), withClients) }},
+	{"clients", func(w *work) { w.minimize(len(clients(w.best)), withClients) }},
 	{"clients, using other seeds", func(w *work) { w.descend(fewerClientsRedrawn) }},
 	{"operations", func(w *work) { w.descend(fewerOperations) }},
 	{"members", func(w *work) { w.descend(fewerMembers) }},
@@ -126,26 +121,26 @@ var passes = []struct {
 func (w *work) singleOperations() {
 	w.what = "individual operations"
 	began := operations(w.best, w.Operations)
-	w.minimise(len(began), func(d *sim.Decisions, keep []int) *sim.Decisions { return withOperations(d, began, keep) })
+	w.minimize(len(began), func(d *sim.Decisions, keep []int) *sim.Decisions { return withOperations(d, began, keep) })
 }
 
-// work is a log that is being shrunk.
+// work holds the state of one call to Run.
 type work struct {
 	Shrinker
 	ctx   context.Context
-	best  *sim.Decisions // the smallest log that fails; never changed, only replaced
+	best  *sim.Decisions // smallest failing log so far; immutable
 	what  string
 	tests int
-	known map[string]Outcome // results of tested logs; read by key only
+	known map[string]Outcome // cached test results; never iterated
 	spent bool
 	err   error
 }
 
 func (w *work) stopped() bool { return w.spent || w.err != nil }
 
-// minimise removes as many of n parts of the best log as possible. Function with returns a log with
-// some of the parts only. Each single part that is left is needed.
-func (w *work) minimise(n int, with func(d *sim.Decisions, keep []int) *sim.Decisions) {
+// minimize removes as many as possible of the n parts of the best log, by delta debugging. with builds a log that
+// contains only the given parts.
+func (w *work) minimize(n int, with func(d *sim.Decisions, keep []int) *sim.Decisions) {
 	if n == 0 {
 		return
 	}
@@ -180,20 +175,18 @@ func (w *work) minimise(n int, with func(d *sim.Decisions, keep []int) *sim.Deci
 	}
 }
 
-// descend replaces the best log by a smaller one as long as one of the logs that next makes of it
-// fails.
+// descend repeatedly replaces the best log with the first failing candidate from next, until none fails.
 func (w *work) descend(next func(d *sim.Decisions) []*sim.Decisions) {
 	for w.first(next(w.best)) >= 0 {
 	}
 }
 
-// first replaces the best log by the first candidate that fails, and returns its index; -1 if none
-// fails.
+// first replaces the best log with the first failing candidate and returns its index, or -1 if none fails.
 func (w *work) first(candidates []*sim.Decisions) int {
 	for at := 0; at < len(candidates) && !w.stopped(); at += w.Jobs {
 		some := candidates[at:min(at+w.Jobs, len(candidates))]
 		for i, o := range w.test(some) {
-			if o.err != nil { // results after the first failing one are ignored: with fewer jobs they would not exist
+			if o.err != nil { // ignore results after the first failure, so that the outcome is independent of Jobs
 				w.err = fmt.Errorf("shrink %s: %w", w.what, o.err)
 				return -1
 			}
@@ -216,14 +209,14 @@ type tested struct {
 	err error
 }
 
-// test runs some candidates at the same time, except for those that were tested before.
+// test runs the candidates concurrently, reusing cached results.
 func (w *work) test(candidates []*sim.Decisions) []tested {
-	came, keys := make([]tested, len(candidates)), make([]string, len(candidates))
+	results, keys := make([]tested, len(candidates)), make([]string, len(candidates))
 	var wg sync.WaitGroup
 	for i, d := range candidates {
 		keys[i] = key(d)
 		known, ok := w.known[keys[i]]
-		if came[i].Outcome = known; ok {
+		if results[i].Outcome = known; ok {
 			continue
 		}
 		if w.spent = w.spent || w.Spent != nil && w.Spent(); w.spent {
@@ -231,28 +224,28 @@ func (w *work) test(candidates []*sim.Decisions) []tested {
 			continue
 		}
 		w.tests++
-		wg.Go(func() { came[i].Outcome, came[i].err = w.Test(w.ctx, d) })
+		wg.Go(func() { results[i].Outcome, results[i].err = w.Test(w.ctx, d) })
 	}
 	wg.Wait()
 	for i, d := range candidates {
-		if keys[i] == "" || came[i].err != nil {
+		if keys[i] == "" || results[i].err != nil {
 			continue
 		}
-		w.known[keys[i]] = came[i].Outcome
-		if w.Tell != nil {
+		w.known[keys[i]] = results[i].Outcome
+		if w.OnProgress != nil {
 			smallest := w.best
-			if came[i].Fails {
+			if results[i].Fails {
 				smallest = d
 			}
-			w.Tell(Progress{What: w.what, Tests: w.tests, Smallest: smallest})
+			w.OnProgress(Progress{What: w.what, Tests: w.tests, Smallest: smallest})
 		}
 	}
-	return came
+	return results
 }
 
-// key identifies a log.
+// key returns the cache key of a log.
 func key(d *sim.Decisions) string {
 	var b bytes.Buffer
-	_ = d.Write(&b) // cannot fail: numbers and names only
+	_ = d.Write(&b) // cannot fail: the log contains only numbers and strings
 	return b.String()
 }

@@ -114,7 +114,7 @@ func TestEachFaultIsNeeded(t *testing.T) {
 func TestBudget(t *testing.T) {
 	d, tests := drawn(7, 3), 0
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
-	for len(d.Faults) <= mostFaults {
+	for len(d.Faults) <= maxFaults {
 		f := d.Faults[0]
 		f.ID = 5000 + len(d.Faults)
 		d.Faults = append(d.Faults, f)
@@ -136,7 +136,7 @@ func TestBudget(t *testing.T) {
 		small := res.Decisions
 		came, _ := test(t.Context(), small)
 		assert.True(t, came.Fails)
-		if assert.Equal(t, res.Minimal || len(small.Faults) <= mostFaults, res.Needed); !res.Needed {
+		if assert.Equal(t, res.Minimal || len(small.Faults) <= maxFaults, res.Needed); !res.Needed {
 			assert.Equal(t, limit, res.Tests)
 			ends[false]++
 			continue
@@ -353,7 +353,7 @@ func TestTells(t *testing.T) {
 			o.Operations = []int{4, 4, 9}
 			return o, err
 		},
-		Tell: func(p Progress) {
+		OnProgress: func(p Progress) {
 			if told = append(told, p.What); p.What == "individual operations" {
 				assert.Empty(t, p.Smallest.Faults)
 			}
