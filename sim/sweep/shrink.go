@@ -85,7 +85,7 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	if !sh.red(&sh.first) {
 		return nil, fmt.Errorf("log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run", sh.Log, sh.first.verdict())
 	}
-	res, err := shrink.Shrinker{Test: sh.fails, Operations: sh.first.report.Operations, Jobs: sh.Jobs, Spent: func() bool { return sh.spent() >= sh.Budget }, Tell: sh.printResult}.Run(ctx, d)
+	res, err := shrink.Shrinker{Test: sh.fails, Operations: sh.first.report.Operations, Jobs: sh.Jobs, Spent: func() bool { return sh.spent() >= sh.Budget }, OnProgress: sh.printResult}.Run(ctx, d)
 	sh.bar.clear()
 	if err != nil {
 		return nil, err
@@ -118,12 +118,12 @@ func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcom
 	if err != nil {
 		return shrink.Outcome{}, fmt.Errorf("read the log of a failed run: %w", err)
 	}
-	came := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
+	result := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
 	if sh.PassingModule != "" || d.Plan.Mutant != "" {
 		o, err = sh.control(ctx, d)
-		came.Fails = err == nil && o.verdict() == sim.VerdictOK
+		result.Fails = err == nil && o.verdict() == sim.VerdictOK
 	}
-	return came, err
+	return result, err
 }
 
 // control replays a log without the bug: with its mutant disabled, and with the passing module if there is one.
