@@ -27,19 +27,18 @@ var ErrFailed = errors.New("build guest")
 type Options struct {
 	Package string // GuestPackage, or the package of a test
 	Out     string // the file to write
-	Overlay string // a file for go build -overlay, with faults planted in our sources; empty: none
-	Modfile string // another go.mod, with faults planted in dependencies; empty: none
+	Overlay string // optional file for go build -overlay that injects bugs into this module
+	Modfile string // optional alternative go.mod that injects bugs into dependencies
 	Dir     string // the directory to build in; empty: the working directory
-	// Edits are changes to our sources or those of dependencies. They are applied on top of Overlay
-	// and Modfile.
+	// Edits are patches to this module or its dependencies, applied on top of Overlay and Modfile.
 	Edits []patch.Edit
-	// Mutants are further edits by ID. The guest contains all of them, and Options.Mutant selects one.
+	// Mutants maps mutant IDs to their edits. All are compiled into the guest, and sim.Options.Mutant selects one at
+	// run time.
 	Mutants map[string][]patch.Edit
 	// Coverage, if not nil, makes the guest report the blocks that it runs. Guest adds all blocks to it.
 	Coverage Coverage
-	// PlainScheduler keeps the scheduler of the Go runtime as it is. Goroutines then run in the
-	// order in which they became ready, whatever the seed. The default is the changed scheduler,
-	// see scheduler.
+	// PlainScheduler leaves the Go scheduler unpatched, so goroutines run in the order in which they became runnable,
+	// regardless of the seed.
 	PlainScheduler bool
 }
 
@@ -107,10 +106,10 @@ func Guest(ctx context.Context, b Options) error {
 	cmd := flags.Build(ctx, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, b.Package)
 	cmd.Dir = b.Dir
 	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=")
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%w: %s: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(said.Bytes()))
+		return fmt.Errorf("%w: %s: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(output.Bytes()))
 	}
 	return nil
 }

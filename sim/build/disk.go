@@ -2,9 +2,9 @@ package build
 
 import "holdfast/sim/patch"
 
-// syncing lets other goroutines run during an fsync. A system call stops the only thread of a guest. So the goroutine asks
-// how long its fsync lasts, sleeps for that time, and then makes the call, which takes no more time. A member whose disk
-// hangs goes on to answer, as in production.
+// syncing lets other goroutines run during an fsync, which would otherwise block the guest's only thread. The goroutine
+// queries the duration, sleeps for that long, and then makes an instantaneous system call. A member with a hung disk
+// therefore keeps responding, as in production.
 var syncing = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "internal/poll/fd_fsync_posix.go",
@@ -29,7 +29,8 @@ func syncMicros() int32
 	},
 }
 
-// noSpace makes a guest see disk.NoSpace as ENOSPC, so that code which tells a full disk from a broken one runs as in production.
+// noSpace translates disk.NoSpace to ENOSPC in the guest, so that code that distinguishes a full disk from a failed
+// disk behaves as in production.
 var noSpace = []patch.Edit{{
 	Module: patch.GOROOT, File: "syscall/tables_wasip1.go",
 	Old: "	case EAGAIN:\n",

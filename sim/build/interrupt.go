@@ -2,10 +2,10 @@ package build
 
 import "holdfast/sim/patch"
 
-// interrupts lets a goroutine lose its turn between two statements, at the points that package interrupt has put into the
-// sources. A process has the points that the variable interruptVariable names: "salt/points/times" means one in so many
-// points, chosen by their number and the salt, and there the others get a turn one time in so many.
-// Sometimes the goroutine sleeps, as if its thread had lost the processor, and what arrives from outside overtakes it.
+// interrupts implements the preemption points that package interrupt inserts. InterruptsEnv has the form
+// "salt/points/times": one in every "points" points is enabled, selected by a salted hash, and an enabled point yields
+// with probability 1/times. It sometimes sleeps instead, as if the thread had been descheduled, so that external events
+// can overtake the goroutine.
 var interrupts = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/time_nofake.go",
@@ -78,5 +78,5 @@ func readInterrupts(text string) {
 	},
 }
 
-// InterruptsEnv is the environment variable with the interrupts of a process.
+// InterruptsEnv is the environment variable that enables preemption points, in the form "salt/points/times".
 const InterruptsEnv = "HOLDFAST_INTERRUPTS"

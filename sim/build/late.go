@@ -2,24 +2,19 @@ package build
 
 import "holdfast/sim/patch"
 
-// late delays goroutines in virtual time. The order in which ready goroutines run costs no virtual
-// time: all of them run before the process looks at the outside world again. So nothing that
-// arrives from there could overtake a goroutine that was woken long ago. In a real process that
-// happens: a thread that the operating system does not run for some milliseconds delays its
-// goroutine, while others run on other threads and handle what arrives.
+// late delays goroutines in virtual time. Runnable goroutines consume no virtual time and all run before the process
+// polls for I/O, so an external event could never overtake a woken goroutine. In a real process it can, because the
+// operating system may deschedule one thread for milliseconds while others handle events.
 //
-// Therefore a goroutine that was woken from a channel, a mutex or the like sometimes sleeps before
-// it goes on. The longest sleep is a power of two between 16 µs and 33 ms, drawn evenly. To all
-// others it looks as if it were still ready: what it was woken with remains its own. The goroutine
-// that polls the network for all others is never delayed, nor are those of the runtime.
+// A goroutine woken from a channel, mutex or similar wait therefore sometimes sleeps before it continues. The maximum
+// sleep is a uniformly chosen power of two between 16 µs and 33 ms. The goroutine keeps the value or lock that woke it,
+// so it appears runnable to others. The network poller and runtime goroutines are never delayed.
 //
-// The timer of a goroutine is allocated at its first sleep. An allocation may start a garbage
-// collection, which waits on a channel and a semaphore of its own. In the middle of an unfinished
-// wait that would overwrite what the goroutine has registered with its own channels. So the timer
-// is allocated while the goroutine is locked to its thread, where no collection starts.
+// A goroutine's timer is allocated on its first sleep. An allocation can start a garbage collection, whose own channel
+// and semaphore waits would overwrite the state of the goroutine's unfinished wait. The timer is therefore allocated
+// with preemption disabled, which prevents a collection from starting.
 //
-// The environment variable lateVariable tells a process how often to delay: "16" means one wake-up
-// in 16. Without it nothing is drawn, and no goroutine is delayed.
+// DelayEnv sets the frequency: "16" delays one wakeup in 16. If it is unset, no goroutine is delayed.
 var late = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
@@ -77,6 +72,5 @@ func readLateness(oneIn string) {
 	},
 }
 
-// DelayEnv is the environment variable that tells a process how often its goroutines are
-// delayed.
+// DelayEnv is the environment variable that sets how often goroutine wakeups are delayed.
 const DelayEnv = "HOLDFAST_LATE"

@@ -2,29 +2,23 @@ package build
 
 import "holdfast/sim/patch"
 
-// ranked adds a second kind of schedule to the runtime of the guest: by priority, after Burckhardt,
-// Kothari, Musuvathi and Nagarakatte, A Randomized Scheduler with Probabilistic Guarantees of
-// Finding Bugs, ASPLOS 2010. If the next goroutine is drawn anew each time, a goroutine is hardly
-// ever late many times in a row. Here it is late for as long as its rank is low.
+// ranked adds priority scheduling to the guest runtime, following Burckhardt, Kothari, Musuvathi and Nagarakatte, A
+// Randomized Scheduler with Probabilistic Guarantees of Finding Bugs, ASPLOS 2010. Uniform random scheduling rarely
+// delays the same goroutine many times in a row; priority scheduling does.
 //
-//   - Each goroutine has a random rank. Of those that are ready, the one with the highest rank
-//     runs. A goroutine that makes one of higher rank ready is preempted at its next function call,
-//     as Go's runtime always does it.
-//   - A round has a fixed number of steps. A step is a moment at which the running goroutine makes
-//     another one ready, reads the clock, or syncs a file. At a few steps, drawn in advance, the
-//     running goroutine falls below all others. Each round draws everything anew. A process lives
-//     for many rounds unless they are long, and each is another chance to find a bug.
+//   - Each goroutine has a random rank, and the highest-ranked runnable goroutine runs. A goroutine that wakes a
+//     higher-ranked goroutine is preempted at its next function call.
+//   - A round has a fixed number of steps. A step occurs when the running goroutine wakes another, reads the clock
+//     or syncs a file. At a few randomly chosen steps, the running goroutine drops to the lowest rank. Each round
+//     chooses new ranks and steps.
 //
-// A strict order may starve goroutines of low rank. Mostly it does not: computing takes no virtual
-// time, and the process looks for events from outside only when no goroutine is ready, so each of
-// them runs before that. The exceptions are goroutines that spin or wake each other for ever.
-// Therefore a goroutine that yields by itself (Gosched) goes behind all that are ready, as in the
-// unchanged runtime. And the order is limited to a burst: in a process that has made longestBurst
-// steps since it last waited for the outside, turns are drawn uniformly until it waits again.
+// Starvation is rare, because computation takes no virtual time and the process polls for I/O only when no goroutine is
+// runnable. Two rules handle goroutines that spin or wake each other forever: Gosched moves the caller behind all
+// runnable goroutines, as in the standard runtime, and after longestBurst steps without polling, scheduling is uniform
+// until the next poll.
 //
-// The environment variable priorityVariable tells a process its schedule, "points/steps". The
-// runtime reads it before there is any goroutine. Without it nothing is drawn, and the runtime
-// behaves as before.
+// PrioritiesEnv, in the form "points/steps", is read before any goroutine starts. If it is unset, priorities are
+// disabled.
 var ranked = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
@@ -72,10 +66,10 @@ var ranked = []patch.Edit{
 	},
 }
 
-// PrioritiesEnv is the environment variable with the priority schedule of a process.
+// PrioritiesEnv is the environment variable that enables priority scheduling, in the form "points/steps".
 const PrioritiesEnv = "HOLDFAST_PRIORITIES"
 
-// rankingSource is the code that is added to the runtime for it.
+// rankingSource is the code that ranked adds to the runtime.
 const rankingSource = `const (
 	maxFallen    = 8
 	longestBurst = 4096

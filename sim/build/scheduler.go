@@ -6,20 +6,17 @@ import (
 	"holdfast/sim/patch"
 )
 
-// scheduler is the list of all changes to the runtime of the guest: which goroutine runs next,
-// which ones are delayed, what work costs, and how much finding the next one costs.
+// scheduler lists all patches to the guest runtime: goroutine ordering, delays, preemption points, the cost of work,
+// and single-thread optimizations.
 var scheduler = slices.Concat(shuffled, ranked, late, interrupts, working, oneThread())
 
-// shuffled lets the seed decide which goroutine runs next. A wasm process has one thread, and Go's
-// goroutines switch only where they block. Then they run in the order in which they became ready,
-// whatever the seed. Two changes make the order random. The random numbers are those of the
-// runtime, which gets its seed from random_get, hence from the simulator.
+// shuffled makes goroutine order depend on the seed. A wasm process has one thread, and goroutines normally run in the
+// order in which they became runnable. Two changes randomize the order, using the runtime's generator, which the
+// simulator seeds through random_get.
 //
-//   - A goroutine that becomes ready changes places with one of those already waiting, drawn
-//     evenly, itself included.
-//   - Sometimes a goroutine gives up its turn where a thread of a real process could lose the
-//     processor: when it reads the clock, and before and after an fsync, for which other threads of
-//     a real process do not wait.
+//   - A newly runnable goroutine is swapped into a uniformly chosen position in the run queue.
+//   - A goroutine sometimes yields where a real thread could be descheduled: when it reads the clock, and before
+//     and after an fsync.
 var shuffled = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",

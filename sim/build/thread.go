@@ -2,20 +2,16 @@ package build
 
 import "holdfast/sim/patch"
 
-// oneThread removes work from the runtime of the guest that is useless with a single thread and
-// that the Go project has not removed yet. It changes only the cost: more than half of the time of
-// a run is spent in the scheduler of the guest.
+// oneThread removes runtime work that is unnecessary with a single thread. It affects only performance: more than half
+// of a run is spent in the guest's scheduler.
 //
-//   - Atomic operations are plain loads and stores already. This lets the compiler inline them. The
-//     locks of the runtime can be inlined as well, once they no longer check whether they are held.
-//   - There is no other thread from which to steal work or which to wake up for it. Nor is it
-//     necessary to ask the poller twice before the thread sleeps in it.
-//   - A select need not lock its channels, so it need not sort them into a safe locking order
-//     either. It only must not be preempted.
-//   - Each switch of goroutines reads the clock to see whether a timer is due, and a reading is a
-//     host call. Time passes only in host calls, mostly a few nanoseconds each. So the last reading
-//     is good enough unless the thread has slept or synced a file since. But it must not be reused
-//     for ever, or goroutines that only take turns would stop the clock.
+//   - Atomic operations, which are already plain loads and stores, become inlinable. So do runtime locks, once
+//     their sanity checks are removed.
+//   - There are no other threads to wake or steal work from, and no need to poll twice before blocking.
+//   - A select does not need to sort or lock its channels; disabling preemption is enough.
+//   - Each goroutine switch reads the clock to check timers, which is a host call. Time advances only in host
+//     calls, so the last reading is reused unless the thread has slept or synced since. It is refreshed
+//     periodically, because goroutines that only yield to each other would otherwise stop the clock.
 func oneThread() []patch.Edit {
 	edits := []patch.Edit{
 		{

@@ -2,18 +2,16 @@ package build
 
 import "holdfast/sim/patch"
 
-// working makes long work take virtual time. Computing costs nothing by itself: a snapshot of any size
-// would be written, read or encoded within a moment, and nothing could happen meanwhile. So a
-// goroutine pays for what it does:
+// working makes long computations consume virtual time. Otherwise a snapshot of any size would be written, read or
+// encoded instantly, and no event could interleave with it. A goroutine is charged:
 //
-//   - for each byte that it reads from a file or writes to one,
-//   - for each item that it visits in a tree: a key in a listing or a snapshot, a watcher.
+//   - for each byte that it reads from or writes to a file;
+//   - for each B-tree item that it visits, such as a key or a watcher.
 //
-// It pays by sleeping, with all locks that it has, once workQuantum nanoseconds have accumulated. All
-// others work meanwhile, and messages, faults and kills arrive.
+// Once workQuantum nanoseconds have accumulated, the goroutine sleeps while holding its locks. Other goroutines run in
+// the meantime, and messages and faults can arrive.
 //
-// The environment variable workVariable has the prices of a process, "byte/item" in nanoseconds.
-// Without it work is free.
+// WorkEnv sets the costs in nanoseconds, in the form "byte/item". If it is unset, work takes no time.
 var working = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
@@ -43,7 +41,7 @@ var working = []patch.Edit{
 	},
 }
 
-// workingTrees are the edits of working that only a member needs: its trees report each item.
+// workingTrees patches the B-tree package to charge for each visited item. Only the production guest needs it.
 var workingTrees = []patch.Edit{
 	{
 		Module: moduleBTree, File: "map.go",
@@ -103,13 +101,13 @@ var workingTrees = []patch.Edit{
 	},
 }
 
-// moduleBTree has the trees of the kernel and of the watcher hub.
+// moduleBTree is the B-tree module used by the kernel and the watcher hub.
 const moduleBTree = "github.com/tidwall/btree"
 
-// WorkEnv is the environment variable with the prices of a process' work.
+// WorkEnv is the environment variable that sets the cost of work in nanoseconds, in the form "byte/item".
 const WorkEnv = "HOLDFAST_WORK"
 
-// workSource is the code that is added to the runtime for it.
+// workSource is the code that working adds to the runtime.
 const workSource = `// workQuantum is how much work is paid for at a time, in nanoseconds.
 const workQuantum = 200_000
 
