@@ -16,15 +16,15 @@ type Applied struct {
 	StoreIndex  uint64
 	Now         uint64
 	Session     uint64 // term of the clock session
-	Quota       uint64 // in bytes; 0: none
+	Quota       uint64 // in bytes; 0 means no quota
 	Restored    bool
 	Events      []*kernel.Event
 	Swapped     *kernel.Swapped
 	Entry       []byte
-	Results     []Result // of each command in Entry
+	Results     []Result // one per command in Entry
 }
 
-// Result is the error code of a command, and the store index of its event; 0: it has none.
+// Result holds a command's error code and the store index of its event. Each is 0 if absent.
 type Result struct{ Code, EventIndex uint64 }
 
 // ResultsOf summarizes the results of commands.
@@ -40,13 +40,13 @@ func ResultsOf(results []kernel.Result) []Result {
 	return list
 }
 
-// What follows the hash.
+// Tags that follow the hash in an encoded Applied.
 const (
-	plain     = iota // events
-	restored         // nothing
-	swapped          // a kernel.Swapped, and events
-	limited          // the quota, and one of the above
-	withEntry        // the results and the entry, and one of the above
+	plain     = iota // followed by events
+	restored         // no payload
+	swapped          // followed by a kernel.Swapped and events
+	limited          // followed by the quota and another tag
+	withEntry        // followed by the results, the entry and another tag
 )
 
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.
@@ -92,7 +92,7 @@ func AppendApplied(b []byte, a *Applied) []byte {
 	return b
 }
 
-// DecodeApplied decodes what AppendApplied wrote. Errors wrap ErrMalformed.
+// DecodeApplied decodes the output of [AppendApplied]. Errors wrap ErrMalformed.
 func DecodeApplied(b []byte) (*Applied, error) {
 	a := &Applied{}
 	b, err := numbers(b, &a.Index, &a.Term, &a.StoreIndex, &a.Now, &a.Session)
@@ -142,7 +142,7 @@ func DecodeApplied(b []byte) (*Applied, error) {
 	return a, nil
 }
 
-// decodeEntry decodes the results and the entry, and returns what follows them, which is not empty.
+// decodeEntry decodes the results and the entry, and returns the remaining bytes, which must not be empty.
 func (a *Applied) decodeEntry(b []byte) ([]byte, error) {
 	var results, length uint64
 	b, err := numbers(b, &results, &length)
@@ -158,7 +158,7 @@ func (a *Applied) decodeEntry(b []byte) ([]byte, error) {
 	return b[length:], nil
 }
 
-// numbers decodes numbers, and returns what follows them.
+// numbers decodes a uvarint into each element of to and returns the remaining bytes.
 func numbers(b []byte, to ...*uint64) ([]byte, error) {
 	for _, v := range to {
 		n, size := binary.Uvarint(b)

@@ -1,3 +1,3 @@
-// Package note lets a process in the simulator send reports, called notes, to its host. Only the
-// simulator's guests use it. Production code does not know that it is simulated.
+// Package note lets a simulated process send reports, called notes, to the simulator. It is used only by guests, never
+// by production code.
 package note

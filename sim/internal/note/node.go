@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// LeavePort is the port at which a node waits for a connection that replaces SIGINT.
+// LeavePort is the port on which a node treats an incoming connection as SIGINT.
 const LeavePort = 2
 
 // OpsPort is the port at which a node serves /readyz.
@@ -23,12 +23,12 @@ type NodeFlags struct {
 	Expect    int      `json:"expect,omitempty"`
 	Join      []string `json:"join,omitempty"`
 	RetryJoin []string `json:"retry_join,omitempty"`
-	// GossipInterval is the time between two exchanges of gossip. After FailAfter without news a node counts as failed.
+	// GossipInterval is the time between gossip rounds. A node is considered failed after FailAfter without updates.
 	GossipInterval time.Duration `json:"gossip_interval"`
 	FailAfter      time.Duration `json:"fail_after"`
 }
 
-// Arg returns the flags as an argument of a process. ParseNodeFlags reads it.
+// Arg encodes the flags as a command-line argument for [ParseNodeFlags].
 func (f *NodeFlags) Arg() string {
 	b, err := json.Marshal(f)
 	if err != nil {

@@ -3,30 +3,29 @@ package note
 // Kind is the type of a note.
 type Kind int32
 
-// The types of notes. The host knows them by number.
+// Note kinds. The numeric values are part of the protocol between guest and host.
 const (
-	// Role is a change of a member's Raft role: "leader 3", a role and a term.
+	// Role reports a member's new Raft role and term, such as "leader 3".
 	Role Kind = 1
 	// History is one or more whole lines of the clients' history.
 	History Kind = 2
 	// Commit is an entry that a member applied, see [AppendApplied].
 	Commit Kind = 3
-	// Vote is a vote: "3 10.0.0.1:2380 given" or "... read-back".
+	// Vote reports a Raft vote, such as "3 10.0.0.1:2380 given". The last word can also be "read-back".
 	Vote Kind = 4
 	// Probe is the name of a rare state that a member reached.
 	Probe Kind = 5
-	// Storing has entries that a member is about to store: "7 9 3", the first and the last index, and the
-	// term.
+	// Storing reports the first index, last index and term of entries that a member is about to store, such as "7 9 3".
 	Storing Kind = 6
-	// Configuration is a configuration of Raft: a jepsen.Configuration in JSON.
+	// Configuration reports a Raft configuration as a JSON-encoded jepsen.Configuration.
 	Configuration Kind = 7
-	// Table is the table of members after an entry that has changed it: a jepsen.Table in JSON.
+	// Table reports the updated member table as a JSON-encoded jepsen.Table.
 	Table Kind = 8
-	// Operator is what an operator did or got, see package sim/operator.
+	// Operator reports the result of an operator's change; see package sim/operator.
 	Operator Kind = 9
-	// Access has the users and roles after an entry that has changed them: a jepsen.Access in JSON.
+	// Access reports the updated users and roles as a JSON-encoded jepsen.Access.
 	Access Kind = 10
-	// Identity has the cluster ID and the member ID of a server, in hexadecimal: "1f 2e".
+	// Identity reports a server's cluster ID and member ID in hexadecimal, such as "1f 2e".
 	Identity Kind = 11
 	// Connected reports that a client agent has found a server.
 	Connected Kind = 12
@@ -34,5 +33,5 @@ const (
 	State Kind = 20
 )
 
-// StateInterval is the distance between the log indexes that have a State note.
+// StateInterval is the number of log entries between State notes.
 const StateInterval = 16

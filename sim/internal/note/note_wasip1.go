@@ -8,12 +8,12 @@ func hostNote(kind int32, text string)
 // Send sends a note to the host.
 func Send(kind Kind, text string) { hostNote(int32(kind), text) }
 
-// SendBytes sends a note of bytes to the host.
+// SendBytes is like [Send] but takes a byte slice.
 func SendBytes(kind Kind, b []byte) {
 	hostNote(int32(kind), unsafe.String(unsafe.SliceData(b), len(b)))
 }
 
-// Writer sends what is written to it as notes.
+// Writer is an io.Writer that sends each write as a note of the given kind.
 type Writer Kind
 
 // Write implements io.Writer; it never fails.

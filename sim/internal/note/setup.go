@@ -6,15 +6,14 @@ import (
 	"time"
 )
 
-// SignalPort is the port at which a member waits for a connection that asks it to stop, because
-// WebAssembly has no signals.
+// SignalPort is the port on which a member treats an incoming connection as a stop signal. WASI has no signals.
 const SignalPort = 15
 
-// Knobs are the limits and times of a member that a run draws. They are small, so that events which
-// are rare in production happen often.
+// Knobs holds a member's randomized limits and timeouts. The values are small, so that events that are rare in
+// production occur often.
 type Knobs struct {
 	HistoryEvents   int           `json:"history_events"`        // size of the event ring
-	QuotaBytes      int64         `json:"quota_bytes,omitempty"` // 0: the default
+	QuotaBytes      int64         `json:"quota_bytes,omitempty"` // 0 selects the default
 	ElectionTimeout time.Duration `json:"election_timeout"`
 	Tick            time.Duration `json:"tick"`
 	SnapshotEntries uint64        `json:"snapshot_entries"`
@@ -24,7 +23,7 @@ type Knobs struct {
 	SegmentBytes    int           `json:"segment_bytes"`
 }
 
-// Arg returns the knobs as an argument of a process. ParseKnobs reads it.
+// Arg encodes the knobs as a command-line argument for [ParseKnobs].
 func (k Knobs) Arg() string {
 	b, err := json.Marshal(k)
 	if err != nil {

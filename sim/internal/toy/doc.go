@@ -1,4 +1,4 @@
 //go:build wasip1
 
-// Command toy is the guest for the tests of package sim: a tiny store that can be told how to fail, and the real clients.
+// Command toy is the test guest for package sim. It contains the real clients and a minimal store with selectable bugs.
 package main

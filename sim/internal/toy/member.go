@@ -32,17 +32,17 @@ func clients(args []string) error {
 	return client.Run(simnet.Host(), cfg, note.Writer(note.History))
 }
 
-// toyMember is a store for the tests of verdicts. All data is in one file of the first member, and
-// the others forward to it. Its mode says how it fails:
+// toyMember is a store for testing verdicts. The first member keeps all data in one file, and the others forward
+// requests to it. The mode selects a bug:
 //
-//	good       not at all
-//	split      each member keeps data of its own
-//	forgetful  the first member loses its data at a restart
-//	stuck      no member answers any more after some time
-//	crash      the first member exits after some time
+//	good       no bug
+//	split      each member keeps its own data
+//	forgetful  the first member loses its data on restart
+//	stuck      all members stop responding after a while
+//	crash      the first member exits after a while
 type toyMember struct {
 	mode  string
-	home  string // address to forward to; empty: handled here
+	home  string // address to forward to; empty if requests are handled locally
 	start time.Time
 	http  fasthttp.Client
 
@@ -62,7 +62,7 @@ const toyFile = "/store"
 func member(args []string) error {
 	name, ip, mode := args[0], args[1], args[4]
 	m := &toyMember{mode: mode, start: time.Now(), Keys: map[string]toyKey{}}
-	m.http.MaxIdemponentCallAttempts = 1 // a repeated write would be written twice
+	m.http.MaxIdemponentCallAttempts = 1 // a retried write would be applied twice
 	m.http.Dial = func(addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
@@ -148,7 +148,7 @@ func (m *toyMember) serve(ctx *fasthttp.RequestCtx) {
 		req := fasthttp.AcquireRequest()
 		ctx.Request.CopyTo(req)
 		req.SetHost(m.home)
-		req.Header.Del("Expect") // the request is here already
+		req.Header.Del("Expect") // the body has already been received
 		if err := m.http.DoTimeout(req, &ctx.Response, 500*time.Millisecond); err != nil {
 			ctx.Error(fmt.Sprintf(`{"errorCode":300,"message":"Raft Internal Error","cause":"%v, outcome unknown"}`, err), 500)
 		}
@@ -162,15 +162,15 @@ func (m *toyMember) serve(ctx *fasthttp.RequestCtx) {
 		}
 		return
 	}
-	status, answer := m.apply(ctx)
+	status, body := m.apply(ctx)
 	ctx.Response.Header.Set("X-Etcd-Index", strconv.FormatUint(uint64(m.Last), 10))
 	ctx.SetStatusCode(status)
-	if err := json.NewEncoder(ctx).Encode(answer); err != nil {
+	if err := json.NewEncoder(ctx).Encode(body); err != nil {
 		panic(err)
 	}
 }
 
-// sendEmpty answers with a snapshot without keys, because the clients save one from each member.
+// sendEmpty responds with an empty snapshot. The clients request a snapshot from every member.
 func sendEmpty(ctx *fasthttp.RequestCtx) error {
 	state := kernel.New()
 	if _, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 1)); err != nil {
@@ -181,20 +181,20 @@ func sendEmpty(ctx *fasthttp.RequestCtx) error {
 	return archive.Write(ctx, empty, archive.NewMeta(empty, 1, 0, time.Now()), nil)
 }
 
-// apply handles one request, under mu.
+// apply handles one request. The caller must hold m.mu.
 func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 	key := string(ctx.Path())
 	old, exists := m.Keys[key]
 	node := func(k toyKey) map[string]any { return map[string]any{"value": k.Value, "modifiedIndex": k.Index} }
-	refuse := func(code int, message, cause string) map[string]any {
+	reject := func(code int, message, cause string) map[string]any {
 		return map[string]any{"errorCode": code, "message": message, "cause": cause, "index": m.Last}
 	}
 	const notFound, failed = "Key not found", "Compare failed"
-	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && string(query.Peek("quorum")) != "true" { // each watch gets the last change at once
+	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && string(query.Peek("quorum")) != "true" { // every watch immediately returns the last change
 		return 200, map[string]any{"action": "set", "node": map[string]any{"key": "/", "modifiedIndex": m.Last}}
 	}
 	if string(ctx.Method()) != "PUT" && !exists {
-		return 404, refuse(100, notFound, strings.TrimPrefix(key, "/v2/keys"))
+		return 404, reject(100, notFound, strings.TrimPrefix(key, "/v2/keys"))
 	}
 	switch string(ctx.Method()) {
 	case "GET", "HEAD":
@@ -209,10 +209,10 @@ func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 	}
 	if prev := string(ctx.FormValue("prevValue")); prev != "" {
 		if !exists {
-			return 404, refuse(100, notFound, strings.TrimPrefix(key, "/v2/keys"))
+			return 404, reject(100, notFound, strings.TrimPrefix(key, "/v2/keys"))
 		}
 		if prev != old.Value {
-			return 412, refuse(101, failed, fmt.Sprintf("[%s != %s]", prev, old.Value))
+			return 412, reject(101, failed, fmt.Sprintf("[%s != %s]", prev, old.Value))
 		}
 	}
 	m.Last++
