@@ -114,7 +114,7 @@ type Operation struct {
 	// User is who the client said it was, or "token" and the id of a token; empty: it did not say.
 	User string `json:"user,omitempty"`
 	Key  string `json:"key"`
-	// Arg is the value to write. All long values are in a short form here (see docs/simulator.md).
+	// Arg is the value to write. All long values are in a short form here.
 	Arg string `json:"arg,omitempty"`
 	// Prev is the value that a CAS or CAD expects, if not empty. PrevIndex is the expected
 	// modifiedIndex, if not 0.
