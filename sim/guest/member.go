@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
@@ -92,7 +93,25 @@ func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Conf
 		l, err := cfg.Network.Listen(ip + ":2379")
 		return []net.Listener{l}, err
 	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	go scrape(ctx, run.Node)
 	return daemon.Run(ctx, run)
+}
+
+// scrape periodically collects a member's metrics, as a monitoring system would. Collecting them takes the locks of most
+// of the member's components, so it can crash or deadlock a member that is changing state.
+func scrape(ctx context.Context, n *node.Node) {
+	for tick := time.Tick(3 * time.Second); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if m := n.Member(); m != nil {
+			m.Metrics()
+		}
+	}
 }
 
 // onSignal returns a context that ends with the first connection to a port.
