@@ -6,9 +6,9 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// checkAccess checks that each change of users and roles is what one client with permission asked for, that each confirmed
-// change took place, and that a restore puts those of its archive in place.
-func (k *rightsCheck) checkAccess() {
+// checkAccess checks that every change to users and roles was requested by an authorized client, that every
+// acknowledged change was applied, and that a restore installs the users and roles of its archive.
+func (k *permissionCheck) checkAccess() {
 	matched, unclear := make([]bool, len(k.run.Management)), []accessState(nil)
 	for i := 1; i < len(k.rights); i++ {
 		before, s := k.rights[i-1], k.rights[i]
@@ -43,9 +43,9 @@ func (k *rightsCheck) checkAccess() {
 	}
 }
 
-// restoredAt returns the users and roles of each archive that an entry can have restored. Archives of one store index may have
-// different ones.
-func (k *rightsCheck) restoredAt(entry uint64) (archives rightsLog) {
+// restoredAt returns the users and roles of each archive that the entry may have restored. Archives with the same store
+// index can differ in their users and roles.
+func (k *permissionCheck) restoredAt(entry uint64) (archives permissionLog) {
 	for _, e := range k.log.restores {
 		if e.Table != "" || k.log.at(e.Index).LogIndex != entry {
 			continue
@@ -59,18 +59,18 @@ func (k *rightsCheck) restoredAt(entry uint64) (archives rightsLog) {
 	return archives
 }
 
-// empty reports whether there have never been users or roles. The restore of such an archive leaves those that there are, and
-// another command of its entry may change them.
+// empty reports whether no user or role has ever existed. Restoring such an archive keeps the current users and roles,
+// which another command in the same entry may change.
 func (s accessState) empty() bool { return s.Is.Revision == 0 }
 
-// comesFrom reports whether the restore of an archive has put these users and roles in place.
+// comesFrom reports whether s is the result of restoring archive.
 func (s accessState) comesFrom(archive accessState) bool {
 	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
 }
 
-// causeOf returns the operation that turned one state into the next, or -1. Of several it is the confirmed one that
-// returned first: the others may still have happened later.
-func (k *rightsCheck) causeOf(before, s *accessState, matched []bool) int {
+// causeOf returns the index of the operation that turned before into s, or -1. It prefers the acknowledged candidate
+// that returned first, because the others may have been applied later.
+func (k *permissionCheck) causeOf(before, s *accessState, matched []bool) int {
 	best := -1
 	for i := range k.run.Management {
 		o := &k.run.Management[i]
@@ -85,11 +85,11 @@ func (k *rightsCheck) causeOf(before, s *accessState, matched []bool) int {
 	return best
 }
 
-// checkRestored checks the users and roles after a restore.
-func (k *rightsCheck) checkRestored(g *logged) {
+// checkRestored checks that the users and roles after a restore match the archive.
+func (k *permissionCheck) checkRestored(g *logged) {
 	now, archives := k.rights.between(g.LogIndex, g.LogIndex)[0], k.restoredAt(g.LogIndex)
 	before := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
-	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1 // checkAccess finds its cause
+	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1 // checkAccess verifies any change
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
 		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
 	}

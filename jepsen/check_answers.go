@@ -6,25 +6,24 @@ import (
 	"slices"
 )
 
-// checkAnswers checks that each answer is one that the documents of the API allow for the request:
-// its error code, its status and, for a read, its action.
-func checkAnswers(r *Run, _ Limits) Result {
+// checkResponses checks that the error code, status and (for reads) action of each response are valid for the request
+// according to the API documentation.
+func checkResponses(r *Run, _ Limits) Result {
 	c := &collector{checker: "answers"}
 	for i := range r.History {
 		o := &r.History[i]
 		if o.answered() {
 			c.operations++
 		}
-		if why := misanswered(o); why != "" {
+		if why := invalidResponse(o); why != "" {
 			c.add(o.Key, o.Return, "%s %s", r.describe(o), why)
 		}
 	}
 	return c.result()
 }
 
-// codesOf has the error codes with which the store may refuse each kind of request, except for
-// those that only concern the root. Sources: etcd's v2 API and errorcode.md. Whether the code fits
-// the state is checked by the order checker.
+// codesOf lists the valid error codes for each kind of request, except for codes specific to the root. Sources: etcd's
+// v2 API documentation and errorcode.md. The order checker verifies that a code matches the state.
 var codesOf = map[Kind][]int{
 	Read:      {codeKeyNotFound, codeNotDir},
 	LocalRead: {codeKeyNotFound, codeNotDir},
@@ -47,21 +46,21 @@ var codesOf = map[Kind][]int{
 	Stream:    {codeEventCleared},
 }
 
-// actionGet is the action in the answer to a read.
+// actionGet is the action in the response to a read.
 const actionGet = "get"
 
-// misanswered returns why no server may ever give this answer; "" if one may. The actions of
-// changes and of watched events are compared with the log elsewhere.
-func misanswered(o *Operation) string {
+// invalidResponse returns the reason why a response is invalid in any state, or "" if it may be valid. The actions of
+// writes and watch events are compared with the log elsewhere.
+func invalidResponse(o *Operation) string {
 	parameter, code := o.invalidParameter()
 	switch {
 	case o.Odd != "":
 		return "received an inconsistent response: " + o.Odd
-	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // for these see checkBackups
+	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // checkBackups covers backups and table restores
 		return ""
 	case o.in(truncatedArchive) && o.Status == http.StatusBadRequest:
 		return ""
-	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkRights
+	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkPermissions
 		return ""
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:
 		return fmt.Sprintf("returned action %q, which is not valid for a read", o.Action)
@@ -88,9 +87,8 @@ func misanswered(o *Operation) string {
 	return fmt.Sprintf("was rejected with code %d, which is not defined for this request: %s", o.ErrorCode, o.Error)
 }
 
-// serverError reports whether the answer says that the member could not handle the request: status
-// 500 and above, or 408 if it got the request too slowly, with an internal error code or, below the
-// API, none. If the store refuses a request it uses other statuses.
+// serverError reports whether the member failed to handle the request: the status is 5xx or 408 (request timeout), and
+// the error code is internal or absent. The store rejects requests with other statuses.
 func serverError(o *Operation) bool {
 	const requestTimeout = 408
 	return (o.Status >= 500 || o.Status == requestTimeout) && (o.ErrorCode == 0 || internal(o.ErrorCode))

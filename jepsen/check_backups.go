@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Parts of the reasons for which a member refuses a backup or a restore.
+// Substrings of the error messages for a rejected backup or restore.
 const (
 	tableExists  = "already exists; nothing was changed"
 	fileExists   = "already exists in"
@@ -13,14 +13,14 @@ const (
 	cannotRemove = "cannot be removed"
 )
 
-// checkBackups checks that the files of backups are all there, or not at all. A confirmed backup can be
-// restored, whatever happened to its member since, as long as the member has its disk. One that has failed
-// cannot, and its files are gone, so that the next one can have its id. Without an answer either may be true.
+// checkBackups checks that backups are atomic. An acknowledged backup must be restorable as long as its
+// member's disk survives. A failed backup must not be restorable and must leave no files, so that its ID can
+// be reused. If there was no response, either result is valid.
 //
-// What a restore puts in place is checked by the order checker.
+// The order checker verifies the restored data.
 func checkBackups(r *Run, _ Limits) Result {
 	c := &collector{checker: "backups"}
-	made := map[string][]*Operation{} // by id; read by key only
+	made := map[string][]*Operation{} // by backup ID; never iterated
 	for i := range r.History {
 		if o := &r.History[i]; o.Op == Backup {
 			made[o.BackupID] = append(made[o.BackupID], o)
@@ -49,7 +49,7 @@ func checkBackups(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// lastBefore returns the last of some operations that had ended at a time, nil if none had.
+// lastBefore returns the last operation in ops that returned by the given time, or nil.
 func lastBefore(ops []*Operation, at int64) (last *Operation) {
 	for _, o := range ops {
 		if o.Return <= at && (last == nil || o.Return > last.Return) {

@@ -5,9 +5,8 @@ import (
 	"sort"
 )
 
-// checkDurable looks for confirmed changes that are lost. It is simple: the indices are the only
-// order that it uses. Every confirmed change must be in the committed log. The last read of its
-// key, after all answers, must show it or something later.
+// checkDurable detects lost writes, using only store indexes for ordering. Every acknowledged write must be in the
+// committed log, and the final read of its key must return that write or a later one.
 func checkDurable(r *Run, _ Limits) Result {
 	c := &collector{checker: "durable"}
 	type change struct {
@@ -15,7 +14,7 @@ func checkDurable(r *Run, _ Limits) Result {
 		key, value string
 	}
 	committed := map[change]bool{}
-	removed := map[string]uint64{} // the last removal of a key or directory
+	removed := map[string]uint64{} // index of the last removal of each key or directory
 	for i := range r.Commits {
 		for j := range r.Commits[i].Events {
 			e := &r.Commits[i].Events[j]
@@ -25,7 +24,7 @@ func checkDurable(r *Run, _ Limits) Result {
 			}
 		}
 	}
-	latest, restored := lastLooks(r.History), restoresOf(r.Commits)
+	latest, restored := lastReads(r.History), restoresOf(r.Commits)
 	for i := range r.History {
 		o := &r.History[i]
 		if o.Op.Reads() || o.Outcome != OK || o.ModifiedIndex == 0 {
@@ -48,10 +47,10 @@ func checkDurable(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// looks has the last quorum read of each key.
+// looks maps each key to its last quorum read.
 type looks map[string]*Operation
 
-func lastLooks(h History) looks {
+func lastReads(h History) looks {
 	l := looks{}
 	for i := range h {
 		o := &h[i]
@@ -62,10 +61,9 @@ func lastLooks(h History) looks {
 	return l
 }
 
-// check reports a finding if the last read of the key, or of a directory above it, contradicts a
-// confirmed write.
+// check reports a finding if the last read of the key, or of an ancestor directory, contradicts an acknowledged write.
 func (l looks) check(r *Run, o *Operation, key string, removed map[string]uint64, c *collector) {
-	gone := func() bool { // something removed it later
+	gone := func() bool { // reports whether the key was removed after the write
 		for path := key; ; path = parent(path) {
 			if removed[path] > o.ModifiedIndex {
 				return true
@@ -93,8 +91,8 @@ func (l looks) check(r *Run, o *Operation, key string, removed map[string]uint64
 	}
 }
 
-// shownIndex returns the modifiedIndex that a read shows for a key. That of a directory does not
-// follow the changes below it, so it counts as the greatest.
+// shownIndex returns the modifiedIndex of key in the result of a read. For a directory it returns the maximum value,
+// because changes to children do not update a directory's index.
 func shownIndex(look *Operation, key string) (uint64, bool) {
 	if look.Missing {
 		return 0, false

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// maxSegmentEvents bounds the memory that the search for a linearization needs in a long run.
+// maxSegmentEvents bounds the memory usage of the linearizability search in long runs.
 const maxSegmentEvents = 20_000
 
 // CheckExternal runs every checker that works without the members' internal reports. r needs History, Ring, Addrs,
@@ -21,14 +21,14 @@ const maxSegmentEvents = 20_000
 func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 	direct := *r
 	direct.History = slices.DeleteFunc(slices.Clone(r.History), func(o Operation) bool { return slices.Contains(proxies, o.Member) })
-	results := []Result{checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkAnswers(r, lim), checkRestoredWatches(r)}
+	results := []Result{checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkResponses(r, lim), checkRestoredWatches(r)}
 
-	lim.KeyOperations, lim.TreeOperations = math.MaxInt, 1 // the model of the whole tree cannot start from a snapshot
+	lim.KeyOperations, lim.TreeOperations = math.MaxInt, 1 // the whole-tree model cannot start from a snapshot
 	seen := observationsOf(r.History)
 	for _, s := range segmentsOf(r.History) {
 		run := s.run(r, seen)
 		timed, searched := *run, *run
-		timed.Tick, timed.Stalls = time.Second, []Stall{{0, r.End}} // the stall excuses every late expiry
+		timed.Tick, timed.Stalls = time.Second, []Stall{{0, r.End}} // a stall spanning the run disables the late-expiry check
 		searched.History = append(s.initialWrites(), run.History...)
 		for _, next := range []Result{
 			checkOrder(run, lim), checkDurable(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
@@ -40,7 +40,7 @@ func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 	return results
 }
 
-// mergeResult adds next to the result of the same checker.
+// mergeResult merges next into the existing result of the same checker, or appends it.
 func mergeResult(results []Result, next Result) []Result {
 	i := slices.IndexFunc(results, func(r Result) bool { return r.Checker == next.Checker })
 	if i < 0 {
@@ -54,9 +54,9 @@ func mergeResult(results []Result, next Result) []Result {
 	return results
 }
 
-// segment is a part of the committed log without gaps.
+// segment is a contiguous part of the committed log.
 type segment struct {
-	base   Operation // the Save after which it starts; the zero value is the empty store
+	base   Operation // the Save that precedes the segment; the zero value means an empty store
 	events []Event
 }
 
@@ -90,7 +90,7 @@ func segmentsOf(h History) []*segment {
 	return slices.DeleteFunc(list, func(s *segment) bool { return s.end() == 0 })
 }
 
-// observation is a time at which a client had seen a store index.
+// observation records when a client observed a store index.
 type observation struct {
 	index uint64
 	at    int64
@@ -156,14 +156,14 @@ func (s *segment) run(r *Run, seen []observation) *Run {
 	return run
 }
 
-// contains reports whether an operation took place in the segment, or may have.
+// contains reports whether an operation may have taken effect within the segment.
 func (s *segment) contains(o *Operation) bool {
 	start := s.base.EtcdIndex
 	within := o.EtcdIndex >= start && o.EtcdIndex <= s.end()
 	switch {
 	case watches(o.Op):
 		return within && o.EtcdIndex != 0 && (o.WaitIndex == 0 || o.WaitIndex > start)
-	case asksState(o):
+	case revealsState(o):
 		return within
 	case o.Op.Reads():
 		return false
@@ -173,7 +173,7 @@ func (s *segment) contains(o *Operation) bool {
 	return true
 }
 
-// initialWrites returns operations that put each key in its state at the start of the segment.
+// initialWrites returns synthetic writes that initialize each key to its value at the start of the segment.
 func (s *segment) initialWrites() (h History) {
 	for _, n := range s.base.Nodes {
 		h = append(h, Operation{Process: -1, Call: -2, Return: -1, Op: Write, Key: n.Key, Arg: n.Value, Dir: n.Dir, ModifiedIndex: n.ModifiedIndex, Outcome: OK})
@@ -219,7 +219,7 @@ func checkRestoredWatches(r *Run) Result {
 	return c.result()
 }
 
-// CreateUsers creates the users that clients with Env.Users need, and enables authentication. It retries until ctx ends.
+// CreateUsers creates the users required by Env.Users and enables authentication. It retries until ctx is done.
 func CreateUsers(ctx context.Context, env Env) error {
 	env.Clients, env.Users = 1, true
 	if err := env.complete(); err != nil {

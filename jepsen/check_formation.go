@@ -2,27 +2,27 @@ package jepsen
 
 import "slices"
 
-// Formation describes a run whose nodes find their cluster by themselves.
+// Formation describes a run in which the nodes form a cluster through discovery.
 type Formation struct {
-	// Nodes has one entry for each process, in the order of their starts.
+	// Nodes has one entry per process, ordered by start time.
 	Nodes []NodeLife
-	// Expect is the value of --bootstrap-expect for the clients' cluster; 0: none.
+	// Expect is the value of --bootstrap-expect for the clients' cluster, or 0 if unset.
 	Expect int
-	// Due is the time from which all nodes must serve.
+	// Due is the time by which all nodes must be serving requests.
 	Due int64
 }
 
-// NodeLife is one process of a server or a client agent.
+// NodeLife describes one process of a server or client agent, from start to exit.
 type NodeLife struct {
 	Name string
 	// Meant identifies the cluster for which the operator has configured the node. It is empty for the clients' cluster.
 	Meant string
 	Agent bool
-	// From and To are the times of its start and end. To is 0 if it still ran at the end.
+	// From and To are the start and exit times. To is 0 if the process was still running when the run ended.
 	From, To int64
-	// Cluster is the ID of the cluster of which it was a member, in hexadecimal; empty: none.
+	// Cluster is the hexadecimal ID of the cluster that the node joined, or empty if it joined none.
 	Cluster string
-	// Votes reports whether it was a voter in the last configuration that it used.
+	// Votes reports whether the node was a voter in its last configuration.
 	Votes bool
 }
 
@@ -31,7 +31,7 @@ func FormationCheckers() []Checker {
 	return []Checker{{"one-cluster", checkOneCluster}, {"agent-cluster", checkAgentCluster}, {"formed", checkFormed}}
 }
 
-// NodeOf returns the process that was the last to start at the endpoint of an operation before it returned, or nil.
+// NodeOf returns the last process that started at the endpoint of o before o returned, or nil.
 func (r *Run) NodeOf(o *Operation) *NodeLife {
 	name := r.member(o.Member)
 	for i, n := range slices.Backward(r.Formation.Nodes) {
@@ -54,12 +54,13 @@ func (r *Run) FirstWrite() (first *Operation) {
 	return first
 }
 
-// checkOneCluster checks that the servers meant for one cluster serve clients in only one, and acknowledge no write before the
-// expected number of them has started. Servers meant for different clusters never end up in the same one.
+// checkOneCluster checks that servers configured for the same cluster do not serve clients from different clusters, and
+// acknowledge no write until the expected number of servers has started. Servers configured for different clusters must
+// never join the same cluster.
 func checkOneCluster(r *Run, _ Limits) Result {
 	c := &collector{checker: "one-cluster"}
 	first, started := r.FirstWrite(), map[string]bool{}
-	members := map[string]NodeLife{} // the first of each cluster
+	members := map[string]NodeLife{} // first member of each cluster
 	for _, n := range r.Formation.Nodes {
 		if first != nil && !n.Agent && n.Meant == "" && n.From <= first.Return {
 			started[n.Name] = true
@@ -103,8 +104,8 @@ func checkAgentCluster(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// checkFormed checks that after the last fault every server becomes a voter, in the same cluster as the others that were
-// meant for it, and that every server and client agent of the clients' cluster serves a quorum read.
+// checkFormed checks that, after the last fault, every server becomes a voter in its intended cluster, and every server
+// and client agent of the clients' cluster serves a quorum read.
 func checkFormed(r *Run, _ Limits) Result {
 	c := &collector{checker: "formed"}
 	if !r.Whole {

@@ -5,9 +5,8 @@ import (
 	"sort"
 )
 
-// checkInOrder checks the keys that POST creates. In each directory the names are store indices in
-// 20 digits, so that their order is the order of creation. No name and no value occurs twice. A
-// POST after an answer gets a later name.
+// checkInOrder checks the in-order keys created by POST. Names must be 20-digit store indexes, so that they sort in
+// creation order. Names and values must be unique, and a POST sent after another has returned must get a greater name.
 func checkInOrder(r *Run, _ Limits) Result {
 	c := &collector{checker: "in-order"}
 	byDir := map[string][]*Operation{}
@@ -46,7 +45,7 @@ func checkNames(r *Run, posts []*Operation, c *collector) {
 	byCall := append([]*Operation(nil), posts...)
 	sort.SliceStable(byCall, func(a, b int) bool { return byCall[a].Call < byCall[b].Call })
 	sort.SliceStable(posts, func(a, b int) bool { return posts[a].Return < posts[b].Return })
-	var last *Operation // the greatest name among those that had returned
+	var last *Operation // the completed POST with the greatest name
 	for _, o := range byCall {
 		for ; len(posts) > 0 && posts[0].Return < o.Call; posts = posts[1:] {
 			if last == nil || posts[0].Node > last.Node {
@@ -59,8 +58,7 @@ func checkNames(r *Run, posts []*Operation, c *collector) {
 	}
 }
 
-// checkTwice looks for the same value in two in-order keys of a listing: a POST that was applied
-// twice.
+// checkTwice checks a listing for two in-order keys with the same value, which means that a POST was applied twice.
 func checkTwice(r *Run, o *Operation, c *collector) {
 	first := map[string]string{}
 	for i := range o.Nodes {

@@ -9,15 +9,14 @@ import (
 	"holdfast/kernel"
 )
 
-// checkInvariants compares what members reported about themselves with what Raft and the state
-// machine guarantee: one log, applied in order by all members with the same results, and one leader
-// per term, elected by votes that are given once.
+// checkInvariants checks the members' reports against the guarantees of Raft and the state machine:
+// all members apply the same log in order with the same results, each term has at most one leader,
+// and each member votes at most once per term.
 //
-// A member whose Raft library is stuck after an installed snapshot rebuilds it in the same process
-// and restores the newest snapshot again. Then its applied index may go back. A rebuild shows in
-// the vote that the member reads back from disk, or the member never voted. Entries that it applies
-// again are compared with the log as well. In all other cases an applied index that goes back is a
-// finding.
+// The applied index must never decrease, with one exception. If the Raft library gets stuck after
+// installing a snapshot, the member rebuilds it in the same process and restores the latest snapshot
+// again. The checker recognizes a rebuild by the vote that the member reads back from disk, and
+// assumes one if the member has never voted. Reapplied entries are also compared with the log.
 func checkInvariants(r *Run, _ Limits) Result {
 	c := &collector{checker: "invariants", operations: len(r.Commits) + len(r.Roles) + len(r.Votes)}
 	entries := newEventLog(r, nil).entries
@@ -29,7 +28,7 @@ func checkInvariants(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// checkLog checks that no value decreases along the log.
+// checkLog checks that the store index, cluster time, term and clock session never decrease along the log.
 func checkLog(entries []*Commit, c *collector) {
 	for i, k := range entries {
 		want := k.StoreIndex
@@ -39,7 +38,7 @@ func checkLog(entries []*Commit, c *collector) {
 					k.LogIndex, k.Member, sec(k.At), k.StoreIndex, len(k.Events), j+1, want, e.Index)
 				break
 			}
-			if want--; e.Action == actionRestore && j > 0 { // the index may have jumped, see indexFits
+			if want--; e.Action == actionRestore && j > 0 { // the index may have jumped; see indexFits
 				want = min(want, k.Events[j-1].Index)
 			}
 		}
@@ -47,11 +46,11 @@ func checkLog(entries []*Commit, c *collector) {
 			continue
 		}
 		before := entries[i-1]
-		// A restore takes over the time of its archive, and ends the clock session.
+		// A restore adopts the cluster time of its archive and ends the clock session.
 		for _, v := range []struct {
 			what      string
 			was, then uint64
-			may       bool // go back with a restore
+			may       bool // whether a restore may decrease the value
 		}{
 			{"X-Etcd-Index", before.StoreIndex, k.StoreIndex, false},
 			{"cluster time (ns)", uint64(before.Now), uint64(k.Now), true},
@@ -66,8 +65,7 @@ func checkLog(entries []*Commit, c *collector) {
 	}
 }
 
-// checkAgreement compares the commits of each process with the log: the same index must have the
-// same entry, results and state.
+// checkAgreement checks that all processes report the same entry, results and state for each log index.
 func checkAgreement(r *Run, entries []*Commit, c *collector) {
 	for i := range r.Commits {
 		k := &r.Commits[i]
@@ -76,7 +74,7 @@ func checkAgreement(r *Run, entries []*Commit, c *collector) {
 			if at == 0 {
 				continue // the snapshot is older than all known entries
 			}
-			at-- // a snapshot may end with an entry that is not a command; then the last command before it counts
+			at-- // the snapshot ends with a non-command entry, so compare it with the preceding command
 		}
 		e := entries[at]
 		if k == e {
@@ -169,7 +167,7 @@ func checkProgress(r *Run, c *collector) {
 	}
 }
 
-// rebuilt reports whether a member has rebuilt its Raft instance since a time.
+// rebuilt reports whether the member may have rebuilt its Raft instance since the given time.
 func rebuilt(r *Run, k *Commit, since int64) bool {
 	voted := false
 	for i := range r.Votes {
@@ -185,7 +183,7 @@ func rebuilt(r *Run, k *Commit, since int64) bool {
 	return !voted
 }
 
-// checkTerms checks that each term has one leader, and that the term of a member never goes back.
+// checkTerms checks that each term has at most one leader and that a member's term never decreases.
 func checkTerms(r *Run, c *collector) {
 	leaders, last := map[uint64]*Role{}, map[identity]*Role{}
 	for i := range r.Roles {
@@ -208,7 +206,7 @@ func checkTerms(r *Run, c *collector) {
 	}
 }
 
-// checkVotes compares the votes with each other and with the candidates.
+// checkVotes checks that a member votes at most once per term, in increasing terms, and only for actual candidates.
 func checkVotes(r *Run, c *collector) {
 	type ballot struct {
 		identity
@@ -241,9 +239,9 @@ func checkVotes(r *Run, c *collector) {
 	}
 }
 
-// candidacies has the candidates of each term: members that voted for themselves, or reported to be
-// candidate or leader. A member reports that before it requests votes.
-type candidacies map[process]bool // by member and, for life, term
+// candidacies is the set of candidates in each term: members that voted for themselves or reported the candidate or
+// leader role. A member reports its role before it requests votes.
+type candidacies map[process]bool // the life field of the key holds the term
 
 func newCandidacies(r *Run) candidacies {
 	s := candidacies{}

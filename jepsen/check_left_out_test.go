@@ -9,7 +9,7 @@ import (
 
 // Answers with missing parts. None of them has a wrong value.
 
-func leavesOut(s *runBuilder) {
+func skipsNext(s *runBuilder) {
 	everything(s)
 	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-1"})
 	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-2"})
@@ -40,7 +40,7 @@ func last(s *runBuilder, k Kind, key string) *Operation {
 
 func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 	shows := func(o *Operation, v string) { o.Shown = &v }
-	tellsApart(t, "order", leavesOut, []bend{
+	tellsApart(t, "order", skipsNext, []bend{
 		{"a write has no createdIndex", func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 }, "createdIndex 0"},
 		{"an in-order create has no createdIndex", func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 }, "createdIndex 0"},
 		{"a delete has no createdIndex", func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 }, "createdIndex 0"},
@@ -85,7 +85,7 @@ func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 }
 
 func TestTTLMissesWhatIsLeftOut(t *testing.T) {
-	tellsApart(t, "ttl", leavesOut, []bend{
+	tellsApart(t, "ttl", skipsNext, []bend{
 		{"a write shows no ttl", func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 }, "(0 if none)"},
 		{"a refresh shows no ttl", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 }, "(0 if none)"},
 		{"a refresh shows less than it was given", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 }, "a TTL of 89 s"},

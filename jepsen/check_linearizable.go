@@ -7,28 +7,28 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// checkLinearizable searches for an order of the operations that explains all answers. It searches
-// key by key where keys are independent: without a TTL and without a removed directory above them.
-// If the history is short it also searches for an order over the whole tree. Histories longer than
-// the limits are skipped and not counted. If a search does not end in time the verdict is timeout.
+// checkLinearizable searches for a linearization of the history. Independent keys (no TTL, no removed
+// ancestor directory) are checked one at a time. Short histories are also checked against a model of
+// the whole tree. Histories that exceed the limits are skipped and not counted. If a search runs out
+// of time, the verdict is Timeout.
 //
-// The order does not come from the indices in the answers, but must fit them. The modifiedIndex of
-// confirmed changes rises in it, per key or over the whole tree. A read shows the index of the
-// change that it saw. A compare with an index must have the right result. On the whole tree the
-// index of the replaced node must fit too. So wrong indices alone can make the search fail. An
-// index that is missing in an answer fits any order. But if a confirmed change has none the whole
-// tree is skipped. The search ignores createdIndex and X-Etcd-Index.
+// The linearization must be consistent with the indexes in the responses, so wrong indexes alone can
+// fail the check. The modifiedIndex of acknowledged writes must increase, per key or across the tree;
+// a read must return the index of the write that it observed; and an index comparison must have the
+// correct result. The whole-tree model also checks the index of the replaced node. A missing index
+// matches any order, but the whole-tree check is skipped if an acknowledged write lacks one.
+// createdIndex and X-Etcd-Index are ignored.
 //
-// If there is a committed log it decides what happened, and by when. If it is complete no outcome
-// is unknown. An unknown change that is in the log happened before a member applied it, any other
-// never did. A confirmed change also happened before that, even if its answer came later.
+// A complete committed log resolves all unknown outcomes: a write that is in the log took effect no
+// later than when a member first applied it, and any other write never took effect. The same upper
+// bound holds for an acknowledged write, even if its response arrived later.
 func checkLinearizable(r *Run, lim Limits) Result {
 	lim = lim.orDefaults()
 	c := &collector{checker: "linearizable"}
 	s := &search{run: r, c: c, lim: lim, until: time.Now().Add(lim.Total)}
 	l := newEventLog(r, nil)
 	if l.gap != 0 && len(l.restores) > 0 {
-		return c.result() // it is unknown what the restores have put back
+		return c.result() // the restored states are unknown
 	}
 	h := resolve(r, l)
 	byKey := map[string]History{}
@@ -66,7 +66,7 @@ type search struct {
 	timedOut string
 }
 
-// left returns the time for the next search; false if it is up.
+// left returns the time budget for the next search, and false if the budget is exhausted.
 func (s *search) left() (time.Duration, bool) {
 	left := min(time.Until(s.until), s.lim.PerKey)
 	return left, left > 0
@@ -124,8 +124,8 @@ func lastReturn(ops []porcupine.Operation) (at int64) {
 	return at
 }
 
-// resolve replaces the outcome of unknown changes by what the committed log says. It also adds
-// changes that are in the log but not in a history that was cut off.
+// resolve uses the committed log to determine the outcome of unknown writes. It also adds writes that are in the log
+// but missing from a truncated history.
 func resolve(r *Run, l *eventLog) History {
 	complete := len(r.Commits) > 0 && l.gap == 0
 	m := findCauses(r, l, nil)
@@ -133,10 +133,10 @@ func resolve(r *Run, l *eventLog) History {
 	for i := range r.History {
 		o := r.History[i]
 		if restoring(o.Op) {
-			continue // it concerns all keys, see addRestores
+			continue // a restore affects all keys; see addRestores
 		}
 		if g := l.at(m.event[i]); g != nil && o.Outcome == OK {
-			o.Return = max(o.Call, min(o.Return, g.At)) // it had happened by then
+			o.Return = max(o.Call, min(o.Return, g.At)) // the write took effect no later than its first application
 		}
 		if o.Outcome == Unknown && !o.Op.Reads() {
 			g := l.at(m.event[i])
@@ -163,7 +163,7 @@ func resolve(r *Run, l *eventLog) History {
 		if g.Refresh {
 			o.Op = Refresh
 		}
-		if g.Dir { // the log does not say more about the request
+		if g.Dir { // the log does not record the exact kind of request
 			o.Op = RemoveAll
 		}
 		h = append(h, o)
@@ -175,9 +175,9 @@ var kindOf = map[string]Kind{
 	actionSet: Write, actionCreate: Create, actionUpdate: Update, actionCAS: CAS, actionDelete: Delete, actionCAD: CAD,
 }
 
-// apart has what makes keys depend on requests for other keys. dirs: directories whose removal
-// removes keys below them. above: paths with something below them, which a write there creates.
-// posted: directories in which requests create keys that they do not name.
+// apart records dependencies between keys. dirs holds directories that may be removed with their children, timed holds
+// keys with a TTL, above holds directories that a write may create implicitly, and posted holds directories that
+// receive in-order keys.
 type apart struct{ dirs, timed, above, posted map[string]bool }
 
 func newApart(h History, l *eventLog) *apart {

@@ -5,11 +5,9 @@ import (
 	"slices"
 )
 
-// checkLocalReads checks the local view of a member, in local reads and in the response headers of
-// watches, against everything that it has answered before. The index of a member never goes back,
-// not even over restarts. If a member confirmed a change, its local view has it, whoever is the
-// leader. The same holds for a change that it showed in a read, a refusal or an event. What a local
-// read shows is checked by the order checker.
+// checkLocalReads checks that local reads and watch response headers are monotonic on each member, even across restarts
+// and leader changes. A member's local view must include every change that the member has acknowledged or revealed in a
+// read, an error or an event. The order checker verifies the content of local reads.
 func checkLocalReads(r *Run, _ Limits) Result {
 	c := &collector{checker: "local-reads"}
 	byMember := map[identity]*views{}
@@ -18,7 +16,7 @@ func checkLocalReads(r *Run, _ Limits) Result {
 		o := &r.History[i]
 		m := r.identity(r.member(o.Member), o.Return)
 		if m != r.identity(m.member, o.Call) {
-			continue // either of two members may have answered
+			continue // the member was replaced during the request
 		}
 		if byMember[m] == nil {
 			members = append(members, m)
@@ -35,14 +33,13 @@ func checkLocalReads(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// views has the requests for the local view of one member, and the indices that it had answered
-// before.
+// views holds the local reads and watches sent to one member, and the indexes that the member returned.
 type views struct {
 	asked []*Operation
 	told  []told
 }
 
-// told is an index that a client got in an answer, and the time.
+// told records an index that a client received, and when.
 type told struct {
 	o     *Operation
 	index uint64
@@ -51,7 +48,7 @@ type told struct {
 
 func (v *views) add(o *Operation) {
 	watch := watches(o.Op)
-	if o.EtcdIndex == 0 || !watch && !asksState(o) && (o.Op.Reads() || o.Outcome != OK) {
+	if o.EtcdIndex == 0 || !watch && !revealsState(o) && (o.Op.Reads() || o.Outcome != OK) {
 		return
 	}
 	v.told = append(v.told, told{o, o.EtcdIndex, o.Return})
@@ -67,7 +64,7 @@ func (v *views) add(o *Operation) {
 	}
 }
 
-// check compares the requested indices with real time.
+// check verifies that no request observes a lower index than the member returned before the request was sent.
 func (v *views) check(r *Run, c *collector) {
 	slices.SortStableFunc(v.asked, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
 	slices.SortStableFunc(v.told, func(a, b told) int { return cmp.Compare(a.at, b.at) })

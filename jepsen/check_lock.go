@@ -2,14 +2,13 @@ package jepsen
 
 import "sort"
 
-// checkLock checks the guarantees on which a lock relies that is made by creating a key, with the
-// key's modifiedIndex as fencing token. The next client that creates the key gets a higher token,
-// and only after the key was removed in between. A change that is fenced by a token happens only if
-// there was no other change in between.
+// checkLock checks the guarantees for a lock that is acquired by creating a key, with the key's modifiedIndex as the
+// fencing token. The next holder must get a higher token, and only after the key has been removed. A fenced write must
+// succeed only if there was no intervening change.
 func checkLock(r *Run, _ Limits) Result {
 	c := &collector{checker: "lock"}
 	l := newEventLog(r, nil)
-	touched := map[string][]*logged{} // by key, in the order of the log
+	touched := map[string][]*logged{} // events by key, in log order
 	removals := map[string][]*logged{}
 	for g := range l.all {
 		if g.Action != actionInternal {
@@ -46,7 +45,7 @@ func checkLock(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// between returns the first event between two indices, both excluded, that still stands at the second.
+// between returns the first event with an index in (from, to) that has not been undone by a restore as of index to.
 func (l *eventLog) between(events []*logged, from, to uint64) *logged {
 	i := sort.Search(len(events), func(i int) bool { return events[i].Index > from })
 	for ; i < len(events) && events[i].Index < to; i++ {

@@ -9,12 +9,12 @@ import (
 
 // managed checks the response to a management request.
 //
-//   - A snapshot must contain users and roles that allow the request for it.
-//   - Any other response needs permissions that its member may use, see oldestUsable and pending.
-//   - Root is never denied, nor is a request that all permissions of the run allow. Status 503 is always acceptable.
+//   - The users and roles in a snapshot must permit the request that returned it.
+//   - Any other response must be authorized by permissions that the member may use; see oldestUsable and pending.
+//   - Root is never denied, nor is a request that is permitted throughout the run. Status 503 is always acceptable.
 //
-// For the effects of changes see checkAccess and checkRestorer.
-func (k *rightsCheck) managed(o *Operation) {
+// checkAccess and checkRestorer verify the effects of changes.
+func (k *permissionCheck) managed(o *Operation) {
 	k.c.operations++
 	switch {
 	case o.Denied():
@@ -34,9 +34,9 @@ func (k *rightsCheck) managed(o *Operation) {
 	}
 }
 
-// oldestUsable returns the lowest log index whose permissions may authorize a management request. A member without a leader
-// uses its own. They include everything that it has ever applied, also before a restart, and everything that was committed
-// before it joined: until it has that, its permissions are unknown.
+// oldestUsable returns the lowest log index whose permissions may authorize a management request. A member without a
+// leader uses its local permissions. These must reflect every entry that the member has ever applied, even before a
+// restart, and every entry committed before it joined.
 func (p *progress) oldestUsable(r *Run, o *Operation) (index uint64) {
 	name := r.member(o.Member)
 	for _, j := range r.Joined {
@@ -52,9 +52,9 @@ func (p *progress) oldestUsable(r *Run, o *Operation) (index uint64) {
 	return index
 }
 
-// pending reports whether a change that would allow a request can have been in the log of its member without being committed.
-// A member without a leader cannot tell which of its entries are.
-func (k *rightsCheck) pending(o *Operation) bool {
+// pending reports whether the member's log may have contained an uncommitted change that permits the request. A member
+// without a leader cannot determine which of its entries are committed.
+func (k *permissionCheck) pending(o *Operation) bool {
 	opens := func(c Operation) bool {
 		if c.Call > o.Return || c.Outcome == Fail || c.Outcome == OK && c.Return < o.Call ||
 			!k.allow(&c, k.applied.oldestUsable(k.run, &c), lastUntil(k.applied.highest, c.Return).LogIndex) {
@@ -69,15 +69,16 @@ func (k *rightsCheck) pending(o *Operation) bool {
 		slices.ContainsFunc(k.run.History, func(c Operation) bool { return c.Op == Restore && opens(c) })
 }
 
-// checkRestorer checks that the users and roles right before a restore allow it, whatever they were when its upload began.
-func (k *rightsCheck) checkRestorer(g *logged) {
+// checkRestorer checks that a restore is permitted at the time it is applied, regardless of the permissions when its
+// upload began.
+func (k *permissionCheck) checkRestorer(g *logged) {
 	before, after := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0], k.rights.between(g.LogIndex, g.LogIndex)[0]
 	own := uint64(1) // the number of revisions that the restore itself adds
 	if slices.ContainsFunc(k.restoredAt(g.LogIndex), accessState.empty) {
 		own = 0
 	}
 	if after.Is.Revision > before.Is.Revision+own {
-		return // another command of the entry has changed them, perhaps before the restore
+		return // another command in the entry changed the permissions, possibly before the restore
 	}
 	var denied *Operation
 	for i := range k.run.History {

@@ -10,13 +10,13 @@ import (
 type MemberRequest struct {
 	// Method is POST to add a member, PUT to update its peer URL, or DELETE to remove it.
 	Method string `json:"method"`
-	// ID is the member's ID; for a POST, that of the response. Addr is its peer address: "10.0.0.4:2380".
+	// ID is the member ID; for a POST, it comes from the response. Addr is the peer address, such as "10.0.0.4:2380".
 	ID   string `json:"id,omitempty"`
 	Addr string `json:"addr"`
-	// Call and Return are on the clock of the history.
+	// Call and Return use the history's clock.
 	Call   int64  `json:"call"`
 	Return int64  `json:"return"`
-	Status int    `json:"status,omitempty"` // 0: no response
+	Status int    `json:"status,omitempty"` // 0 if there was no response
 	Body   string `json:"body,omitempty"`
 }
 
@@ -26,17 +26,17 @@ type Silence struct {
 	From, To     int64
 }
 
-// memberHistory is a member's time in the member table.
+// memberHistory records when a member was added to and removed from the member table.
 type memberHistory struct {
 	Server
-	added, removed *Table // the first table with it, and the first later one without it or nil
+	added, removed *Table // first tables after the addition and the removal; removed may be nil
 }
 
 // memberModel is the sequence of member tables that the cluster has committed.
 type memberModel struct {
 	*Run
 	c       *collector
-	tables  []*Table // the first report of each
+	tables  []*Table // the first report of each table
 	members []*memberHistory
 }
 
@@ -121,7 +121,8 @@ func (h *memberHistory) removedBy(at int64) bool {
 	return h != nil && h.removed != nil && h.removed.At <= at
 }
 
-// checkResponse checks that a response was true at some moment between the call and the return.
+// checkResponse checks that a response was consistent with the member table at some point between the call and the
+// return.
 func (m *memberModel) checkResponse(q *MemberRequest) {
 	h, valid := m.history(q.ID), true
 	switch {
@@ -181,11 +182,12 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 	m.checkQuorum("accepted a "+method+" of member "+h.ID, entry.Term, voters, size, since, t.At)
 }
 
-// checkQuorum checks that the voters that could respond to the leader of a term in an interval are a majority of size.
+// checkQuorum checks that the voters reachable from the term's leader between from and to form a majority of a cluster
+// of the given size.
 func (m *memberModel) checkQuorum(change string, term uint64, voters []Server, size int, from, to int64) {
 	leader := lastWhere(m.Roles, func(o *Role) bool { return o.State == "leader" && o.Term == term })
 	if leader == nil || slices.ContainsFunc(m.Stalls, func(s Stall) bool { return s.From <= to && from <= s.To }) {
-		return // with a stopped clock, a leader cannot tell old responses from new ones
+		return // a leader with a stalled clock cannot distinguish stale responses from recent ones
 	}
 	reachable := slices.DeleteFunc(slices.Clone(voters), func(v Server) bool {
 		return slices.ContainsFunc(m.Silences, func(s Silence) bool {
@@ -241,7 +243,7 @@ func (m *memberModel) caughtUp(s Server, earlier []Configuration, at int64) bool
 	name := m.member(s.Addr)
 	hasIt := func(k Configuration) bool { _, found := findServer(k.Servers, s.ID); return found }
 	added := slices.IndexFunc(earlier, func(k Configuration) bool { return k.Stage == Applied && hasIt(k) })
-	return name == s.Addr || added < 0 || // a copy of a member's disk does not report what it stores
+	return name == s.Addr || added < 0 || // a clone of a member does not report its stored entries
 		slices.ContainsFunc(earlier, func(k Configuration) bool { return k.Member == name && hasIt(k) }) ||
 		slices.ContainsFunc(m.Commits, func(k Commit) bool { return k.Member == name && k.At <= at && k.LogIndex >= earlier[added].Index })
 }

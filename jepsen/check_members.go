@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// checkMembers checks who votes and leads while members are added and removed. A leader has the votes of
-// a majority of the voters in the configuration that it uses. A member that was removed does not lead any
-// more. In the end the table of members and Raft's configuration agree, on every member.
+// checkMembers checks elections and membership changes. A leader must be elected by a majority of the voters in its
+// configuration, and a removed member must not become leader. At the end of the run, the member table and the Raft
+// configuration must agree on every member.
 func checkMembers(r *Run, _ Limits) Result {
 	c := &collector{checker: "members"}
 	if len(r.Configurations) > 0 {
@@ -18,13 +18,13 @@ func checkMembers(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// checkElections checks each leader against the votes and the configurations before its election.
+// checkElections checks each election against the votes cast and the configurations in effect.
 func checkElections(r *Run, c *collector) {
 	type ballot struct {
 		voter, candidate string
 		term             uint64
 	}
-	given := map[ballot]bool{} // read by key only
+	given := map[ballot]bool{} // never iterated
 	for i := range r.Votes {
 		v := &r.Votes[i]
 		given[ballot{v.Member, r.member(v.Candidate), v.Term}] = true
@@ -46,7 +46,7 @@ func checkElections(r *Run, c *collector) {
 		}
 		c.operations++
 		var voters, votes []string
-		unreported := false // there is a copy of a member's disk at another address, whose votes nobody reports
+		unreported := false // set if a voter is a clone at another address, whose votes are not reported
 		for _, s := range k.Servers {
 			if name := r.member(s.Addr); s.Votes {
 				unreported = unreported || name == s.Addr
@@ -67,8 +67,8 @@ func checkElections(r *Run, c *collector) {
 	}
 }
 
-// mayLead reports whether a member votes in the last committed configuration, or in a later one that it has stored. A member
-// uses a configuration before it is committed (Raft dissertation, section 4.1).
+// mayLead reports whether a member is a voter in the last committed configuration or in a later one that it has stored.
+// A configuration takes effect before it is committed (Raft dissertation, section 4.1).
 func (r *Run) mayLead(member string, committed *Configuration, reported []Configuration) bool {
 	votes := func(s Server) bool { return s.Votes && r.member(s.Addr) == member }
 	return slices.ContainsFunc(committed.Servers, votes) || slices.ContainsFunc(reported, func(k Configuration) bool {
@@ -76,8 +76,8 @@ func (r *Run) mayLead(member string, committed *Configuration, reported []Config
 	})
 }
 
-// checkSettled compares the last table of members with Raft's configuration, and that with the one that
-// each member uses. There must have been time since the last change.
+// checkSettled checks that the final member table, the committed Raft configuration and each member's configuration
+// agree. It does nothing if the run ended too soon after the last change.
 func checkSettled(r *Run, c *collector) {
 	var table *Table
 	var committed *Configuration
@@ -116,8 +116,8 @@ func checkSettled(r *Run, c *collector) {
 	}
 }
 
-// settledServers returns the servers as they are to be at the end, when all have caught up and vote. If a machine was
-// destroyed, nobody is there to do so, nor to take the address back from a copy.
+// settledServers returns the expected final configuration, in which every member is a voter. It makes allowances for
+// destroyed members, which can neither catch up nor reclaim their address from a clone.
 func settledServers(r *Run, list []Server) []Server {
 	list = slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return len(r.Absent) > 0 && r.Addrs[s.Addr] == "" })
 	for i := range list {
@@ -126,7 +126,7 @@ func settledServers(r *Run, list []Server) []Server {
 	return list
 }
 
-// namesOf lists servers in a form that can be compared: "m1 m4 m2(no vote)", with ids.
+// namesOf formats servers as a sorted, comparable list, such as "m1=ID, m2=ID (non-voter)".
 func namesOf(r *Run, list []Server) string {
 	names := make([]string, len(list))
 	for i, s := range list {

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// checkOrder checks the order that the store itself states by X-Etcd-Index. It compares it with the
-// answers, with a simple model of the requests, and with real time. The order is given, so there is
-// no search: the cost is O(n log n), and whole trees and TTLs are covered as well.
+// checkOrder checks the order defined by X-Etcd-Index against the responses, a simple model of the
+// store, and real time. Because the order is given, no search is needed: the check runs in
+// O(n log n) time and also covers directories and TTLs.
 //
-//   - All members agree on the event at each store index, and none is missing.
-//   - Every confirmed change is the event that its answer names. Every event has one cause. A
-//     refused request has no effect. No request takes effect twice, or before it was sent.
-//   - Each event follows from the state of the model before it.
-//   - Every read, listing and refusal shows the model's state at its index. It names the entry of
-//     the Raft log that left the store at that index.
-//   - An operation that was called after an answer has no lower index than that answer.
+//   - All members agree on the event at each store index, and no event is missing.
+//   - Every acknowledged write matches the event at its index, and every event has exactly one cause.
+//     A rejected request has no effect. No request takes effect twice, or before it was sent.
+//   - Each event is valid in the preceding state of the model.
+//   - Every read, listing and rejection matches the model at its index. The Raft index of a read
+//     corresponds to that store index.
+//   - An operation that starts after another has returned never has a lower index.
 func checkOrder(r *Run, _ Limits) Result {
 	c := &collector{checker: "order"}
 	l := newEventLog(r, c)
@@ -33,8 +33,8 @@ func checkOrder(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// findHole reports a store index for which no member has reported an event. Somebody has applied each, also those that a
-// restored state covers.
+// findHole reports a finding if no member reported the event for some store index. Every event, even one covered by a
+// snapshot, must have been applied by some member.
 func (l *eventLog) findHole(r *Run, c *collector) {
 	hole := l.gap
 	if hole == 0 {
@@ -49,17 +49,16 @@ func (l *eventLog) findHole(r *Run, c *collector) {
 	}
 }
 
-// replay applies the log to the model. At each index it compares the model with the answers that
-// clients got there.
+// replay applies the log to the model and compares the model with the responses at each index.
 type replay struct {
 	r       *Run
 	log     *eventLog
 	causes  *causes
 	c       *collector
 	tree    *tree
-	queries []*Operation // by EtcdIndex
-	wall    wallClock    // of the last event
-	// newestTerm is the last term in which anybody voted, 0 if no votes are known.
+	queries []*Operation // sorted by EtcdIndex
+	wall    wallClock    // wall clock of the last event
+	// newestTerm is the highest term in which any member voted, or 0 if no votes were reported.
 	newestTerm uint64
 }
 
@@ -76,11 +75,11 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 		switch {
 		case watches(o.Op) && o.EtcdIndex != 0 && o.ErrorCode == 0:
 			p.queries = append(p.queries, o)
-		case !asksState(o):
+		case !revealsState(o):
 			if !o.Op.Reads() && o.Outcome == OK && o.ModifiedIndex == 0 && !restoring(o.Op) {
 				c.add(o.Key, o.Return, "%s was acknowledged without an index", r.describe(o))
 			}
-		case o.EtcdIndex == 0 && o.Op == StaleSave && len(o.Nodes)+len(o.Events) == 0: // of a member that has applied nothing yet
+		case o.EtcdIndex == 0 && o.Op == StaleSave && len(o.Nodes)+len(o.Events) == 0: // the member has not applied any entry yet
 		case o.EtcdIndex == 0:
 			c.add(o.Key, o.Return, "%s received a response without an index", r.describe(o))
 		default:
@@ -92,9 +91,9 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 	return p
 }
 
-// asksState reports whether an answer says something about the state at its index: the content that
-// a read shows, or the reason of a refusal.
-func asksState(o *Operation) bool {
+// revealsState reports whether a response depends on the state at its index, as a successful read or a state-dependent
+// rejection does.
+func revealsState(o *Operation) bool {
 	switch o.Op {
 	case Watch, Stream:
 		return false
@@ -103,10 +102,10 @@ func asksState(o *Operation) bool {
 			return true
 		}
 	}
-	return o.Outcome == Fail && (refusesByState(o.ErrorCode) || o.OverQuota())
+	return o.Outcome == Fail && (rejectedByState(o.ErrorCode) || o.OverQuota())
 }
 
-func refusesByState(code int) bool {
+func rejectedByState(code int) bool {
 	switch code {
 	case codeKeyNotFound, codeTestFailed, codeNotFile, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty:
 		return true
@@ -140,7 +139,7 @@ func (p *replay) run() {
 	}
 }
 
-// follow checks that an event can follow the state before it.
+// follow checks that an event is valid in the current state of the model.
 func (p *replay) follow(g *logged) {
 	if why := p.tree.fault(g.Event, g.nowAt()); why != "" {
 		p.c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
@@ -161,7 +160,7 @@ func (p *replay) follow(g *logged) {
 	}
 }
 
-// ask compares an answer with the model at the answer's index.
+// ask compares a response with the model at the response's index.
 func (p *replay) ask(o *Operation) {
 	if g := p.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
 		p.c.add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s", p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
@@ -169,10 +168,10 @@ func (p *replay) ask(o *Operation) {
 	}
 	switch {
 	case o.Op == Backup:
-		p.askTables(o)
+		p.checkTables(o)
 		return
-	case watches(o.Op): // what it shows is for checkWatch
-		p.askEntry(o)
+	case watches(o.Op): // checkWatch verifies the events
+		p.checkEntry(o)
 		return
 	}
 	want := p.tree.answer(o)
@@ -192,33 +191,32 @@ func (p *replay) ask(o *Operation) {
 	}
 	if o.Outcome == OK && !o.Missing {
 		if o.Op != Head {
-			p.askContent(o)
+			p.checkContent(o)
 		}
-		p.askEntry(o)
+		p.checkEntry(o)
 		if saves(o.Op) {
-			p.askSaved(o)
+			p.checkSaved(o)
 		}
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != codeTestFailed && o.Op != Head && at != p.tree.stop(o.Key) {
 		p.c.add(o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s", p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
 		return
 	}
-	if n := p.tree.get(o.Key); got == codeTestFailed && !metAll(o, n) {
+	if n := p.tree.get(o.Key); got == codeTestFailed && !reportsMismatch(o, n) {
 		p.c.add(o.Key, o.Return, "%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
 			p.r.describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lately(o))
 	}
 }
 
-// askEntry checks that the log entry which a read names left the store at the index that the read
-// shows.
-func (p *replay) askEntry(o *Operation) {
+// checkEntry checks that the X-Raft-Index and X-Raft-Term of a read are consistent with its store index.
+func (p *replay) checkEntry(o *Operation) {
 	k := p.log.upTo(o.RaftIndex)
 	if k == nil || k.StoreIndex != o.EtcdIndex {
 		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d (0 if missing) with X-Etcd-Index %d, but the store had a different index at that entry", p.r.describe(o), o.RaftIndex, o.EtcdIndex)
 		return
 	}
 	if saves(o.Op) {
-		return // see askSaved
+		return // see checkSaved
 	}
 	if k.LogIndex != o.RaftIndex && !p.r.configuredAt(o.RaftIndex) {
 		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry", p.r.describe(o), o.RaftIndex)
@@ -228,9 +226,9 @@ func (p *replay) askEntry(o *Operation) {
 	}
 }
 
-// metAll reports whether the answer to a failed compare names everything that differs from what was
-// expected.
-func metAll(o *Operation, n *leaf) bool {
+// reportsMismatch reports whether the response to a failed comparison includes the actual value and index for each
+// condition that failed.
+func reportsMismatch(o *Operation, n *leaf) bool {
 	return (!o.otherValue(n.value) || o.Result == n.value) && (!o.otherIndex(n.modified) || o.PrevModified == n.modified)
 }
 
@@ -256,8 +254,8 @@ func codeName(code int) string {
 	return "code 108 (directory not empty)"
 }
 
-// askContent compares what a read shows of a node, and of those below it, with the model.
-func (p *replay) askContent(o *Operation) {
+// checkContent compares the node returned by a read, and its descendants, with the model.
+func (p *replay) checkContent(o *Operation) {
 	n := p.tree.get(o.Key)
 	switch {
 	case o.Node != "":
@@ -281,11 +279,11 @@ func (p *replay) askContent(o *Operation) {
 		return
 	}
 	if n.dir {
-		p.askNodes(o, n)
+		p.checkNodes(o, n)
 	}
 }
 
-func (p *replay) askNodes(o *Operation, dir *leaf) {
+func (p *replay) checkNodes(o *Operation, dir *leaf) {
 	last, all, k := "", saves(o.Op), p.log.upTo(o.RaftIndex)
 	deep := o.Op != Read && o.Op != LocalRead
 	for i := range o.Nodes {
@@ -329,9 +327,8 @@ func (p *replay) askNodes(o *Operation, dir *leaf) {
 	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, dir.size(all, deep))
 }
 
-// ttlFault returns why an answer cannot show this remaining TTL, in seconds, for a node; "" if it
-// can. The cluster time is known at the log index that the answer names. A member adds up to a tick
-// to it when it answers.
+// ttlFault returns the reason why left is not a valid remaining TTL, in seconds, for n, or "" if it is valid. A member
+// may be up to one tick ahead of the cluster time at the response's log index.
 func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	k := p.log.upTo(o.RaftIndex)
 	switch {
@@ -352,14 +349,14 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, most, least)
 }
 
-// secondsUp converts nanoseconds to seconds, rounded up, but not less than 0.
+// secondsUp converts nanoseconds to seconds, rounding up. Negative values yield 0.
 func secondsUp(nanos int64) int64 {
 	return (max(nanos, 0) + int64(time.Second) - 1) / int64(time.Second)
 }
 
 func (p *replay) lately(o *Operation) string { return p.lastEvent(o.Key, o) }
 
-// lastEvent describes the last event of a key up to the index of an answer.
+// lastEvent describes the last event for key at or before the index of o.
 func (p *replay) lastEvent(key string, o *Operation) string {
 	if p.c.full() {
 		return ""
@@ -373,9 +370,9 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 	return ""
 }
 
-// checkRealTime compares the indices of answers with the times of requests. An operation that was
-// called after an answer has no lower index, and a change a higher one. The answer to a restore has no
-// index; that of its event is taken.
+// checkRealTime checks that indexes respect real-time order. An operation that starts after another has returned must
+// not have a lower index, and a write must have a higher one. Restores use the index of their event, because the
+// response contains none.
 func checkRealTime(r *Run, m *causes, c *collector) {
 	type claim struct {
 		o      *Operation
@@ -393,14 +390,14 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 			}
 		case !o.Op.Reads() && o.Outcome == OK:
 			claims = append(claims, claim{o, o.ModifiedIndex, true})
-		case o.EtcdIndex != 0 && asksState(o):
+		case o.EtcdIndex != 0 && revealsState(o):
 			claims = append(claims, claim{o, o.EtcdIndex, false})
 		}
 	}
 	byCall := slices.Clone(claims)
 	sort.SliceStable(byCall, func(a, b int) bool { return byCall[a].o.Call < byCall[b].o.Call })
 	sort.SliceStable(claims, func(a, b int) bool { return claims[a].o.Return < claims[b].o.Return })
-	var most claim // of all that returned before the current call
+	var most claim // highest index returned before the current call
 	for _, b := range byCall {
 		for ; len(claims) > 0 && claims[0].o.Return < b.o.Call; claims = claims[1:] {
 			if claims[0].index > most.index {
@@ -408,7 +405,7 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 			}
 		}
 		if b.o.Op == LocalRead || b.o.Op == LocalList || b.o.Op == StaleSave || b.index == 0 {
-			continue // a local read is true but may be old
+			continue // local reads may be stale
 		}
 		if b.index < most.index || b.change && b.index == most.index {
 			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d", r.describe(b.o), b.index, r.describe(most.o), most.index)

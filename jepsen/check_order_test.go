@@ -301,7 +301,7 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 			}
 		}
 		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "anew") {
-			o.Ways = setsAnew
+			o.Ways = refreshBySet
 		}
 		if o.Op == Refresh || !o.Op.Reads() && rapid.IntRange(0, 3).Draw(t, "ttl") == 0 {
 			o.TTL = int64(rapid.IntRange(1, 3).Draw(t, "seconds"))

@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// usefulWithin is the time, in election timeouts, that a member has to catch up after it comes
-// back. Its leader may find out only with the next heartbeat, and pauses up to half a timeout
-// between two of them.
-const usefulWithin = 2
+// catchUpTimeouts is the number of election timeouts within which a restarted member must catch up. The leader may not
+// notice the restart until the next heartbeat, which can take half a timeout.
+const catchUpTimeouts = 2
 
-// checkReturns finds members that took too long to catch up.
+// checkReturns reports restarted members that took too long to catch up.
 func (s *serviceCheck) checkReturns() {
 	for _, back := range s.run.Returns() {
-		limit := usefulWithin * s.run.Election
+		limit := catchUpTimeouts * s.run.Election
 		if s.run.restoredDuring(back.At, back.At+int64(back.Useless)) {
-			limit += s.run.Election // the snapshot that it got may have been too old then, and it needed another
+			limit += s.run.Election // the restore may have made its snapshot obsolete, requiring a second transfer
 		}
 		switch idle := s.run.withoutProgress(back); {
 		case limit == 0:
@@ -29,7 +28,7 @@ func (s *serviceCheck) checkReturns() {
 	}
 }
 
-// withoutProgress returns the longest time in which a member applied nothing before it had caught up.
+// withoutProgress returns the longest interval in which a member applied no entries while catching up.
 func (r *Run) withoutProgress(back Return) time.Duration {
 	longest, last, until := int64(0), back.At, back.At+int64(back.Useless)
 	for i := range r.Commits {
@@ -40,32 +39,29 @@ func (r *Run) withoutProgress(back Return) time.Duration {
 	return time.Duration(max(longest, until-last))
 }
 
-// restoredDuring reports whether clients restored an archive or a table in a time.
+// restoredDuring reports whether a snapshot or table was restored between from and to.
 func (r *Run) restoredDuring(from, to int64) bool {
 	return slices.ContainsFunc(r.Commits, func(k Commit) bool { return from < k.At && k.At < to && k.Swaps() })
 }
 
-// Return is a member that came back after the last fault.
+// Return describes a member that restarted after the last fault.
 type Return struct {
 	Member string
-	// At is the time when it had read its disk and started Raft, or when its leader was elected if
-	// that was later.
+	// At is the time at which the member started Raft or a leader was elected, whichever is later.
 	At int64
-	// Useless is how long from then on it had not yet applied all entries that any member had
-	// applied when it came back. During this time it answers nothing from its local view, and no
-	// write can count on it.
+	// Useless is how long after At the member took to apply the entries that the cluster had applied before its
+	// restart. Until then, it serves no local reads and does not count toward a write quorum.
 	Useless time.Duration
 }
 
-// Returns lists the members that came back after the last fault and were not destroyed, in the
-// order in which they did.
+// Returns lists the members that restarted after the last fault and were not destroyed, in restart order.
 func (r *Run) Returns() []Return {
 	type life struct {
 		member string
 		n      int
 	}
 	var out []Return
-	newest, seen := map[string]int{}, map[life]bool{} // read by key only
+	newest, seen := map[string]int{}, map[life]bool{} // never iterated
 	for _, role := range r.Roles {
 		newest[role.Member] = role.Life
 	}
@@ -79,8 +75,8 @@ func (r *Run) Returns() []Return {
 	return out
 }
 
-// atOtherAddress reports whether the cluster had a member at another address at a time, because a copy of its disk
-// had run there. The member must find that out first, and that takes some election timeouts.
+// atOtherAddress reports whether the member table listed the member at a clone's address at the given time. The member
+// needs several election timeouts to detect this.
 func (r *Run) atOtherAddress(member string, at int64) bool {
 	var last *Table
 	for i := range r.Tables {
@@ -91,7 +87,7 @@ func (r *Run) atOtherAddress(member string, at int64) bool {
 	return last != nil && !slices.ContainsFunc(last.Servers, func(s Server) bool { return r.member(s.Addr) == member })
 }
 
-// returned computes the Return of a member from its first role on.
+// returned computes a member's Return from the first role that it reported after the restart.
 func (r *Run) returned(first Role) Return {
 	lacks, at, until := uint64(0), first.At, r.End
 	for _, c := range r.Commits {
@@ -101,7 +97,7 @@ func (r *Run) returned(first Role) Return {
 	}
 	for _, c := range r.Commits {
 		if c.Member == first.Member && c.Life == first.Life && c.LogIndex >= lacks {
-			until = max(c.At, first.At) // its disk may have had all entries
+			until = max(c.At, first.At) // all entries may already have been on disk
 			break
 		}
 	}

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// checkRights checks that the state which produced an answer allowed it. There are reports of members about the
-// users and roles after each entry that changed them, so they are known for each log index.
+// checkPermissions checks that each request was authorized by the state that served it. Members report their
+// users and roles after every change, so the permissions at each log index are known.
 //
-//   - A change is judged by the rights at its entry, also one without an answer, and a read by those at the entry that
-//     its answer names. An answer that names none, such as that a key does not exist, must have been allowed at some entry
-//     with its store index that its member can have had then.
-//   - A watch is judged by the rights at its beginning. For each event after that, all rights up to its entry must
-//     have allowed it: it ends when its right is taken away, even if that comes back.
-//   - A refusal needs rights that do not allow the request, and that its member can have had between the call
+//   - A write, acknowledged or not, is checked against the permissions at its entry, and a read against those at its
+//     X-Raft-Index. A response without a Raft index, such as "key not found", must be permitted at some entry
+//     that has the same store index and that the member may have reached during the request.
+//   - A watch must be permitted when it starts, and continuously up to each event that it receives. Revoking the
+//     permission terminates the watch, even if the permission is later granted again.
+//   - A denial must be justified by permissions that the member may have had between the call
 //     and the return.
-//   - Users and roles change only as clients ask for it, see checkAccess.
-//   - Management requests have rules of their own, see managed.
+//   - Users and roles change only at a client's request; see checkAccess.
+//   - Management requests have separate rules; see managed.
 //
-// An entry can have commands before and after a change of rights. Their order is not reported, so either rights will
-// do there.
-func checkRights(r *Run, _ Limits) Result {
+// An entry can contain commands both before and after a permission change. Their order is not reported, so both the
+// old and the new permissions are accepted for that entry.
+func checkPermissions(r *Run, _ Limits) Result {
 	c := &collector{checker: "rights"}
 	if len(r.Commits) == 0 {
 		return c.result()
 	}
-	k := &rightsCheck{run: r, c: c, rights: newRightsLog(r, c)}
+	k := &permissionCheck{run: r, c: c, rights: newPermissionLog(r, c)}
 	k.applied = newProgress(r)
 	for i := range r.Management {
 		k.managed(&r.Management[i])
@@ -45,30 +45,30 @@ func checkRights(r *Run, _ Limits) Result {
 		case len(r.Access) == 0:
 		case watches(o.Op):
 			k.watched(o)
-		case o.Outcome == OK || refusesByState(o.ErrorCode):
+		case o.Outcome == OK || rejectedByState(o.ErrorCode):
 			k.answered(o)
 		case o.Outcome == Unknown:
-			k.tookPlace(o)
+			k.checkUnknown(o)
 		}
 	}
 	return c.result()
 }
 
-type rightsCheck struct {
+type permissionCheck struct {
 	run     *Run
 	c       *collector
 	log     *eventLog
-	done    map[string]logged // by value
-	rights  rightsLog
+	done    map[string]logged // first event for each value
+	rights  permissionLog
 	applied progress
 }
 
-// allow reports whether some of the rights from one log index to another allow an operation.
-func (k *rightsCheck) allow(o *Operation, from, to uint64) bool {
+// allow reports whether an operation is permitted at any log index in [from, to].
+func (k *permissionCheck) allow(o *Operation, from, to uint64) bool {
 	return slices.ContainsFunc(k.rights.between(from, to), func(s accessState) bool { return s.allows(o) })
 }
 
-func (k *rightsCheck) answered(o *Operation) {
+func (k *permissionCheck) answered(o *Operation) {
 	k.c.operations++
 	from, to := o.RaftIndex, o.RaftIndex
 	switch {
@@ -83,9 +83,8 @@ func (k *rightsCheck) answered(o *Operation) {
 	}
 }
 
-// entriesOf returns the first and the last log index at which the state can have been that gave an answer with only a
-// store index.
-func (k *rightsCheck) entriesOf(o *Operation) (from, to uint64) {
+// entriesOf returns the range of log indexes that may have produced a response that contains only a store index.
+func (k *permissionCheck) entriesOf(o *Operation) (from, to uint64) {
 	from, to = k.applied.span(k.run, o)
 	if g := k.log.at(o.EtcdIndex); g != nil {
 		from = max(from, g.LogIndex)
@@ -96,7 +95,7 @@ func (k *rightsCheck) entriesOf(o *Operation) (from, to uint64) {
 	return from, max(from, to)
 }
 
-func (k *rightsCheck) tookPlace(o *Operation) {
+func (k *permissionCheck) checkUnknown(o *Operation) {
 	g, ok := k.done[o.Arg]
 	if o.Arg == "" || !ok {
 		return
@@ -108,12 +107,12 @@ func (k *rightsCheck) tookPlace(o *Operation) {
 	}
 }
 
-// expiryDelay is how long a running member may take to end a watch whose token has expired.
+// expiryDelay is the maximum time for a running member to terminate a watch whose token has expired.
 const expiryDelay = 300 * time.Millisecond
 
-func (k *rightsCheck) watched(o *Operation) {
+func (k *permissionCheck) watched(o *Operation) {
 	if o.EtcdIndex == 0 || o.RaftIndex == 0 {
-		return // it has not begun
+		return // the watch never started
 	}
 	k.c.operations++
 	if !k.allow(o, o.RaftIndex, o.RaftIndex) {
@@ -126,7 +125,8 @@ func (k *rightsCheck) watched(o *Operation) {
 		if g == nil || g.LogIndex <= o.RaftIndex {
 			continue
 		}
-		// A member that has delivered an event was running then, so it has noticed tokens that had expired before.
+		// The member was running when it delivered the previous event, so it must have noticed tokens that expired
+		// earlier.
 		later := *o
 		if i > 0 && i <= len(o.EventsAt) && o.EventsAt[i-1]+int64(expiryDelay) < g.At {
 			if previous := k.log.at(o.Events[i-1].Index); previous != nil {
@@ -143,7 +143,7 @@ func (k *rightsCheck) watched(o *Operation) {
 	}
 }
 
-func (k *rightsCheck) refused(o *Operation) {
+func (k *permissionCheck) refused(o *Operation) {
 	k.c.operations++
 	from, to := k.applied.span(k.run, o)
 	list := k.rights.between(from, to)

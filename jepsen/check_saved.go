@@ -1,8 +1,7 @@
 package jepsen
 
-// askSaved checks what a saved snapshot has besides its nodes: the log entry that it ends with, and
-// the event history, from which watches would continue.
-func (p *replay) askSaved(o *Operation) {
+// checkSaved checks the last log entry and the event history of a saved snapshot. Its nodes are checked separately.
+func (p *replay) checkSaved(o *Operation) {
 	k := p.log.upTo(o.RaftIndex)
 	if (k == nil || k.LogIndex != o.RaftIndex || k.Term != o.RaftTerm) && !p.r.configuredBy(o.RaftIndex, o.RaftTerm) {
 		p.c.add(o.Key, o.Return, "%s contains log index %d of term %d, but no member applied that entry", p.r.describe(o), o.RaftIndex, o.RaftTerm)

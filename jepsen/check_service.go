@@ -8,47 +8,44 @@ import (
 	"time"
 )
 
-// The times of the availability promise.
+// Limits of the availability guarantee.
 const (
-	// settle is the time after the last fault in which members may still elect a leader, restart,
-	// catch up and find dead connections.
+	// settle is the grace period after the last fault, in which members may still elect a leader, restart, catch up and
+	// detect dead connections.
 	settle = 10 * time.Second
-	// outage is the longest time for which one client may get no answer of one kind from one
-	// member, whatever the reason.
+	// outage is the maximum time for which a member may fail one kind of request from one client, for any reason.
 	outage = 5 * time.Second
-	// quietOutage is the same for a time without restarts, elections and installed snapshots of
-	// that member, including shortly before and after.
+	// quietOutage replaces outage if no restart, election or snapshot installation occurs during the failures or
+	// shortly before or after them.
 	quietOutage  = 1500 * time.Millisecond
 	disturbances = 3 * time.Second
-	// headless is the longest time for which a watch may lack its response header, which is sent at
-	// once. A single watch may have used a connection that was already dead.
+	// headless is the maximum time that a watch may wait for its response headers, which are sent immediately. One
+	// failure is tolerated, because the connection may already have been dead.
 	headless        = 2 * time.Second
 	headlessWatches = 2
-	// unasked is the longest pause after an unanswered request after which the next one belongs to
-	// the same row. In a longer pause there is no request, so it is unknown whether the member
-	// would have answered.
+	// unasked is the maximum gap between failed requests that count as consecutive. During a longer gap, the member may
+	// have been available.
 	unasked = 2 * time.Second
-	// failures is the minimum number of consecutive failures, besides the time. The first one may
-	// be due to a dead connection, and the second one may have waited behind it at the member.
+	// failures is the minimum number of consecutive failures that counts as an outage. The first may be caused by a
+	// dead connection, and the second may have been queued behind the first.
 	failures = 3
 )
 
-// checkService checks the availability promise: a member whose disk was not destroyed serves
-// requests in the quiet period. After some time to settle, no client goes without an answer from a
-// member for several requests in a row and some seconds. This concerns changes, quorum reads, local
-// reads and watches, each on its own. The answer to a watch is its response header.
+// checkService checks availability: every member with an intact disk must serve requests during the
+// quiet period. Once the cluster has settled, a member must not fail several consecutive requests
+// from a client over several seconds. Writes, quorum reads, local reads and watches are checked
+// separately. A watch counts as served when its response headers arrive.
 //
-// Single failures are allowed, and so are clients with short time-outs: only a row that lasts long
-// enough counts. The operations of the result are those that should have been answered, whether
-// they were or not.
+// Only sustained failures count, so isolated errors and clients with short timeouts are tolerated.
+// Result.Operations counts the requests that should have been served, whether or not they were.
 //
-// A member that comes back in the quiet period must also catch up soon.
+// A member that restarts during the quiet period must also catch up promptly.
 func checkService(r *Run, _ Limits) Result {
 	c := &collector{checker: "service"}
 	if r.QuietAt > 0 {
 		s := &serviceCheck{run: r, c: c}
-		s.findUnrest()
-		s.findAnswers()
+		s.findDisturbances()
+		s.findResponses()
 		s.check()
 		s.checkReturns()
 	}
@@ -58,25 +55,23 @@ func checkService(r *Run, _ Limits) Result {
 type serviceCheck struct {
 	run *Run
 	c   *collector
-	// disturbances has the times at which a member had a new role, gave a vote, started, or
-	// restored a state.
+	// disturbances holds the times at which any member changed its role, voted, started or restored a snapshot.
 	disturbances []int64
-	// answers has the times of a member's answers to requests of one kind, in order, and with no member those of all.
+	// answers holds the sorted response times per member and kind of request. The empty member name covers all members.
 	answers map[answering][]int64
 }
 
 // answering identifies the requests of one kind to one member.
 type answering struct{ member, service string }
 
-// These are in the errors of requests for which there was no place: in a queue, among the watches, or among the snapshots that
-// are being sent.
+// Substrings of the errors returned when a member reaches its limit on queued requests, watches or snapshot downloads.
 const (
 	tooManySaves    = "snapshot downloads are already in progress"
 	overloaded      = "too many requests in progress"
 	tooManyWatchers = "too many watchers"
 )
 
-func (s *serviceCheck) findAnswers() {
+func (s *serviceCheck) findResponses() {
 	s.answers = map[answering][]int64{}
 	for i := range s.run.History {
 		if o := &s.run.History[i]; o.answered() {
@@ -91,9 +86,9 @@ func (s *serviceCheck) findAnswers() {
 	}
 }
 
-// hadNoPlace reports whether a request was refused because the member was busy with those of others, which
-// it answered: runs have short queues, and clients that begin together.
-func (s *serviceCheck) hadNoPlace(o *Operation) bool {
+// rejectedAsBusy reports whether a request was rejected because the member was busy serving other clients. This is
+// expected, because runs use short queues and synchronized clients.
+func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
 	if s.run.History.OthersHavePlaces(o) {
 		return true
 	}
@@ -104,26 +99,24 @@ func (s *serviceCheck) hadNoPlace(o *Operation) bool {
 	if s.answeredBy(member, o, time.Second) {
 		return true
 	}
-	// Changes and quorum reads need a place at the leader, too, and the clients of other members may have it. But the
-	// member must get one before long, or it has lost a place of its own.
+	// Writes and quorum reads also need a slot in the leader's queue, which clients of other members may fill. If the
+	// member does not get a slot soon, however, it has leaked one of its own.
 	return (service == toChange || service == toRead) && s.answeredBy("", o, time.Second) &&
-		(o.Return+int64(placeWithin) > s.run.End || s.answeredBy(member, o, placeWithin))
+		(o.Return+int64(admissionTimeout) > s.run.End || s.answeredBy(member, o, admissionTimeout))
 }
 
-// placeWithin is how long a member may be without a place at its leader.
-const placeWithin = 5 * time.Second
+// admissionTimeout is how long a member may go without a slot in the leader's queue.
+const admissionTimeout = 5 * time.Second
 
-// answeredBy reports whether a member has answered a request of the same kind since the call of o, at most this long after
-// its end.
+// answeredBy reports whether member served a request of the same kind as o between o.Call and o.Return+after.
 func (s *serviceCheck) answeredBy(member string, o *Operation, after time.Duration) bool {
 	list := s.answers[answering{member, serviceOf(o.Op)}]
 	i, _ := slices.BinarySearch(list, o.Call)
 	return i < len(list) && list[i] <= o.Return+int64(after)
 }
 
-// OthersHavePlaces reports whether a watch or the saving of a snapshot was refused because the member had no place for more of
-// them, and clients had such places. They may watch for as long as they like. The connection of a client that never reads stays
-// open.
+// OthersHavePlaces reports whether a watch or snapshot download was rejected because other clients had exhausted the
+// member's limit. Clients may watch indefinitely, and a client that never reads keeps its connection open.
 func (h History) OthersHavePlaces(o *Operation) bool {
 	same := watches
 	switch {
@@ -138,7 +131,7 @@ func (h History) OthersHavePlaces(o *Operation) bool {
 	})
 }
 
-func (s *serviceCheck) findUnrest() {
+func (s *serviceCheck) findDisturbances() {
 	for i := range s.run.Roles {
 		s.disturbances = append(s.disturbances, s.run.Roles[i].At)
 	}
@@ -153,14 +146,14 @@ func (s *serviceCheck) findUnrest() {
 	slices.Sort(s.disturbances)
 }
 
-// quiet reports whether there was no disturbance in a time, nor shortly before, because it may have
-// had later effects, nor shortly after, because the time may have been its beginning.
+// quiet reports whether no disturbance occurred between from and to, or shortly before or after. The effects of a
+// disturbance can both precede and outlast its report.
 func (s *serviceCheck) quiet(from, to int64) bool {
 	i, _ := slices.BinarySearch(s.disturbances, from-int64(disturbances))
 	return i == len(s.disturbances) || s.disturbances[i] > to+int64(disturbances)
 }
 
-// Kinds of requests that a member handles in different ways.
+// Request classes whose availability is checked separately.
 const (
 	toChange = "writes"
 	toRead   = "quorum reads"
@@ -194,13 +187,12 @@ type row struct {
 	service string
 }
 
-// check looks for consecutive failures in each row. A pause in one row does not end it if the
-// client sent other kinds of requests to the same member meanwhile and got no answer to them
-// either. Otherwise a member that answers nothing at all would not be found, because the client
-// tries each kind in turn.
+// check looks for consecutive failures of each kind of request. A gap does not reset the count if other kinds of
+// requests to the same member failed in the meantime. Otherwise, a completely unresponsive member would go undetected,
+// because the client alternates between kinds.
 func (s *serviceCheck) check() {
 	sorted := make([]*Operation, 0, len(s.run.History))
-	last := map[int]int64{} // by client: the call of its last operation
+	last := map[int]int64{} // call time of each client's last operation
 	for i := range s.run.History {
 		o := &s.run.History[i]
 		sorted = append(sorted, o)
@@ -209,22 +201,21 @@ func (s *serviceCheck) check() {
 	slices.SortStableFunc(sorted, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
 	failed := map[row][]*Operation{}
 	told := map[row]bool{}
-	silent := map[asking]int64{} // when the last unanswered request was given up
+	silent := map[asking]int64{} // return time of the last failed request
 	for _, o := range sorted {
 		member := s.run.member(o.Member)
 		if o.Call < s.run.QuietAt+int64(settle) || s.run.Absent[member] {
 			continue
 		}
 		if !s.run.Whole && last[o.Client()] == o.Call {
-			continue // it may have been in progress when the run was stopped
+			continue // the operation may have been in progress when the run was stopped
 		}
 		if !o.answered() && (restoring(o.Op) || o.Op == Backup || o.Conduct.GivesUp() || o.KeptConn || o.Process >= Places || o.tooLongForURI()) {
-			// Backups and restores have to wait for others. Or the client did without the answer, or its connection had
-			// been idle for too long, or the
-			// request had to wait for the answer to another.
+			// Skip expected failures: backups and restores wait for each other, the client may have abandoned the
+			// request, an idle connection may have been closed, or the request was pipelined behind another.
 			continue
 		}
-		if s.hadNoPlace(o) {
+		if s.rejectedAsBusy(o) {
 			continue
 		}
 		s.c.operations++
@@ -249,12 +240,12 @@ func (s *serviceCheck) check() {
 	}
 }
 
-// outage returns why a row of failures is too long; "" if it is not.
+// outage returns the reason why a sequence of failures counts as an outage, or "" if it does not.
 func (s *serviceCheck) outage(list []*Operation) string {
 	first, last := list[0], list[len(list)-1]
 	took := last.Return - first.Call
 	switch {
-	case withoutHead(list) >= headlessWatches:
+	case countWithoutHeaders(list) >= headlessWatches:
 		return "a watch must receive its starting index immediately"
 	case len(list) < failures:
 		return ""
@@ -266,8 +257,8 @@ func (s *serviceCheck) outage(list []*Operation) string {
 	return ""
 }
 
-// withoutHead counts the watches without a response header that had enough time to get one.
-func withoutHead(list []*Operation) (n int) {
+// countWithoutHeaders counts the watches that waited too long for their response headers.
+func countWithoutHeaders(list []*Operation) (n int) {
 	for _, o := range list {
 		if watches(o.Op) && o.Return-o.Call >= int64(headless) {
 			n++

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// wallClock is what members add to cluster time to show clients Unix time. It is that of a leader's clock session.
+// wallClock is the offset that members add to cluster time to obtain Unix time. Each clock session has its own offset.
 type wallClock struct {
-	session uint64 // 0: unknown
+	session uint64 // 0 if unknown
 	offset  int64
 }
 
-// follow checks that the offset of an event is that of its clock session, and takes it over.
+// follow checks that an event's offset matches its clock session, and records the offset.
 func (w *wallClock) follow(g *logged, c *collector) {
 	switch {
 	case g.Action == actionRestore:
-		*w = wallClock{} // the time of the archive goes on with the same wall clock
+		*w = wallClock{} // the archive's cluster time resumes with a new offset
 		return
 	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0:
 		c.add(g.Key, g.At, "event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
@@ -26,11 +26,11 @@ func (w *wallClock) follow(g *logged, c *collector) {
 	*w = wallClock{g.Session, g.Offset}
 }
 
-// wallError is how much a leader's wall clock may be off, besides its rate error and the stalls of clocks.
+// wallError is the maximum error of a leader's wall clock, excluding drift and stalls.
 const wallError = 2 * time.Second
 
-// checkOpening checks the wall clock of the clock session in which an event was applied. It is what the leader's clock
-// showed at the opening, so after its election and before anybody had applied the entry.
+// checkOpening checks the wall-clock offset of an event's clock session. The session must have started after its leader
+// was elected and before any member applied its first entry.
 func (p *replay) checkOpening(g *logged) {
 	i := slices.IndexFunc(p.log.entries, func(k *Commit) bool { return k.Session == g.Session })
 	if p.r.Epoch == 0 || i < 0 || len(p.log.restores) > 0 { // a restore opens another session in the same term
@@ -52,8 +52,8 @@ func (p *replay) checkOpening(g *logged) {
 	}
 }
 
-// fault returns why an answer cannot show this expiration for a node; "" if it can. Parameter k is the entry that the
-// answer names.
+// fault returns the reason why expires is not a valid expiration time for n, or "" if it is valid. k is the entry at
+// the response's Raft index.
 func (w *wallClock) fault(k *Commit, n *leaf, expires int64) string {
 	want := n.deadline + w.offset
 	switch {
@@ -65,8 +65,8 @@ func (w *wallClock) fault(k *Commit, n *leaf, expires int64) string {
 	return fmt.Sprintf("the expiration time %s (Unix time); expected %s", sec(expires), sec(want))
 }
 
-// termFault returns why a read cannot state its X-Raft-Term; "" if it can. It is that of its member: not before that of
-// the entry which the read shows, and not one for which nobody has voted.
+// termFault returns the reason why the X-Raft-Term of a read is invalid, or "" if it is valid. The term must be at
+// least the term of entry k, and at most the highest term in which any member voted.
 func (p *replay) termFault(o *Operation, k *Commit) string {
 	switch {
 	case o.RaftTerm < k.Term:
@@ -80,7 +80,8 @@ func (p *replay) termFault(o *Operation, k *Commit) string {
 // wallTolerance bounds the error of a member's wall clock at time 0, if Run.Epoch is known.
 const wallTolerance = 550 * time.Millisecond
 
-// wallTimes returns the range of Unix times, in nanoseconds, that the wall clock of a member can show at a time.
+// wallTimes returns the range of Unix times, in nanoseconds, that a member's wall clock may report at the given true
+// time.
 func (r *Run) wallTimes(at int64) (earliest, latest int64) {
 	if r.Epoch == 0 {
 		return 0, math.MaxInt64

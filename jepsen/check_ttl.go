@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// lateness is by how much a key may always expire late, besides what the run itself explains: the
-// latency of commits, and more keys than one command expires.
+// lateness is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for one
+// expiry command.
 const lateness = 1500 * time.Millisecond
 
-// checkTTL compares the lifetimes of keys with true time. The promise is for clocks with a rate
-// error of at most Rho. A key lives for at least TTL/(1+Rho) from the call of the operation that
-// set its TTL. It is gone after TTL/(1-Rho) plus a tick, the latency of a commit, and the changes
-// of clock sessions. Wall clocks play no role.
+// checkTTL checks key lifetimes against true time, assuming a clock drift of at most Rho. A key must
+// live for at least TTL/(1+Rho) after the call that set its TTL. It must expire within TTL/(1-Rho)
+// plus one tick, the commit latency, and the time spent changing clock sessions. Wall clocks are
+// irrelevant.
 //
-// The checker is generous about latency. It accepts all time in which no member committed anything
-// for more than two ticks, and every stall of a clock. But a silence may also be the work of a leader that has
-// forgotten to expire keys. So in the quiet period a quorum read ends it, because the leader that has confirmed the read
-// could have committed, too. Once the cluster must have settled, silence explains nothing, unless it never served again:
-// that is for the checker of the service.
+// The deadline is extended by every clock stall and by every interval of more than two ticks without a
+// commit. Such an interval can also be caused by a leader that fails to expire keys, however. During the quiet period,
+// a quorum read therefore ends the interval, because a leader that can confirm a read can also commit. After the
+// settling time, intervals without commits no longer extend the deadline, unless the cluster never recovers,
+// which checkService reports.
 func checkTTL(r *Run, _ Limits) Result {
 	c := &collector{checker: "ttl"}
 	if len(r.Commits) == 0 {
@@ -40,16 +40,16 @@ type ttlCheck struct {
 	log    *eventLog
 	causes *causes
 	c      *collector
-	// grants has the times that explain late expiries, in order.
+	// grants holds the intervals that justify late expiry, in order.
 	grants []grant
-	// reads has when quorum reads proved that the cluster could commit, in order.
+	// reads holds the sorted times at which a quorum read proved that the cluster could commit.
 	reads []int64
 	end   int64
 }
 
 type grant struct{ from, to, worth int64 }
 
-// stalls collects the times when the cluster committed nothing, and when clock sessions changed.
+// stalls collects the intervals without commits and the changes of clock session.
 func (t *ttlCheck) stalls() {
 	entries := slices.Clone(t.log.entries)
 	slices.SortStableFunc(entries, func(a, b *Commit) int { return cmp.Compare(a.At, b.At) })
@@ -73,7 +73,7 @@ func (t *ttlCheck) stalls() {
 	}
 }
 
-// silence adds the times without a commit between two moments.
+// silence records the interval between from and to, in which nothing was committed.
 func (t *ttlCheck) silence(from, to int64) {
 	if settled := t.run.QuietAt + int64(settle); len(t.reads) > 0 && t.reads[len(t.reads)-1] >= settled {
 		to = min(to, settled)
@@ -92,8 +92,8 @@ func (t *ttlCheck) silence(from, to int64) {
 	}
 }
 
-// findReads collects when quorum reads of the quiet period were answered at once. There is no fault of a disk then, with
-// which a leader could confirm a read and commit nothing.
+// findReads collects the return times of fast quorum reads in the quiet period. Before that period, a disk fault could
+// allow a leader to confirm reads but not to commit.
 func (t *ttlCheck) findReads() {
 	for i := range t.run.History {
 		o := &t.run.History[i]
@@ -104,7 +104,7 @@ func (t *ttlCheck) findReads() {
 	slices.Sort(t.reads)
 }
 
-// granted returns the time between from and to that explains late expiries.
+// granted returns the total allowance for late expiry between from and to.
 func (t *ttlCheck) granted(from, to int64) (sum int64) {
 	i, _ := slices.BinarySearchFunc(t.grants, from, func(g grant, at int64) int { return cmp.Compare(g.to, at) })
 	for ; i < len(t.grants) && t.grants[i].from < to; i++ {
@@ -113,8 +113,8 @@ func (t *ttlCheck) granted(from, to int64) (sum int64) {
 	return sum
 }
 
-// stalled returns the total time of clock stalls that overlap with a time, because any of these
-// clocks may have measured it.
+// stalled returns the total duration of the clock stalls that overlap [from, to]. Any of the stalled clocks may have
+// been the leader's.
 func (t *ttlCheck) stalled(from, to int64) (sum int64) {
 	for _, s := range t.run.Stalls {
 		if s.From < to && s.To > from {
@@ -124,8 +124,8 @@ func (t *ttlCheck) stalled(from, to int64) (sum int64) {
 	return sum
 }
 
-// checkClock compares cluster time with true time. It starts at 0 with the run, or with the time of an
-// archive that is restored. Only the time that a leader's own clock has measured since is added to it.
+// checkClock checks that cluster time does not run faster than true time, allowing for drift. Cluster time starts at 0,
+// or at the time of a restored archive, and advances only by the leader's monotonic clock.
 func (t *ttlCheck) checkClock() {
 	from, at := int64(0), int64(0)
 	for _, k := range t.log.entries {
@@ -140,7 +140,7 @@ func (t *ttlCheck) checkClock() {
 	}
 }
 
-// checkLives follows every deadline until the key ends.
+// checkLives tracks each key with a TTL until it is removed or overwritten.
 func (t *ttlCheck) checkLives() {
 	v := newLifetimes(t.log)
 	for g := range t.log.known {
@@ -210,8 +210,8 @@ func (t *ttlCheck) checkDeadline(g *logged) {
 	}
 }
 
-// checkEnd compares the end of a key with true time. Parameter end is the event on the key itself
-// that ended it; nil if a directory above it was removed, or the run ended.
+// checkEnd checks that a key expired neither early nor late. end is the event that removed or overwrote the key, or nil
+// if an ancestor directory was removed or the run ended.
 func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 	ttl := float64(set.Deadline - set.nowAt())
 	o := t.causes.cause(t.run, set.Index)
@@ -242,11 +242,11 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 	}
 }
 
-// checkShown compares the ttl in answers with the requested one.
+// checkShown compares the ttl field of each response with the requested TTL.
 func (t *ttlCheck) checkShown() {
 	for i := range t.run.History {
 		o := &t.run.History[i]
-		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.in(hidesNode) { // a saved snapshot has deadlines, which the order checker compares
+		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.in(hidesNode) { // the order checker verifies the deadlines in saved snapshots
 			continue
 		}
 		if !o.Dir && o.Op != MakeDir && o.Op != SetDir {
@@ -276,21 +276,20 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 	if left > asked {
 		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s", t.run.describe(o), left, key, index, asked)
 	}
-	if least := t.leastLeft(o, g); left*int64(time.Second) < least {
+	if least := t.minRemaining(o, g); left*int64(time.Second) < least {
 		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
 			t.run.describe(o), left, key, index, asked, sec(least))
 	}
 }
 
-// leastLeft returns the least remaining lifetime that is possible when an operation was answered,
-// for the TTL that an event set; 0 or less: perhaps none. The cluster time since the request for
-// the event cannot have advanced by more than true time and the greatest clock error allow. A
-// member adds up to a tick to it when it answers.
-func (t *ttlCheck) leastLeft(o *Operation, g *logged) int64 {
+// minRemaining returns a lower bound on the TTL, set by g, that remained when o returned. The result may be zero or
+// negative. Cluster time cannot advance faster than true time plus the maximum drift, and a member adds up to one tick
+// when it responds.
+func (t *ttlCheck) minRemaining(o *Operation, g *logged) int64 {
 	if g.Deadline == 0 {
 		return 0
 	}
-	if !o.Op.Reads() { // an answer shows the state when the operation took place
+	if !o.Op.Reads() { // the response to a write reflects the state at the time of the write
 		return g.Deadline - g.nowAt()
 	}
 	asked := t.causes.cause(t.run, g.Index)

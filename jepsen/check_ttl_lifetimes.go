@@ -2,12 +2,12 @@ package jepsen
 
 import "maps"
 
-// lifetimes has the keys with a time to live while the log is followed.
+// lifetimes tracks the keys that have a TTL while the log is replayed.
 type lifetimes struct {
-	open  map[string]*logged // by key: the event that set the current deadline
-	tops  map[string]int     // number of keys in open below a directory
+	open  map[string]*logged // the event that set each key's current deadline
+	tops  map[string]int     // number of open keys under each directory
 	order []string
-	// archives has open as it was at those store indices that a later event restores.
+	// archives holds a copy of open for each store index that is restored later.
 	archives map[uint64]map[string]*logged
 }
 
@@ -19,7 +19,7 @@ func newLifetimes(l *eventLog) *lifetimes {
 	return v
 }
 
-// put changes the event that set the deadline of a key; nil: it has none any more.
+// put records the event that set the deadline of key. A nil g clears the deadline.
 func (v *lifetimes) put(key string, g *logged) {
 	if _, had := v.open[key]; had != (g != nil) {
 		step := 1
@@ -41,15 +41,15 @@ func (v *lifetimes) put(key string, g *logged) {
 	v.order = append(v.order, key)
 }
 
-// passed is called behind each event.
+// passed must be called after each event. It saves a copy of open if the index is restored later.
 func (v *lifetimes) passed(index uint64) {
 	if _, later := v.archives[index]; later {
 		v.archives[index] = maps.Clone(v.open)
 	}
 }
 
-// restore ends all keys that a restore replaces, and begins those of the archive. They have the rest of their
-// time to live, as if the restore had set it.
+// restore ends the lifetimes of the keys that a restore replaces. Keys from the archive start a new lifetime with their
+// remaining TTL.
 func (t *ttlCheck) restore(v *lifetimes, g *logged) {
 	for _, key := range sortedBelow(v.open, "/") {
 		if set := v.open[key]; g.replaces(key, set.Dir) {

@@ -5,31 +5,30 @@ import (
 	"time"
 )
 
-// Outage is a time in which something other than a member may have ended its connections to
-// clients, on the clock of the history. To is not before From.
+// Outage is an interval, on the history's clock, in which an external cause may have closed a member's client
+// connections. From must not exceed To.
 type Outage struct {
 	Member   string
 	From, To int64
 }
 
-// checkUnanswered looks for changes that a member carried out without telling its client: the
-// connection ended without an answer. Many clients and
-// proxies send such a request again, and then it takes place twice. So a member that stops answers
-// what it has read, and a connection may break only if nothing was done.
+// checkUnanswered detects writes that a member applied before closing the connection without a
+// response. Many clients and proxies retry such a request, which applies it twice. A member that
+// shuts down must therefore respond to every request that it has read, and may close a connection
+// only if the request had no effect.
 //
-// Only changes with a value count, because the committed log shows for certain whether they took
-// place. Nobody knows that of a second DELETE of the same key.
+// Only writes with a value are checked, because their unique values identify them in the committed
+// log. Two DELETEs of the same key are indistinguishable.
 //
-// The same holds for an answer that the outcome is unknown, although the member was the leader all the time, and had time
-// enough to learn it.
+// An "outcome unknown" error is also a violation if the member remained leader throughout and had
+// enough time to determine the outcome.
 //
-// There are two excuses. The client itself gave up, so there was nobody to answer. Or there was an
-// outage of the member during the operation. The result counts the operations without an answer
-// that have no excuse.
+// An operation is exempt if the client abandoned it or if it overlaps an outage of the member.
+// Result.Operations counts the operations that received no response and are not exempt.
 func checkUnanswered(r *Run, _ Limits) Result {
 	c := &collector{checker: "unanswered"}
 	done, repeated := firstWith(r.Commits), map[string]bool{}
-	for i := range r.History { // the last write of a run is sent again until it is confirmed
+	for i := range r.History { // the final write of a run is retried until it is acknowledged
 		if o := &r.History[i]; o.Arg != "" && o.Outcome == OK {
 			repeated[o.Arg] = true
 		}
@@ -51,11 +50,11 @@ func checkUnanswered(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// soon is a time in which no request of a leader times out, and around which none of its roles may change, so that it knows the
-// outcomes of its own entries.
+// soon is shorter than any request timeout on a leader. It is also the margin around a request within which the
+// leader's role must be stable for the outcome to count as determinable.
 const soon = time.Second
 
-// knewOutcome reports whether a member answered that an outcome is unknown, although it must have known it.
+// knewOutcome reports whether a member returned "outcome unknown" although it could have determined the outcome.
 func (r *Run) knewOutcome(o *Operation) bool {
 	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(soon) {
 		return false
@@ -73,7 +72,7 @@ func (r *Run) knewOutcome(o *Operation) bool {
 	return leads
 }
 
-// outageDuring reports whether an outage of the operation's member overlaps with it.
+// outageDuring reports whether o overlaps an outage of its member.
 func (r *Run) outageDuring(o *Operation) bool {
 	member := r.member(o.Member)
 	for _, out := range r.Outages {
@@ -84,7 +83,7 @@ func (r *Run) outageDuring(o *Operation) bool {
 	return false
 }
 
-// firstWith returns the first event with each value.
+// firstWith maps each value to the first event that wrote it.
 func firstWith(commits []Commit) map[string]logged {
 	first := map[string]logged{}
 	for i := range commits {

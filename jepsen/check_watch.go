@@ -7,18 +7,16 @@ import (
 	"strings"
 )
 
-// watchSlack is how long after an event a watch may still be answered without it on a working link.
-// lull is a time without any answer after which it is unknown whether the link worked. Both are in
-// nanoseconds.
+// watchSlack is the maximum delay in delivering an event over a healthy link. After watchLull without any response, the
+// link is no longer assumed to be healthy. Both are in nanoseconds.
 const (
 	watchSlack = 500e6
 	watchLull  = 250e6
 )
 
-// checkWatch compares every long poll and stream with the committed log. It must show exactly the
-// matching events, in order, once, and without a gap from its start. It gets code 401 exactly if
-// the event ring of the member did not go back far enough. And it must show events that its member
-// had applied.
+// checkWatch compares every long poll and stream with the committed log. A watch must receive exactly the matching
+// events, in order, without duplicates or gaps, once its member has applied them. It must fail with code 401 if and
+// only if its start index is no longer in the member's event ring.
 func checkWatch(r *Run, _ Limits) Result {
 	c := &collector{checker: "watch"}
 	if len(r.Commits) == 0 {
@@ -40,11 +38,11 @@ type watchCheck struct {
 	run *Run
 	log *eventLog
 	c   *collector
-	// The events for a watch on a path: those of the path itself, the visible ones below it, and,
-	// by directory, those that removed it.
+	// Events indexed by path: events on the path itself, non-hidden events below it, and removals of the directory at
+	// that path.
 	exact, under, gone map[string][]*logged
-	// restored has the restores. Each ends all watches from before it, so for the checks all of them
-	// wait for its event, which no client ever sees.
+	// restored holds the restore events. A restore terminates all earlier watches, so its event is treated as matching
+	// every watch, although clients never receive it.
 	restored []*logged
 	members  map[string]*memberTimes
 }
@@ -73,12 +71,12 @@ func (w *watchCheck) index() {
 	}
 }
 
-// hiddenBelow reports whether a name of path below dir begins with "_".
+// hiddenBelow reports whether any element of path below dir begins with "_".
 func hiddenBelow(path, dir string) bool {
 	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }
 
-// first returns the first event from an index on that matches a watch, nil if there is none.
+// first returns the first event at or after index from that matches the watch, or nil.
 func (w *watchCheck) first(o *Operation, from uint64) *logged {
 	var best *logged
 	look := func(list []*logged) {
@@ -106,7 +104,7 @@ func (w *watchCheck) check(o *Operation) {
 		w.checkCleared(o, t)
 	}
 	if o.ErrorCode == codeEventCleared || o.EtcdIndex == 0 && o.WaitIndex == 0 {
-		return // its start is unknown
+		return // the start index is unknown
 	}
 	if g := w.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
 		w.c.add(o.Key, o.Return, "%s started at index %d before any member had applied it; %s applied it first, at %s", w.run.describe(o), o.EtcdIndex, g.Member, sec(g.At))
@@ -134,16 +132,16 @@ func (w *watchCheck) check(o *Operation) {
 	w.checkBreak(o)
 }
 
-// checkBreak finds a watch whose connection ended within the answer, although nothing had happened to it or to the
-// member. The client would watch again, but a member that breaks off each of them serves nobody. Only with small limits
-// may a client that reads at once be too slow for its member.
+// checkBreak reports a watch whose connection closed mid-response although neither the network nor the member had a
+// fault. Clients retry, but a member that aborts every watch is unusable. The check is skipped with small limits, where
+// even a prompt reader can fall behind.
 func (w *watchCheck) checkBreak(o *Operation) {
 	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn && o.Conduct == "" && !w.run.outageDuring(o) {
 		w.c.add(o.Key, o.Return, "%s was terminated without a reason: %s", w.run.describe(o), o.Error)
 	}
 }
 
-// checkEvent compares the i-th event of a watch with the one that should come there.
+// checkEvent compares the i-th event of a watch with the expected event.
 func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	shown, when := &o.Events[i], o.Return
 	if i < len(o.EventsAt) {
@@ -169,15 +167,14 @@ func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	return false
 }
 
-// checkCleared checks that code 401 was answered exactly if the event ring of the member did not go
-// back far enough.
+// checkCleared checks that a watch fails with code 401 if and only if its start index is no longer in the event ring.
 func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	cleared := o.ErrorCode == codeEventCleared
 	if cleared && o.WaitIndex == 0 {
 		w.c.add(o.Key, o.Return, "%s did not request past events, but was rejected with code 401", w.run.describe(o))
 		return
 	}
-	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // who gives up may have read the header alone
+	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // a client that gave up may have read only the headers
 		return
 	}
 	start := func(index uint64) uint64 { return w.log.ringStart(w.run, index) }
@@ -194,7 +191,7 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 		return
 	}
 	least, _, known := t.indices(o.Call, o.Return)
-	// Another member may have answered for one that was behind.
+	// A lagging member may have forwarded the request to another member.
 	most := uint64(0)
 	for _, m := range w.members {
 		_, its, _ := m.indices(o.Call, o.Return)
@@ -210,21 +207,20 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	}
 }
 
-// checkSilence looks for an event that a watch should have shown but did not. The member had
-// applied it, its process went on, it restored no other state, and it answered another request on
-// the same link afterwards.
+// checkSilence reports an event that a watch missed, provided that the member applied the event, kept running, restored
+// no snapshot, and later served another request over the same link.
 func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 	want := w.first(o, from)
-	// The client noticed that the connection broke, and can watch again.
+	// A reported error is acceptable, because the client can retry the watch.
 	if want == nil || t == nil || o.EtcdIndex == 0 || o.Outcome != OK || o.Error != "" || !t.undisturbed(o.Call, o.Return) {
 		return
 	}
 	applied, ok := t.reached(want.Index, o.Call, o.Return)
-	if !ok || w.fellBehind(o, t, from) || (o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostRight(o, want)) {
-		return // a client that reads late, or sends for long, also learns late that its watch has ended
+	if !ok || w.fellBehind(o, t, from) || (o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostPermission(o, want)) {
+		return // a slow client may not yet have noticed that its watch was terminated
 	}
 	due := applied
-	if n := len(o.EventsAt); n > 0 { // the client may have read the one before only then
+	if n := len(o.EventsAt); n > 0 { // the client may have been slow to read the previous event
 		due = max(due, o.EventsAt[n-1])
 	}
 	witness := t.witness(due)
@@ -235,31 +231,31 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 		w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, sec(applied), w.run.describe(witness))
 }
 
-// lostRight reports whether a change of rights may have ended a watch before an event. The password of one that began while
-// authentication was off has not been checked, so it ends when that is switched on.
-func (w *watchCheck) lostRight(o *Operation, before *logged) bool {
-	list := newRightsLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
+// lostPermission reports whether a permission change may have terminated a watch before an event. Enabling
+// authentication terminates earlier watches, because their passwords were never verified.
+func (w *watchCheck) lostPermission(o *Operation, before *logged) bool {
+	list := newPermissionLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
 	return slices.ContainsFunc(list, func(s accessState) bool {
-		// With a trailing slash, a watch also ends if it keeps access to the contents of its directory only.
+		// A watch with a trailing slash is also terminated if it retains access only to the directory's contents.
 		return s.denies(o) || s.Is.Enabled && (!list[0].Is.Enabled || s.model.PasswordOf(o.User) != list[0].model.PasswordOf(o.User) || o.in(trailingSlash) && len(list) > 1)
 	})
 }
 
-// fellBehind reports whether a watch may have ended because its client had not read it for so long
-// that the event ring no longer had the next event, from an index on.
+// fellBehind reports whether a watch may have been terminated because its client read so slowly that the event at index
+// from was evicted from the event ring.
 func (w *watchCheck) fellBehind(o *Operation, t *memberTimes, from uint64) bool {
 	_, most, _ := t.indices(o.Call, o.Return)
 	// A few long values can exceed the size limit of the ring before any client has read them.
 	return o.readsLate() && w.run.Ring > 0 && most >= from+uint64(w.run.Ring) || from < w.log.ringStartBySize(w.run, most)
 }
 
-// memberTimes has the events of one member in the order of time.
+// memberTimes is the timeline of one member.
 type memberTimes struct {
 	commits []*Commit
-	breaks  []int64 // when a process started or a state was restored
-	soonest []int   // for each of byCall: the first of answers to return from there on
+	breaks  []int64 // times of process starts and snapshot restores
+	soonest []int   // soonest[i] is the index of the first operation to return in byCall[i:]
 	byCall  []*Operation
-	answers []int64 // when requests other than watches were answered
+	answers []int64 // response times of requests other than watches
 }
 
 func newMemberTimes(r *Run) map[string]*memberTimes {
@@ -325,7 +321,7 @@ func (t *memberTimes) sort() {
 	}
 }
 
-// witness returns the first answer to a request that was called at a time or later.
+// witness returns the earliest operation to return among those called at or after from, or nil.
 func (t *memberTimes) witness(from int64) *Operation {
 	i := sort.Search(len(t.byCall), func(i int) bool { return t.byCall[i].Call >= from })
 	if i == len(t.byCall) {
@@ -334,10 +330,10 @@ func (t *memberTimes) witness(from int64) *Operation {
 	return t.byCall[t.soonest[i]]
 }
 
-// reachable reports whether a message that the member sent at a time must have arrived by the end,
-// even if the link was cut. The sender tries ever more rarely (RFC 6298, 5.5): after a cut the
-// delay can be as long as the cut, and may last into the next one. Cuts are only known as times
-// without any answer. Without a cut the message arrives by due.
+// reachable reports whether a message sent at time sent must have arrived by end, even if the link was interrupted.
+// Without interruptions, it arrives by due. TCP backs off exponentially (RFC 6298, section 5.5), so the delay after an
+// interruption can equal its length and extend into the next one. Interruptions are inferred from gaps between
+// responses.
 func (t *memberTimes) reachable(sent, due, end int64) bool {
 	i, _ := slices.BinarySearch(t.answers, sent)
 	last := int64(0)
@@ -359,15 +355,14 @@ func (t *memberTimes) reachable(sent, due, end int64) bool {
 	return due <= end
 }
 
-// undisturbed reports whether the member had the same process for the whole time and restored no
-// state.
+// undisturbed reports whether the member neither restarted nor restored a snapshot between from and to.
 func (t *memberTimes) undisturbed(from, to int64) bool {
 	i := sort.Search(len(t.breaks), func(i int) bool { return t.breaks[i] >= from })
 	return i == len(t.breaks) || t.breaks[i] > to
 }
 
-// indices returns the least and the greatest store index of the member during a time. The least is
-// only known if it had applied something before.
+// indices returns the member's minimum and maximum store index between from and to. The minimum is known only if the
+// member applied an entry before from.
 func (t *memberTimes) indices(from, to int64) (least, most uint64, known bool) {
 	i := sort.Search(len(t.commits), func(i int) bool { return t.commits[i].At >= from })
 	if i > 0 {
@@ -379,8 +374,8 @@ func (t *memberTimes) indices(from, to int64) (least, most uint64, known bool) {
 	return least, most, known
 }
 
-// reached returns when the member had applied a store index, but not before a time; false if that
-// was after the end.
+// reached returns the earliest time in [from, to] at which the member had applied a store index, or false if there is
+// none.
 func (t *memberTimes) reached(index uint64, from, to int64) (int64, bool) {
 	i := sort.Search(len(t.commits), func(i int) bool { return t.commits[i].At >= from })
 	if i > 0 && t.commits[i-1].StoreIndex >= index {

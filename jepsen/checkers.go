@@ -1,12 +1,11 @@
 package jepsen
 
-// Checkers returns all checkers. A finding of one of them may be the cause of findings of later
-// ones.
+// Checkers returns all checkers. A violation reported by one checker may cause findings in later checkers.
 func Checkers() []Checker {
 	return []Checker{
 		{"invariants", checkInvariants},
 		{"members", checkMembers},
-		{"rights", checkRights},
+		{"rights", checkPermissions},
 		{"order", checkOrder},
 		{"backups", checkBackups},
 		{"durable", checkDurable},
@@ -16,7 +15,7 @@ func Checkers() []Checker {
 		{"local-reads", checkLocalReads},
 		{"lock", checkLock},
 		{"linearizable", checkLinearizable},
-		{"answers", checkAnswers},
+		{"answers", checkResponses},
 		{"unanswered", checkUnanswered},
 		{"service", checkService},
 	}

@@ -14,93 +14,90 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// The error codes of the v2 API that the client and the register model know.
+// Error codes of the v2 API used by the client and the register model.
 const (
 	codeKeyNotFound = 100
 	codeTestFailed  = 101
 )
 
 const (
-	// maxAnswerBytes is how much a client reads of one answer. The longest is the listing of a
-	// restored store.
-	maxAnswerBytes = 32 << 20
-	// maxStreamBytes is the same for a stream, if long values count as their short forms. So the
-	// events fit into a line of a history (MaxLineBytes).
+	// maxResponseBytes limits the size of a response. The largest response is the listing of a restored store.
+	maxResponseBytes = 32 << 20
+	// maxStreamBytes limits the size of a stream, counting long values in their short form, so that its events fit in
+	// one line of a history file (MaxLineBytes).
 	maxStreamBytes = 512 << 10
 )
 
-// Places is the distance between the process numbers of one client. A client that sends several
-// requests at once has several operations in progress. So each of them has a number of its own. For
-// client 5 they are 5, 10005, 20005 and so on.
+// Places is the stride between the process numbers of one client. Each of a client's concurrent operations needs its
+// own process number; client 5 uses 5, 10005, 20005 and so on.
 const Places = 10_000
 
-// Client performs operations over HTTP/1.1, one at a time, or several in a Pipeline. It keeps one
-// connection to each endpoint that it has used until Close. It never sends a request twice. It must
-// not be used by several goroutines at once.
+// Client performs operations over HTTP/1.1, singly or in a Pipeline. It keeps one connection per endpoint until Close
+// is called, and never retries a request. A Client is not safe for concurrent use.
 type Client struct {
-	// Process is written into each operation.
+	// Process is the process number recorded in each operation.
 	Process int
-	// Dial connects to "host:port"; nil: over TCP. It must obey its context.
+	// Dial connects to "host:port" and must honor ctx. If nil, TCP is used.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Endpoint is the member to send requests to, such as http://127.0.0.1:2379. It may be changed
 	// between operations.
 	Endpoint string
-	// Timeout bounds one operation; zero means only the context does.
+	// Timeout bounds each operation. If zero, only the context's deadline applies.
 	Timeout time.Duration
-	// WatchTimeout is the same for watches and streams; zero means Timeout.
+	// WatchTimeout bounds each watch or stream. If zero, Timeout is used.
 	WatchTimeout time.Duration
 	// Now returns nanoseconds since an origin that all clients of the history share.
 	Now func() int64
-	// KeepArchive makes the client keep the last snapshot that it has saved, for a Restore.
+	// KeepArchive makes the client retain the last saved snapshot for a later Restore.
 	KeepArchive bool
 	// RecordCluster makes the client set Operation.Cluster.
 	RecordCluster bool
-	// User is who the client says it is, and Manager the same for requests about the whole store and about users;
-	// empty: it does not say.
+	// User is the identity for key requests, and Manager the identity for management requests. If empty, no credentials
+	// are sent.
 	User, Manager string
-	// Token is sent instead of User, if it is set. Made is the last one that the client has made.
+	// Token, if set, is sent instead of User. Made is the token that the client created most recently.
 	Token, Made Token
-	// Backups is the location of the client's backups of tables.
+	// Backups is the location to which the client backs up tables.
 	Backups string
-	// Rand draws the details of operations with a Conduct, and Unread gets the connections of those
-	// with NeverReads. Other operations need neither.
+	// Rand randomizes operations that have a Conduct, and Unread takes over the connections of NeverReads operations.
+	// Both are otherwise optional.
 	Rand   *rand.Rand
 	Unread *Unread
 
-	links   []*link // one per endpoint, in the order in which they were made
-	out     []byte  // the current requests
-	ends    []int   // where each of them ends
-	form    []byte  // the parameters of the last one
+	links   []*link // one per endpoint, in creation order
+	out     []byte  // encoded requests of the current pipeline
+	ends    []int   // end offset of each request in out
+	form    []byte  // parameters of the last request
 	resp    fasthttp.Response
 	archive archived
-	// beforeLastByte is called during an operation that HoldsLastByte. If it returns false the client hangs up.
+	// beforeLastByte is called before a HoldsLastByte operation sends its last byte. If it returns false, the client
+	// closes the connection.
 	beforeLastByte func() bool
-	// unreached reports that no connection could be made for the last operation.
+	// unreached reports whether the last operation failed to connect.
 	unreached bool
 }
 
-// Do performs o and returns it with the results filled in. The request consists of Op, Key, Arg,
-// Prev, PrevIndex, TTL, WaitIndex and Recursive. Errors are in Outcome, ErrorCode and Error.
+// Do performs o and returns it with the results filled in. The request is built from Op, Key, Arg,
+// Prev, PrevIndex, TTL, WaitIndex and Recursive. Errors are reported in Outcome, ErrorCode and Error.
 //
-// A change has failed if the API refused it, or promised that nothing was done; if no connection could be made;
-// or if the client itself cut off the request (see Conduct). Any other error leaves it unknown, even
-// if an old connection turned out to be dead. A read without an answer has failed. A read or a listing
-// that finds nothing is ok, and Missing.
+// A write fails if the API rejects it or guarantees that it had no effect, if the client cannot connect,
+// or if the client truncates the request (see Conduct). After any other error, including a dead reused
+// connection, its outcome is Unknown. A read without a response fails. A read or listing of a
+// nonexistent key is OK, with Missing set.
 //
-// A watch ends with its event. A stream ends when its time is up or the server ends it. If the time
-// is up, or the server ends the answer properly, both are ok with the events that they saw, perhaps
-// none. If that happens before the response header came nothing is known about the watch, and it
-// has failed. If the connection breaks a watch has failed only if it had seen no event.
+// A watch returns after one event; a stream runs until it times out or the server ends it. On a timeout
+// or a clean end of the response, both are OK with the events received so far, if any, provided that
+// the response headers have arrived; otherwise they fail. If the connection breaks, a watch fails only
+// if it has received no events.
 func (c *Client) Do(ctx context.Context, o Operation) Operation {
 	ops := []Operation{o}
 	c.Pipeline(ctx, ops)
 	return ops[0]
 }
 
-// Pipeline sends the requests of several operations at once, on one connection, and reads the answers
-// in order. Each operation gets its own results, as from Do, and its own process number (see Places).
-// The Conduct of the first applies to all. If an answer closes the connection the operations behind it
-// have failed: HTTP does not allow to carry them out.
+// Pipeline sends several requests on one connection and reads the responses in order. Each operation gets its own
+// results, as with Do, and its own process number (see Places). The Conduct of the first operation applies to all. If a
+// response closes the connection, the remaining operations fail, because HTTP forbids the server to process them.
 func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 	now := c.Now()
 	for i := range ops {
@@ -115,7 +112,7 @@ func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 	}
 }
 
-// Close closes all connections but those in Unread. The client can be used again.
+// Close closes all connections except those handed over to Unread. The client remains usable.
 func (c *Client) Close() {
 	for _, l := range c.links {
 		_ = l.conn.Close() // no request is in progress
@@ -151,7 +148,7 @@ func (c *Client) perform(ctx context.Context, ops []Operation) error {
 	return nil
 }
 
-// until returns when operations that begin now have to end; zero: no limit.
+// until returns the deadline for operations that start now, or the zero time if there is none.
 func (c *Client) until(ctx context.Context, ops []Operation) time.Time {
 	limit, end := c.Timeout, time.Time{}
 	among := func(is func(Kind) bool) bool {
@@ -174,8 +171,8 @@ func (c *Client) until(ctx context.Context, ops []Operation) time.Time {
 
 func watches(k Kind) bool { return k == Watch || k == Stream }
 
-// unconfirmed returns the outcome of an operation with an error. Reads have no effect, so they failed, except for
-// watches that saw an event. Changes may have happened, unless the answer says otherwise.
+// unconfirmed returns the outcome of an operation that ended with err. Reads fail, except for watches that received an
+// event. Writes are unknown unless the response guarantees that they had no effect.
 func unconfirmed(o *Operation, err error) Outcome {
 	switch {
 	case errors.Is(err, errDenied):
@@ -188,14 +185,13 @@ func unconfirmed(o *Operation, err error) Outcome {
 	return Fail
 }
 
-// errNotCarriedOut is the error of a request behind an answer that closes the connection.
-var errNotCarriedOut = errors.New("the answer to an earlier request closed the connection")
+// errNotExecuted is reported for requests pipelined after a response that closes the connection.
+var errNotExecuted = errors.New("the answer to an earlier request closed the connection")
 
-// errNoTurn is the error of a request behind one whose answer the client did not read to its end.
+// errNoTurn is reported for requests pipelined after a response that the client did not read completely.
 var errNoTurn = errors.New("the answer to an earlier request did not end")
 
-// exchange sends the requests and reads the answers. It reports whether the connection can be used
-// again.
+// exchange sends the requests and reads the responses. It reports whether the connection can be reused.
 func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 	k := ops[0].Conduct
 	l.rng, l.reading, l.closes, l.keptWaiting = c.Rand, k.reading(c.Rand), false, false
@@ -213,7 +209,7 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 		case again:
 			again, err = c.receive(l, o)
 		case l.closes:
-			err = errNotCarriedOut
+			err = errNotExecuted
 		case err == nil:
 			err = errNoTurn
 		}
@@ -222,7 +218,7 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 			o.GaveUp = l.expired || l.keptWaiting || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errNoTurn) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
 			o.KeptConn = l.used && !l.heard && !o.GaveUp
 		}
-		if (k == CutsRequest || k == HoldsLastByte) && sent < c.ends[i] || errors.Is(err, errNotCarriedOut) {
+		if (k == CutsRequest || k == HoldsLastByte) && sent < c.ends[i] || errors.Is(err, errNotExecuted) {
 			o.Outcome = Fail
 		}
 		o.Return = c.Now()
@@ -231,13 +227,13 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 	return again
 }
 
-// receive reads one answer. It reports whether the connection can be used again. An error means that
-// nothing was confirmed.
+// receive reads one response and reports whether the connection can be reused. An error means that the operation was
+// not acknowledged.
 func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	c.resp.StreamBody, c.resp.SkipBody = watches(o.Op), o.Op == Head
-	err = c.resp.ReadLimitBody(l.reader, maxAnswerBytes)
+	err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
 	for err == nil && c.resp.StatusCode() == fasthttp.StatusContinue && o.in(expects) {
-		err = c.resp.ReadLimitBody(l.reader, maxAnswerBytes)
+		err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
 	}
 	if err != nil {
 		if !l.failed && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
@@ -252,9 +248,9 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	}
 	if !c.resp.StreamBody {
 		l.closes = c.resp.ConnectionClose()
-		isV2 := changesAccess(o.Op) || strings.Contains(o.Key, " /v2/") // there, 403 has other meanings
+		isV2 := changesAccess(o.Op) || strings.Contains(o.Key, " /v2/") // 403 has other meanings in the v2 API
 		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden && !isV2) {
-			o.ErrorCode = codeUnauthorized // each family of paths has its own form
+			o.ErrorCode = codeUnauthorized // each API uses a different error format
 		}
 		switch {
 		case saves(o.Op):
@@ -272,7 +268,7 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	}
 	complete, err := c.watch(l, o)
 	if !complete {
-		// Close the connection before releasing the body, which would read it to its end.
+		// Close the connection first, because releasing the body would drain it.
 		_ = l.conn.Close()
 	}
 	if closed := c.resp.CloseBodyStream(); closed != nil {

@@ -10,55 +10,56 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// accessPath is where users and roles are.
+// accessPath is the path prefix of the auth API.
 const accessPath = "/v2/auth"
 
-// codeUnauthorized is the code of a refusal for lack of rights.
+// codeUnauthorized is the error code for insufficient permissions.
 const codeUnauthorized = 110
 
-// The users of runs with rights. The password of a user is its name, unless another one follows after a colon.
+// Users in runs with authentication. A user's password equals the user name unless written as "name:password".
 const (
-	// Root may do everything.
+	// Root is the user with all permissions.
 	Root = "root"
-	// worker may read and write all keys. That is what the usual workloads need.
+	// worker can read and write all keys, as the ordinary workloads require.
 	worker = "worker"
-	// visitor has the role of the same name, whose rights change.
+	// visitor has the role of the same name, whose permissions change during the run.
 	visitor = "visitor"
-	// absent does not exist.
+	// absent is a user that does not exist.
 	absent = "absent"
-	// impostor sends the name root with a wrong password.
+	// impostor is root with a wrong password.
 	impostor = Root + ":wrong"
-	// manager has the root role at times.
+	// manager is repeatedly granted and stripped of the root role.
 	manager = "manager"
 )
 
 const (
-	// otherPassword is the password that the visitor and the manager have at times.
+	// otherPassword is the alternate password of the visitor and manager users.
 	otherPassword = "other"
-	// extraRole is a second role of the visitor.
+	// extraRole is a second role of the visitor user.
 	extraRole = "extra"
 )
 
-// Authorization returns the header with the credentials of a user. Members ignore it while authentication is off.
+// Authorization returns the Authorization header value for a user. Members ignore the header while authentication is
+// disabled.
 func Authorization(user string) string {
 	name, password := access.SplitUser(user)
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password))
 }
 
-// restricted reports whether the client may lack read permission on the key or its children. The response then omits the
-// previous node or these children, and checkRights verifies that it shows no more than is permitted.
+// restricted reports whether the client may lack read permission on the key or its children. The response then omits
+// the previous node or those children, and checkPermissions verifies that it reveals no more than is permitted.
 func (o *Operation) restricted() bool {
 	return o.User != worker && strings.HasPrefix(o.Key, "/"+RightsWorkload)
 }
 
-// Token is a token as its client knows it.
+// Token is the client's record of an access token.
 type Token = access.Token
 
 const tokenPrefix = access.TokenPrefix
 
 func changesAccess(k Kind) bool { return k == PutAccess || k == PostAccess || k == DeleteAccess }
 
-// userFor returns who the client says it is in a request. Those about the whole store need more than others.
+// userFor returns the identity to use for a kind of request. Management requests use c.Manager.
 func (c *Client) userFor(k Kind) string {
 	if k.Manages() {
 		return c.Manager
@@ -69,7 +70,7 @@ func (c *Client) userFor(k Kind) string {
 	return c.User
 }
 
-// appendAuthorization appends the header of a user to c.out; nothing for nobody.
+// appendAuthorization appends the Authorization header for user to c.out, unless user is empty.
 func (c *Client) appendAuthorization(user string) {
 	header := Authorization(user)
 	switch {
@@ -81,8 +82,8 @@ func (c *Client) appendAuthorization(user string) {
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)
 }
 
-// managed fills in o from the response to a change of users and roles, or to a Manage. An error means that it is unknown
-// what was done.
+// managed fills in o from the response to an auth API or Manage request. It returns an error if the request was not
+// acknowledged.
 func (c *Client) managed(o *Operation) error {
 	answer := &c.resp
 	switch status := answer.StatusCode(); {
@@ -101,7 +102,7 @@ func (c *Client) managed(o *Operation) error {
 	return nil
 }
 
-// Split returns the operations on keys, and those for Run.Management.
+// Split separates the operations on keys from the operations that belong in Run.Management.
 func (h History) Split() (keys, management History) {
 	for _, o := range h {
 		if changesAccess(o.Op) || o.Op == Manage {

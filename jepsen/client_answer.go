@@ -19,15 +19,14 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// ErrAnswer is wrapped by errors about answers that do not follow the API.
+// ErrAnswer indicates a response that does not conform to the API.
 var ErrAnswer = errors.New("answer not understood")
 
-// errDenied is wrapped by errors about answers that promise that nothing was done.
+// errDenied indicates an error response that guarantees that the request had no effect.
 var errDenied = errors.New("nothing done")
 
-// denied returns the error for an answer with an error status and, perhaps, an error code. Each of them promises
-// that nothing was done and nothing will be, except for one that says so, and for one after a panic. Then it wraps
-// [ErrAnswer].
+// denied returns the error for a response with an error status and an optional error code. The error wraps errDenied,
+// unless the response reports an unknown outcome or results from a panic, in which case it wraps [ErrAnswer].
 func denied(status, code int, text string) error {
 	kind := errDenied
 	if strings.Contains(text, outcomeUnknown) || code == 0 && (status < 400 || status == fasthttp.StatusInternalServerError) {
@@ -36,7 +35,7 @@ func denied(status, code int, text string) error {
 	return fmt.Errorf("%w: status %d, code %d, %s", kind, status, code, text)
 }
 
-// reply is the part of an answer's body that the client uses.
+// reply is the decoded body of a keys API response.
 type reply struct {
 	Action    string     `json:"action"`
 	Node      *replyNode `json:"node"`
@@ -58,7 +57,7 @@ type replyNode struct {
 	Nodes         []replyNode `json:"nodes"`
 }
 
-// status returns the HTTP status that the documents of the v2 API define for the answer.
+// status returns the HTTP status that the v2 API documentation specifies for the response.
 func (r *reply) status() int {
 	switch r.ErrorCode {
 	case 0:
@@ -81,11 +80,11 @@ func (r *reply) status() int {
 	return fasthttp.StatusBadRequest
 }
 
-// internal reports whether the code means that the member could not handle the request (300 to 399:
-// no leader, time-out and the like), rather than refused it.
+// internal reports whether code denotes a server-side failure (300 to 399, such as no leader or a timeout) rather than
+// a rejection.
 func internal(code int) bool { return code >= 300 && code < 400 }
 
-// indices copies the X- headers of the answer. Missing ones stay zero.
+// indices copies the index and term headers of the response into o. Missing headers yield zero.
 func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	for _, x := range [...]struct {
 		name string
@@ -102,7 +101,7 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	}
 }
 
-// answer fills in o from a complete answer. An error means that the answer confirms nothing.
+// answer fills in o from a complete response. It returns an error if the response is neither a success nor a rejection.
 func (o *Operation) answer(status int, body []byte) error {
 	var r reply
 	if err := r.decode(body); err != nil {
@@ -142,7 +141,7 @@ func (o *Operation) answer(status int, body []byte) error {
 func (o *Operation) success(r *reply) {
 	n := r.Node
 	if n.Key == "" {
-		n.Key = "/" // the root has no key in answers
+		n.Key = "/" // responses omit the key of the root
 	}
 	o.Outcome, o.Action, o.Dir = OK, r.Action, n.Dir
 	o.ModifiedIndex, o.CreatedIndex, o.TTLLeft = n.ModifiedIndex, n.CreatedIndex, n.TTL
@@ -155,7 +154,7 @@ func (o *Operation) success(r *reply) {
 	}
 	switch {
 	case o.Op == List || o.Op == LocalList:
-		o.Result, o.Nodes, o.Unsorted = n.Value, n.flatten(nil), !o.in(sortsNot) && !n.sorted()
+		o.Result, o.Nodes, o.Unsorted = n.Value, n.flatten(nil), !o.in(unsortedList) && !n.sorted()
 		slices.SortFunc(o.Nodes, func(a, b Node) int { return strings.Compare(a.Key, b.Key) })
 	case o.Op.Reads():
 		o.Result, o.Nodes = n.Value, n.flatten(nil)
@@ -169,7 +168,7 @@ func (o *Operation) success(r *reply) {
 	}
 }
 
-// written returns the value that the answer to a change must show for its node.
+// written returns the node value expected in the response to a write.
 func (o *Operation) written() string {
 	switch {
 	case writes(o.Op):
@@ -180,7 +179,7 @@ func (o *Operation) written() string {
 	return ""
 }
 
-// shorten replaces all values by their short forms. It returns how much shorter they are.
+// shorten replaces all values with their short forms and returns the number of bytes saved.
 func (r *reply) shorten() (saved int) { return r.Node.shorten() + r.PrevNode.shorten() }
 
 func (n *replyNode) shorten() (saved int) {
@@ -195,7 +194,7 @@ func (n *replyNode) shorten() (saved int) {
 	return saved
 }
 
-// flatten appends all nodes below a node, at any depth.
+// flatten appends all descendants of n to the slice.
 func (n *replyNode) flatten(to []Node) []Node {
 	for i := range n.Nodes {
 		m := &n.Nodes[i]
@@ -207,13 +206,13 @@ func (n *replyNode) flatten(to []Node) []Node {
 	return to
 }
 
-// sorted reports whether the children of a node, and theirs, are sorted by key.
+// sorted reports whether the children of n are sorted by key at every level.
 func (n *replyNode) sorted() bool {
 	return slices.IsSortedFunc(n.Nodes, func(a, b replyNode) int { return strings.Compare(a.Key, b.Key) }) &&
 		!slices.ContainsFunc(n.Nodes, func(m replyNode) bool { return !m.sorted() })
 }
 
-// refusal fills in an error answer of the API. A read that finds nothing is a success.
+// refusal fills in o from an API error. A read of a nonexistent key counts as a success.
 func (o *Operation) refusal(r *reply) {
 	o.Outcome, o.Error = Fail, r.Message
 	if o.EtcdIndex == 0 {
@@ -231,19 +230,18 @@ func (o *Operation) refusal(r *reply) {
 	case r.ErrorCode == codeEventCleared:
 		_, first, _ := strings.Cut(r.Cause, "[")
 		first, _, _ = strings.Cut(first, "/")
-		o.PrevModified, _ = strconv.ParseUint(first, 10, 64) // zero, as if it were missing
-	case refusesByState(r.ErrorCode) && r.Cause != o.Key:
+		o.PrevModified, _ = strconv.ParseUint(first, 10, 64) // treat a malformed index as missing
+	case rejectedByState(r.ErrorCode) && r.Cause != o.Key:
 		o.Node = r.Cause
 	}
 }
 
-// met records what a compare found instead of what it expected: a value in Result, an index in
-// PrevModified. The cause reads "[expected != actual]", for the value, the index, or one after the
-// other.
+// met parses the cause of a failed comparison, storing the actual value in Result and the actual index in PrevModified.
+// The cause has the form "[expected != actual]" for the value, the index, or both.
 func (o *Operation) met(cause string) {
 	expected := strconv.FormatUint(o.PrevIndex, 10)
 	if rest, value := strings.CutPrefix(cause, "["+values.Expand(o.Prev)+" != "); value && o.Prev != "" {
-		// No value of a workload ends like this. If one does, all of it is the value.
+		// Workload values never contain this separator, so it marks the start of the index comparison.
 		at := len(rest)
 		if i := strings.LastIndex(rest, "] ["+expected+" != "); i >= 0 && o.PrevIndex != 0 {
 			at = i + 1
@@ -251,28 +249,27 @@ func (o *Operation) met(cause string) {
 		o.Result, cause = values.Shorten(strings.TrimSuffix(rest[:at], "]")), strings.TrimPrefix(rest[at:], " ")
 	}
 	if actual, index := strings.CutPrefix(cause, "["+expected+" != "); index && o.PrevIndex != 0 {
-		o.PrevModified, _ = strconv.ParseUint(strings.TrimSuffix(actual, "]"), 10, 64) // zero, as if it were missing
+		o.PrevModified, _ = strconv.ParseUint(strings.TrimSuffix(actual, "]"), 10, 64) // treat a malformed index as missing
 	}
 }
 
-// watch reads the body of the answer to a watch as it arrives. Result complete reports that it was
-// read to a proper end.
+// watch reads the body of a watch response incrementally. complete reports whether the body ended cleanly.
 func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 	stream := c.resp.BodyStream()
 	if stream == nil {
 		o.Status = c.resp.StatusCode()
 		return false, fmt.Errorf("%w: status %d without a body", ErrAnswer, c.resp.StatusCode())
 	}
-	body := &io.LimitedReader{R: stream, N: maxAnswerBytes}
+	body := &io.LimitedReader{R: stream, N: maxResponseBytes}
 	if c.resp.StatusCode() != fasthttp.StatusOK {
 		b, err := io.ReadAll(body)
 		if err != nil {
-			o.EtcdIndex = 0 // that of an unknown refusal, not of the start of a watch
+			o.EtcdIndex = 0 // the index belongs to an unread error response, not to the start of a watch
 			return false, fmt.Errorf("read answer: %w", err)
 		}
 		return true, o.answer(c.resp.StatusCode(), b)
 	}
-	chunked := c.resp.Header.ContentLength() == -1 // otherwise the end of the connection may be the end of the body
+	chunked := c.resp.Header.ContentLength() == -1 // an unchunked body may be delimited by closing the connection
 	saved := 0
 	events := json.NewDecoder(body)
 	events.DisallowUnknownFields()
@@ -295,12 +292,12 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 				o.Outcome = OK
 				return false, nil
 			}
-		case garbled(err), !l.failed && !errors.Is(err, io.EOF) && body.N > 0: // not the connection's fault
+		case garbled(err), !l.failed && !errors.Is(err, io.EOF) && body.N > 0: // not caused by a connection error
 			o.Status = c.resp.StatusCode()
 			return false, fmt.Errorf("%w: %w", ErrAnswer, err)
-		case l.expired && time.Since(l.resumed) < afterPause: // what came during the pause may be missing
+		case l.expired && time.Since(l.resumed) < afterPause: // events sent during the pause may not have arrived yet
 			return false, errHungUp
-		case l.expired, body.N == 0: // the client ended it
+		case l.expired, body.N == 0: // the client reached its time or size limit
 			o.Outcome = OK
 			return false, nil
 		case errors.Is(err, io.EOF) && l.ended && chunked:
@@ -314,15 +311,14 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 	}
 }
 
-// garbled reports whether an error is about text that is not JSON of the API, not about text that
-// ended too early.
+// garbled reports whether err indicates malformed JSON, as opposed to truncated input.
 func garbled(err error) bool {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError
 	return errors.As(err, &syntax) || errors.As(err, &kind)
 }
 
-// rest returns what else an answer shows of a node and its state before.
+// rest returns the secondary fields of the node and its previous state.
 func (r *reply) rest() Rest {
 	out := Rest{Expires: r.Node.expires()}
 	if n := r.PrevNode; n != nil {
@@ -349,10 +345,10 @@ func (r *reply) event() Event {
 	return e
 }
 
-// asked notes whether a member has accepted the request. An error status means that nothing was done, unless it
-// says something else.
+// asked sets the outcome of a backup or restore request from err. An error status means failure unless the response
+// reports an unknown outcome.
 func (o *Operation) asked(c *Client, err error) {
-	var refusal *refusedTables
+	var refusal *tablesError
 	switch {
 	case err == nil:
 		o.Outcome = OK
@@ -368,7 +364,7 @@ func (o *Operation) asked(c *Client, err error) {
 	}
 }
 
-// restored fills in o from the answer to a Restore. An error means that it is unknown what was done.
+// restored fills in o from the response to a Restore. It returns an error if the restore was not acknowledged.
 func (o *Operation) restored(answer *fasthttp.Response) error {
 	if status := answer.StatusCode(); status != fasthttp.StatusOK {
 		o.Status = status
@@ -378,8 +374,8 @@ func (o *Operation) restored(answer *fasthttp.Response) error {
 	return nil
 }
 
-// saved fills in o from a complete answer to a Save. The archive is checked as by "holdfast
-// snapshot inspect", and then restored. The error wraps [ErrAnswer].
+// saved fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot inspect" does,
+// and loads its contents. Errors about invalid responses wrap [ErrAnswer].
 func (o *Operation) saved(answer *fasthttp.Response) error {
 	o.Status = answer.StatusCode()
 	if o.Status != fasthttp.StatusOK {

@@ -10,35 +10,34 @@ import (
 	"time"
 )
 
-// Conduct is how a client treats its connection during an operation. A polite client, whose Conduct
-// is empty, sends its request at once and reads the answer as it arrives.
+// Conduct describes how a client misbehaves on its connection during an operation. With the empty Conduct, the client
+// sends the whole request immediately and reads the response as it arrives.
 type Conduct string
 
-// What clients do that are not polite.
+// Kinds of client misbehavior.
 const (
 	// InPieces sends the request in several segments, with pauses between them.
 	InPieces Conduct = "in-pieces"
-	// ReadsSlowly reads the answer in small pieces, with pauses between them.
+	// ReadsSlowly reads the response in small pieces, with pauses between them.
 	ReadsSlowly Conduct = "reads-slowly"
-	// Pauses stops reading somewhere in the answer, for up to maxPause, and then goes on.
+	// Pauses stops reading at a random point in the response for up to maxPause.
 	Pauses Conduct = "pauses"
 	// NeverReads sends the request, and leaves the connection open without reading it (see Unread).
 	NeverReads Conduct = "never-reads"
-	// CutsRequest closes the connection before the whole request was sent. So the operation has
-	// certainly failed.
+	// CutsRequest closes the connection before the request is complete, so the operation is guaranteed to fail.
 	CutsRequest Conduct = "cuts-request"
-	// CutsAnswer closes the connection when it has read a part of the answer, or nothing.
+	// CutsAnswer closes the connection after reading part or none of the response.
 	CutsAnswer Conduct = "cuts-answer"
-	// HoldsLastByte sends the last byte of the request only after something else has happened.
+	// HoldsLastByte delays the last byte of the request until Client.beforeLastByte returns.
 	HoldsLastByte Conduct = "holds-last-byte"
 )
 
-// GivesUp reports whether the client does without the answer, or a part of it. Then the member
-// cannot be blamed if there is none.
+// GivesUp reports whether the client abandons all or part of the response, in which case a missing response is not a
+// violation.
 func (k Conduct) GivesUp() bool { return k == NeverReads || k == CutsRequest || k == CutsAnswer }
 
-// Unread keeps the connections that clients never read, until Close. So members have to live with
-// them even after the workload has ended.
+// Unread holds connections that clients never read. They stay open until Close is called, even after the workload has
+// finished.
 type Unread struct {
 	mu    sync.Mutex
 	conns []net.Conn
@@ -50,53 +49,52 @@ func (u *Unread) keep(c net.Conn) {
 	u.conns = append(u.conns, c)
 }
 
-// Close closes the connections.
+// Close closes all held connections.
 func (u *Unread) Close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, c := range u.conns {
-		_ = c.Close() // nobody waits for the answer
+		_ = c.Close() // the response is not needed
 	}
 	u.conns = nil
 }
 
 const (
-	// maxPause is the longest pause of a client that Pauses.
+	// maxPause is the maximum pause with the Pauses conduct.
 	maxPause = 3 * time.Second
-	// longPause is the longest pause in a request. Most are as short as shortPause. It is longer than
-	// a stopping member waits for the rest of a request.
+	// longPause is the maximum pause within a request; most pauses are below shortPause. It exceeds the time that a
+	// member waits for the rest of a request during shutdown.
 	longPause  = 1500 * time.Millisecond
 	shortPause = 5 * time.Millisecond
-	// slowPause is the longest pause of a client that ReadsSlowly.
+	// slowPause is the maximum pause with the ReadsSlowly conduct.
 	slowPause = 100 * time.Millisecond
-	// keptWaiting is a pause after which a member may have closed the connection. The simulator draws no shorter
-	// httpd.DefaultWriteTimeout than two seconds.
+	// keptWaiting is the read pause after which a member may close the connection. The simulator never sets
+	// httpd.DefaultWriteTimeout below two seconds.
 	keptWaiting = 1900 * time.Millisecond
-	// keptSending is the same for the time in which a client sends requests. A member waits for at least a second.
+	// keptSending is the corresponding limit for sending a request. A member waits for at least one second.
 	keptSending = 900 * time.Millisecond
-	// afterPause is how long an operation lasts after a pause at least. What the member has held back
-	// arrives within this time.
+	// afterPause is the minimum time that an operation continues after a pause, so that buffered data can arrive.
 	afterPause = time.Second
 )
 
-// Errors of operations that the client gave up itself.
+// Errors for operations that the client abandoned.
 var (
 	errHungUp     = errors.New("the client has hung up")
 	errNeverReads = errors.New("the client does not read the answer")
 )
 
-// reading limits how a client reads an answer. The zero value does not.
+// reading throttles how a client reads a response. The zero value imposes no limits.
 type reading struct {
-	free    int // bytes to read before the next pause, or before the client hangs up
+	free    int // bytes to read before the next pause or disconnect
 	pauses  int
 	piece   int           // bytes between two pauses
-	pause   time.Duration // the longest one
+	pause   time.Duration // maximum length of a pause
 	hangsUp bool
 }
 
 func (r *reading) limited() bool { return r.pauses > 0 || r.hangsUp }
 
-// reading draws the details of a Conduct.
+// reading returns random read parameters for the conduct.
 func (k Conduct) reading(rng *rand.Rand) reading {
 	switch k {
 	case ReadsSlowly:
@@ -109,10 +107,10 @@ func (k Conduct) reading(rng *rand.Rand) reading {
 	return reading{}
 }
 
-// someBytes draws a length. Heads have a few hundred bytes, streams and listings thousands.
+// someBytes returns a random length that covers both headers (hundreds of bytes) and streams and listings (thousands).
 func someBytes(rng *rand.Rand) int { return rng.IntN(16 << rng.IntN(9)) }
 
-// send sends requests and returns how many bytes of them.
+// send writes the requests according to the conduct k and returns the number of bytes written.
 func (l *link) send(requests []byte, k Conduct, rng *rand.Rand, beforeLastByte func() bool) (sent int, err error) {
 	switch k {
 	case HoldsLastByte:
@@ -149,7 +147,7 @@ func (l *link) pauseInRequest(rng *rand.Rand) error {
 	return l.pause(time.Duration(rng.Int64N(int64(longest))))
 }
 
-// nextPiece is called when a client that does not read at once has read a piece.
+// nextPiece pauses or disconnects after a throttled client has read its allowance.
 func (l *link) nextPiece() error {
 	r := &l.reading
 	if r.pauses == 0 {
@@ -162,8 +160,7 @@ func (l *link) nextPiece() error {
 	return l.pause(pause)
 }
 
-// pause waits. The operation lasts longer by this time: a client is patient with a member that waits
-// for it. If the context ends the client hangs up.
+// pause sleeps for d and extends the operation's deadline accordingly. It returns errHungUp if the context is done.
 func (l *link) pause(d time.Duration) error {
 	if !sleep(l.ctx, d) {
 		return errHungUp
@@ -176,13 +173,13 @@ func (l *link) pause(d time.Duration) error {
 		l.until = l.resumed.Add(afterPause)
 	}
 	err := l.conn.SetDeadline(l.until)
-	if l.ctx.Err() != nil { // setDeadline's own function may have run before
+	if l.ctx.Err() != nil { // the deadline set on cancellation may just have been overwritten
 		err = errHungUp
 	}
 	return err
 }
 
-// sleep waits. It returns false if the context ends before.
+// sleep waits for d. It returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

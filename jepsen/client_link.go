@@ -19,26 +19,26 @@ type link struct {
 	endpoint string
 	conn     net.Conn
 	reader   *bufio.Reader
-	// What happened during the current operation: its time was up, the server closed the connection,
-	// there was any error at all, or the client hung up in a pause.
+	// Flags for the current operation: the deadline expired, the server closed the connection, any read failed, or the
+	// client disconnected during a pause.
 	expired, ended, failed, hungUp bool
-	// used reports that there was an earlier operation on the connection, heard that some of an answer
-	// came during the current one.
+	// used reports whether the connection has served an earlier operation. heard reports whether the current operation
+	// has received any bytes.
 	used, heard bool
-	// closes reports that an answer was the last one on the connection.
+	// closes reports whether the last response had "Connection: close".
 	closes bool
-	// keptWaiting reports that the client paused for so long that the member may have closed the connection.
+	// keptWaiting reports whether the client paused long enough for the member to close the connection.
 	keptWaiting bool
 
-	// How the client reads during the current operation. ctx and until limit its time.
+	// Read throttling for the current operation, which is bounded by ctx and until.
 	reading reading
 	rng     *rand.Rand
 	ctx     context.Context //nolint:containedctx // a pause can be within any Read
 	until   time.Time
-	resumed time.Time // the end of the last pause
+	resumed time.Time // when the last pause ended
 }
 
-// Read records errors that those of the HTTP library do not always show.
+// Read implements io.Reader. It records connection errors, because the HTTP library does not always preserve them.
 func (l *link) Read(p []byte) (int, error) {
 	if r := &l.reading; r.limited() && r.free == 0 {
 		if err := l.nextPiece(); err != nil {
@@ -62,21 +62,21 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// setDeadline limits the time of the current operation on the connection until release is called.
-// That reports whether the connection can be used again.
+// setDeadline applies ctx and until to the connection until release is called. release reports whether the connection
+// can be reused.
 func (l *link) setDeadline(ctx context.Context, until time.Time) (release func() bool) {
 	l.expired, l.ended, l.failed, l.hungUp, l.heard = false, false, false, false, false
 	l.ctx, l.until, l.resumed = ctx, until, time.Time{}
 	fit := l.conn.SetDeadline(until) == nil
 	stop := func() bool { return true }
 	if ctx.Done() != nil {
-		// A deadline in the past ends blocked reads and writes.
+		// A deadline in the past unblocks pending reads and writes.
 		stop = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(time.Unix(1, 0)) })
 	}
 	return func() bool { return stop() && fit && l.conn.SetDeadline(time.Time{}) == nil }
 }
 
-// reach returns the connection to the endpoint, and makes one if there is none.
+// reach returns the connection to c.Endpoint, dialing if necessary.
 func (c *Client) reach(ctx context.Context, until time.Time) (*link, error) {
 	for _, l := range c.links {
 		if l.endpoint == c.Endpoint {
@@ -108,9 +108,9 @@ func (c *Client) reach(ctx context.Context, until time.Time) (*link, error) {
 	return l, nil
 }
 
-// drop closes and forgets a connection.
+// drop closes a connection and removes it from c.links.
 func (c *Client) drop(l *link) {
-	_ = l.conn.Close() // the connection is not used any more
+	_ = l.conn.Close() // the connection is being discarded
 	c.forget(l)
 }
 
@@ -118,7 +118,7 @@ func (c *Client) forget(l *link) {
 	c.links = slices.DeleteFunc(c.links, func(other *link) bool { return other == l })
 }
 
-// hostPort returns the address of the endpoint.
+// hostPort returns the host:port of an endpoint URL. The port defaults to 80.
 func hostPort(endpoint string) (string, error) {
 	addr, ok := strings.CutPrefix(strings.TrimRight(endpoint, "/"), "http://")
 	if !ok || addr == "" || strings.Contains(addr, "/") {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// decode decodes the whole body of an answer. A field that the API does not have is an error.
+// decode decodes a complete response body. Unknown fields are an error.
 func (r *reply) decode(body []byte) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -21,7 +21,7 @@ func (r *reply) decode(body []byte) error {
 	return nil
 }
 
-// messages has the message of each error code, as in etcd's errorcode.md.
+// messages maps each error code to its message, as listed in etcd's errorcode.md.
 var messages = map[int]string{
 	codeKeyNotFound:  "Key not found",
 	codeTestFailed:   "Compare failed",
@@ -39,8 +39,8 @@ var messages = map[int]string{
 
 const codeRaftInternal = 300
 
-// odd returns what in an answer contradicts the API or the answer itself, "" if nothing does. Whether it fits the
-// state of the store is for the checkers. Parameter index is the answer's X-Etcd-Index.
+// odd describes how a response violates the API or contradicts itself, or returns "". index is the response's
+// X-Etcd-Index. Consistency with the store's state is left to the checkers.
 func (r *reply) odd(o *Operation, index uint64) string {
 	if r.ErrorCode == 0 {
 		switch {
@@ -63,14 +63,14 @@ func (r *reply) odd(o *Operation, index uint64) string {
 	return ""
 }
 
-// causeFits reports whether the cause of an error is of the documented form: a path from the key up, or the range of
-// events that a watch cannot have any more.
+// causeFits reports whether the cause field of an error has the documented form, such as the key, one of its ancestors,
+// or a range of cleared events.
 func (r *reply) causeFits(o *Operation) bool {
 	switch r.ErrorCode {
 	case codeKeyNotFound, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty:
 		return r.Cause == o.Key || below(o.Key, r.Cause)
 	case codeNotFile:
-		return r.Cause == o.Key || r.Cause == "" && o.Key == "/" // where etcd has none
+		return r.Cause == o.Key || r.Cause == "" && o.Key == "/" // etcd leaves the cause empty for the root
 	case codeTestFailed:
 		return strings.HasPrefix(r.Cause, "[") && strings.HasSuffix(r.Cause, "]")
 	case codeEventCleared:

@@ -11,11 +11,10 @@ import (
 	"holdfast/jepsen/internal/values"
 )
 
-// errNothingToCompare is the error for a compare without a condition, which etcd would apply
-// unconditionally.
+// errNothingToCompare is returned for a CAS or CAD without a condition, which etcd would apply unconditionally.
 var errNothingToCompare = errors.New("no value or index to compare with; set Prev or PrevIndex")
 
-// errNothingSaved is the error for a Restore before any Save.
+// errNothingSaved is returned for a Restore without a preceding Save.
 var errNothingSaved = errors.New("no snapshot was saved; set KeepArchive and run a Save first")
 
 // build appends the request for o to c.out.
@@ -46,7 +45,7 @@ func (c *Client) build(o *Operation) error {
 		c.form = append(c.form, query...)
 	}
 	c.out = append(append(append(c.out, method...), ' '), path...)
-	// The server reads parameters from the bodies of PUT and POST only, and from every URL.
+	// The server accepts parameters in the URL for every method, but in the body only for PUT and POST.
 	hasBody, body, query := method == "PUT" || method == "POST", c.form, []byte(nil)
 	if !hasBody || o.in(inQuery) || o.Op == Manage {
 		body, query = nil, c.form
@@ -122,11 +121,11 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	switch o.Op {
 	case Create, MakeDir:
 		c.set("prevExist", "false")
-		if o.in(comparesNot) {
+		if o.in(ignoredPrevValue) {
 			c.set("prevValue", "another")
 		}
 	case Update, Refresh:
-		if !o.in(setsAnew) {
+		if !o.in(refreshBySet) {
 			c.set("prevExist", "true")
 		}
 		if o.compares() {
@@ -173,10 +172,10 @@ func (c *Client) readParameters(o *Operation) {
 			c.set("waitIndex", strconv.FormatUint(o.WaitIndex, 10))
 		}
 	}
-	if o.in(sorts) || (o.Op == List || o.Op == LocalList) && !o.in(sortsNot) {
+	if o.in(sorts) || (o.Op == List || o.Op == LocalList) && !o.in(unsortedList) {
 		c.set("sorted", "true")
 	}
-	if o.in(waitsNot) {
+	if o.in(ignoredWait) {
 		c.set("wait", "true")
 	}
 }

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// tablesPath is the path of Antfly's API.
+	// tablesPath is the path prefix of the Antfly-compatible API.
 	tablesPath = "/api/v1"
-	// restorePause is the time between two questions whether a restore has ended.
+	// restorePause is the polling interval for the status of a restore.
 	restorePause = 20 * time.Millisecond
 )
 
-// savedTables is a backup of tables, as its client knows it.
+// savedTables is the client's record of a table backup.
 type savedTables struct {
 	id, endpoint string
-	index        uint64   // 0: unknown
-	tables       []string // none: unknown
+	index        uint64   // 0 if unknown
+	tables       []string // empty if unknown
 }
 
-// tablesRequest is the body of a request for a backup or a restore.
+// tablesRequest is the body of a backup or restore request.
 type tablesRequest struct {
 	BackupID string   `json:"backup_id"`
 	Location string   `json:"location"`
@@ -32,7 +32,7 @@ type tablesRequest struct {
 	Mode     string   `json:"restore_mode,omitempty"`
 }
 
-// backUp makes a backup of some tables, or of all. Without an answer there may be one.
+// backUp backs up the given tables, or all tables if none are given. Without a response, the outcome is unknown.
 func (c *Client) backUp(id string, tables []string, limit time.Duration) Operation {
 	o := Operation{Process: c.Process, Member: c.Endpoint, User: c.Manager, Op: Backup, Key: "/", BackupID: id, Tables: tables, Outcome: Unknown, Call: c.Now()}
 	var answer struct {
@@ -54,8 +54,7 @@ func (c *Client) backUp(id string, tables []string, limit time.Duration) Operati
 	return o
 }
 
-// restoreTables restores some tables of a backup, and waits until that has ended. There is one operation for
-// each table.
+// restoreTables restores tables from a backup and waits for completion. It returns one operation per table.
 func (c *Client) restoreTables(from *savedTables, tables []string, mode string, limit time.Duration) []Operation {
 	ops := make([]Operation, len(tables))
 	for i, table := range tables {
@@ -81,11 +80,11 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	return ops
 }
 
-// outcomeUnknown is in errors of the API after which a change may take place.
+// outcomeUnknown appears in API errors for requests that may still take effect.
 const outcomeUnknown = "outcome unknown"
 
-// awaitRestore asks how far a restore is until it has ended. If its member is killed, it goes on after its restart.
-// What is not known in time remains unknown.
+// awaitRestore polls a restore job until it finishes. The job resumes if its member restarts. If the deadline passes
+// first, the outcomes remain unknown.
 func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 	for i := range ops {
 		ops[i].Outcome, ops[i].Error = Unknown, "the restore did not end in time"
@@ -119,17 +118,17 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 	}
 }
 
-// refusedTables is an answer with an error status.
-type refusedTables struct {
+// tablesError is an error response from the backup and restore API.
+type tablesError struct {
 	status int
 	why    string
 }
 
-// Error implements error.
-func (r *refusedTables) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.why) }
+// Error returns the status and body of the response.
+func (r *tablesError) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.why) }
 
-// ask sends a request to Antfly's API, and decodes the answer. The error is a *refusedTables if there was one
-// with an error status.
+// ask sends a request to the Antfly-compatible API and decodes the response. For an error status, it returns a
+// *tablesError.
 func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, answer any) error {
 	var content []byte
 	if body != nil {
@@ -151,7 +150,7 @@ func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, 
 	c.out = fmt.Appendf(c.out, "\r\nContent-Length: %d\r\n\r\n%s", len(content), content)
 	c.resp.StreamBody, c.resp.SkipBody = false, false
 	if _, err = l.conn.Write(c.out); err == nil {
-		err = c.resp.ReadLimitBody(l.reader, maxAnswerBytes)
+		err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
 	}
 	l.used = true
 	if !release() || err != nil || c.resp.ConnectionClose() {
@@ -161,7 +160,7 @@ func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, 
 	case err != nil:
 		return err
 	case status >= fasthttp.StatusBadRequest:
-		return &refusedTables{status, string(c.resp.Body())}
+		return &tablesError{status, string(c.resp.Body())}
 	case answer != nil:
 		return json.Unmarshal(c.resp.Body(), answer)
 	}

@@ -10,29 +10,29 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// A way is a parameter or header of a request that changes how it is asked, and not what it does. An operation may have
-// several (see Operation.Ways).
+// Request variants: parameters or headers that change the form of a request but not its effect. An operation may
+// combine several (see Operation.Ways).
 const (
-	inQuery      = "query"            // the parameters of a PUT or POST are in the URL
-	expects      = "expect"           // Expect: 100-continue
-	closesAfter  = "close"            // Connection: close
-	hidesNode    = "noValueOnSuccess" // the answer to a write has only the action
-	sorts        = "sorted"           // a read of one key with sorted=true, which shows no more
-	sortsNot     = "unsorted"         // a listing without sorted=true
-	setsAnew     = "set"              // a refresh without prevExist=true, which sets the key to its own value
-	waitsNot     = "wait"             // a quorum read with wait=true, which remains a read
-	mustExist    = "prevExist"        // a compare-and-swap with prevExist=true
-	comparesNot  = "prevValue"        // a creation with prevValue, which prevExist=false overrules
-	tokenAsKey   = "X-Consul-Token"   // a token in the header of Consul's clients
-	tokenInQuery = "token"            // a token in the URL
+	inQuery          = "query"            // the parameters of a PUT or POST are in the URL
+	expects          = "expect"           // Expect: 100-continue
+	closesAfter      = "close"            // Connection: close
+	hidesNode        = "noValueOnSuccess" // the response to a write contains only the action
+	sorts            = "sorted"           // a single-key read with sorted=true, which has no effect
+	unsortedList     = "unsorted"         // a listing without sorted=true
+	refreshBySet     = "set"              // a refresh without prevExist=true, which sets the key to its own value
+	ignoredWait      = "wait"             // a quorum read with wait=true, which is ignored
+	mustExist        = "prevExist"        // a compare-and-swap with prevExist=true
+	ignoredPrevValue = "prevValue"        // a create with prevValue, which prevExist=false overrides
+	tokenAsKey       = "X-Consul-Token"   // the token is sent in Consul's header
+	tokenInQuery     = "token"            // the token is sent in the URL
 
-	// Workloads choose the following ways, which do have an effect.
+	// The following variants do affect the result, so workloads choose them explicitly.
 	trailingSlash    = "slash"     // the path ends with a slash, which matters only for permissions
 	foreignArchive   = "foreign"   // the archive of a Restore is from another cluster
-	truncatedArchive = "truncated" // the archive of a Restore lacks its last bytes, and must be rejected
+	truncatedArchive = "truncated" // the archive of a Restore is truncated and must be rejected
 )
 
-// ways says which operations can be asked in each way. shortForm is the length of a value that fits into a URL.
+// ways lists the operations to which each variant applies. Only values shorter than shortForm are sent in a URL.
 var ways = []struct {
 	name string
 	fits func(o *Operation, token bool) bool
@@ -42,21 +42,21 @@ var ways = []struct {
 	}},
 	{expects, func(o *Operation, _ bool) bool { return hasForm(o.Op) }},
 	{closesAfter, func(o *Operation, _ bool) bool { return !restoring(o.Op) }},
-	{hidesNode, func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder || takesAway(o.Op) }},
+	{hidesNode, func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder || deletes(o.Op) }},
 	{sorts, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == LocalRead || o.Op == Head }},
-	{sortsNot, func(o *Operation, _ bool) bool { return o.Op == List || o.Op == LocalList }},
-	{setsAnew, func(o *Operation, _ bool) bool { return o.Op == Refresh && !o.compares() }},
-	{waitsNot, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == List }},
+	{unsortedList, func(o *Operation, _ bool) bool { return o.Op == List || o.Op == LocalList }},
+	{refreshBySet, func(o *Operation, _ bool) bool { return o.Op == Refresh && !o.compares() }},
+	{ignoredWait, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == List }},
 	{mustExist, func(o *Operation, _ bool) bool { return o.Op == CAS }},
-	{comparesNot, func(o *Operation, _ bool) bool { return o.Op == Create }},
+	{ignoredPrevValue, func(o *Operation, _ bool) bool { return o.Op == Create }},
 	{tokenAsKey, func(_ *Operation, token bool) bool { return token }},
 	{tokenInQuery, func(_ *Operation, token bool) bool { return token }},
 }
 
 const shortForm = 1000
 
-// invalid has parameters that the API refuses before it does anything, whatever else the request has, each with its code
-// (etcd's errorcode.md). They come first in a request, and of several values the first counts.
+// invalid lists parameters that the API always rejects, with their error codes (see etcd's errorcode.md). They are sent
+// first, because the first value of a repeated parameter takes precedence.
 var invalid = []struct {
 	parameter string
 	code      int
@@ -65,20 +65,19 @@ var invalid = []struct {
 	{"prevExist=2", codeInvalidField}, {"refresh=no", codeInvalidField}, {"noValueOnSuccess=2", codeInvalidField},
 }
 
-// invalidOneIn is how often a request has one of them: one time in so many.
+// invalidOneIn is the inverse probability that a request has an invalid parameter.
 const invalidOneIn = 60
 
-// takesInvalid reports whether an operation can have an invalid parameter.
+// takesInvalid reports whether an invalid parameter can be added to the operation.
 func (o *Operation) takesInvalid() bool {
 	switch o.Op {
 	case Read, LocalRead, Head, List, LocalList:
 		return true
 	}
-	return (hasForm(o.Op) || takesAway(o.Op)) && len(values.Expand(o.Arg))+len(values.Expand(o.Prev)) < shortForm
+	return (hasForm(o.Op) || deletes(o.Op)) && len(values.Expand(o.Arg))+len(values.Expand(o.Prev)) < shortForm
 }
 
-// invalidParameter returns the invalid parameter of a request, and the code with which it must be refused; "" and 0 if it
-// has none.
+// invalidParameter returns the request's invalid parameter and the expected error code, or "" and 0 if there is none.
 func (o *Operation) invalidParameter() (parameter string, code int) {
 	for _, p := range invalid {
 		if o.in(p.parameter) {
@@ -88,10 +87,10 @@ func (o *Operation) invalidParameter() (parameter string, code int) {
 	return "", 0
 }
 
-// takesAway reports whether operations of the type remove keys.
-func takesAway(k Kind) bool { return k == Delete || k == CAD || k == RemoveDir || k == RemoveAll }
+// deletes reports whether operations of kind k remove keys.
+func deletes(k Kind) bool { return k == Delete || k == CAD || k == RemoveDir || k == RemoveAll }
 
-// hasForm reports whether the request for an operation on keys has a form in its body.
+// hasForm reports whether key requests of kind k have a form-encoded body.
 func hasForm(k Kind) bool {
 	switch k {
 	case Refresh, MakeDir, SetDir:
@@ -100,14 +99,14 @@ func hasForm(k Kind) bool {
 	return writes(k)
 }
 
-// anotherWayOneIn is how often an operation is asked in each of the ways that it has: one time in so many.
-const anotherWayOneIn = 12
+// variantOneIn is the inverse probability that an operation uses each applicable variant.
+const variantOneIn = 12
 
-// drawWays draws the ways of an operation, in addition to those that its workload has chosen.
-func drawWays(o *Operation, token bool, rng *rand.Rand) string {
+// drawVariants picks random variants for an operation, in addition to those chosen by its workload.
+func drawVariants(o *Operation, token bool, rng *rand.Rand) string {
 	list := slices.DeleteFunc([]string{trailingSlash, foreignArchive, truncatedArchive}, func(way string) bool { return !o.in(way) })
 	for _, w := range ways {
-		if rng.IntN(anotherWayOneIn) == 0 && w.fits(o, token) {
+		if rng.IntN(variantOneIn) == 0 && w.fits(o, token) {
 			list = append(list, w.name)
 		}
 	}
@@ -117,7 +116,7 @@ func drawWays(o *Operation, token bool, rng *rand.Rand) string {
 	return strings.Join(list, ",")
 }
 
-// in reports whether an operation is asked in a way.
+// in reports whether the operation uses the given variant.
 func (o *Operation) in(way string) bool {
 	for name := range strings.SplitSeq(o.Ways, ",") {
 		if name == way {
@@ -127,10 +126,10 @@ func (o *Operation) in(way string) bool {
 	return false
 }
 
-// hides reports whether the answer to an operation must not show its node.
+// hides reports whether the response must omit the node.
 func (o *Operation) hides() bool { return o.in(hidesNode) && writes(o.Op) }
 
-// hidden fills in o from an answer without a node, which was asked for. The status still says whether the key was there.
+// hidden fills in o from a noValueOnSuccess response. The status still indicates whether the key existed.
 func (o *Operation) hidden(r *reply, status int) {
 	o.Outcome, o.Action, o.ModifiedIndex = OK, r.Action, o.EtcdIndex
 	if o.Missing = status == fasthttp.StatusCreated; r.Action != actionSet && o.Missing != (r.Action == actionCreate) {
@@ -138,7 +137,7 @@ func (o *Operation) hidden(r *reply, status int) {
 	}
 }
 
-// head fills in o from the answer to a Head, which has no body.
+// head fills in o from the status of a HEAD response.
 func (o *Operation) head(status int) error {
 	switch status {
 	case fasthttp.StatusOK:
@@ -147,7 +146,7 @@ func (o *Operation) head(status int) error {
 		o.Outcome, o.ErrorCode, o.Missing = OK, codeKeyNotFound, true
 	case fasthttp.StatusBadRequest:
 		o.Outcome, o.ErrorCode = Fail, codeNotDir
-		if _, code := o.invalidParameter(); code != 0 { // there is no body that says so
+		if _, code := o.invalidParameter(); code != 0 { // infer the code, since the response has no body
 			o.ErrorCode = code
 		}
 	case fasthttp.StatusUnauthorized:

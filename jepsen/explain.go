@@ -120,7 +120,7 @@ func longestOrder(info porcupine.LinearizationInfo) (longest []porcupine.Operati
 // refusal returns why step rejects the operation in this state.
 func (r register) refusal(o *Operation) string {
 	if o.Outcome == Fail {
-		return r.refusedFailure(o)
+		return r.explainFailure(o)
 	}
 	changes := o.Op != Read
 	switch {
@@ -140,7 +140,7 @@ func (r register) refusal(o *Operation) string {
 	return fmt.Sprintf("it has index %d, but the last write had an index of at least %d", o.ModifiedIndex, r.index)
 }
 
-func (r register) refusedFailure(o *Operation) string {
+func (r register) explainFailure(o *Operation) string {
 	switch {
 	case o.ErrorCode == codeKeyNotFound:
 		return fmt.Sprintf("it was rejected because the key was absent, but the key is %s", r)

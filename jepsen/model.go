@@ -195,7 +195,7 @@ func (t *tree) answer(o *Operation) int {
 	n, code := t.walk(o.Key)
 	switch o.Op {
 	case Write, SetDir:
-		return answerWrite(n, code)
+		return writeErrorCode(n, code)
 	case Create, MakeDir:
 		switch {
 		case n != nil:
@@ -208,10 +208,10 @@ func (t *tree) answer(o *Operation) int {
 	if n == nil {
 		return code
 	}
-	return answerChange(n, o)
+	return changeErrorCode(n, o)
 }
 
-func answerWrite(n *leaf, code int) int {
+func writeErrorCode(n *leaf, code int) int {
 	switch {
 	case n != nil && n.dir:
 		return codeNotFile
@@ -231,7 +231,7 @@ func (o *Operation) otherIndex(modified uint64) bool {
 }
 
 // answerChange returns the answer to a change of an existing node.
-func answerChange(n *leaf, o *Operation) int {
+func changeErrorCode(n *leaf, o *Operation) int {
 	if o.compares() {
 		switch {
 		case n.dir:
@@ -243,7 +243,7 @@ func answerChange(n *leaf, o *Operation) int {
 	}
 	switch o.Op {
 	case Refresh:
-		if n.dir && o.in(setsAnew) {
+		if n.dir && o.in(refreshBySet) {
 			return codeNotFile
 		}
 	case Update:

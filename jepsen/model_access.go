@@ -54,7 +54,7 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	case o.Op == InOrder:
 		return below && (self || o.in(trailingSlash))
 	case recursive, (o.Op == MakeDir || o.Op == SetDir) && o.TTL != 0, // an expiring directory removes its children
-		(o.Op == Update || o.Op == Refresh) && !o.in(setsAnew) && (strict && slices.Contains(visitDirs, o.Key) || o.Dir):
+		(o.Op == Update || o.Op == Refresh) && !o.in(refreshBySet) && (strict && slices.Contains(visitDirs, o.Key) || o.Dir):
 		return self && below
 	}
 	return self

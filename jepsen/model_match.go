@@ -46,7 +46,7 @@ func (o *Operation) action() string {
 	switch {
 	case o.Op == Refresh && o.compares():
 		return actionCAS
-	case o.in(setsAnew):
+	case o.in(refreshBySet):
 		return actionSet
 	}
 	return actionOf[o.Op]
@@ -95,7 +95,7 @@ func mismatch(o *Operation, e *Event) string {
 // misquote returns where the answer to a confirmed operation differs from its event, or from the
 // log entry of the event; "" if it does not. The answer shows everything that the event has, except
 // for the value that was removed.
-func misquote(o *Operation, g *logged) string {
+func responseMismatch(o *Operation, g *logged) string {
 	key, e := o.Node, g.Event
 	if key == "" {
 		key = o.Key
@@ -210,7 +210,7 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	m.pair(i, o.ModifiedIndex)
 	why := mismatch(o, g.Event)
 	if why == "" {
-		why = misquote(o, g)
+		why = responseMismatch(o, g)
 	}
 	switch {
 	case why != "":
@@ -240,7 +240,7 @@ func candidates(h History) (byValue, byKey map[string][]int) {
 		slices.SortStableFunc(list, func(a, b int) int {
 			// The most specific ones come first. An event that a plain delete explains must not use
 			// up a recursive one that another event may need.
-			if d := choosiness(h[a].Op) - choosiness(h[b].Op); d != 0 {
+			if d := generality(h[a].Op) - generality(h[b].Op); d != 0 {
 				return d
 			}
 			return int(min(max(h[a].Call-h[b].Call, -1), 1))
@@ -249,7 +249,7 @@ func candidates(h History) (byValue, byKey map[string][]int) {
 	return byValue, byKey
 }
 
-func choosiness(k Kind) int {
+func generality(k Kind) int {
 	switch k {
 	case RemoveDir:
 		return 1

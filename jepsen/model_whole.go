@@ -120,7 +120,7 @@ func treeOperations(h History, l *eventLog, limit int) (ops []porcupine.Operatio
 			return nil, false
 		case changes && o.Outcome == OK,
 			(o.Op == Read || o.Op == List || o.Op == Save) && o.Outcome == OK,
-			o.Outcome == Fail && refusesByState(o.ErrorCode) && o.Op != LocalRead && o.Op != LocalList:
+			o.Outcome == Fail && rejectedByState(o.ErrorCode) && o.Op != LocalRead && o.Op != LocalList:
 			ops = append(ops, porcupine.Operation{ClientId: o.Process, Input: o, Output: o, Call: o.Call, Return: o.Return})
 		}
 	}

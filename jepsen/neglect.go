@@ -16,14 +16,14 @@ import (
 // What happens beside the stream of Neglect that is never read. The changes are more than a small
 // receive window holds. The reads show that the member still answers when they have been made.
 const (
-	besideChanges = 12
-	besideBytes   = 1000
-	besideReads   = 20
-	besideBack    = 7 // events from before its start that the second neglected stream shows
-	besidePause   = 50 * time.Millisecond
-	besideLong    = 5 // answers as long as a value may be that are never read, with Env.Longest
+	neglectWrites     = 12
+	neglectValueBytes = 1000
+	neglectReads      = 20
+	neglectPastEvents = 7 // events from before its start that the second neglected stream shows
+	neglectPause      = 50 * time.Millisecond
+	neglectLongReads  = 5 // answers as long as a value may be that are never read, with Env.Longest
 	// besideFailures is the number of operations without an answer after which no more are made.
-	besideFailures = 5
+	neglectMaxFailures = 5
 )
 
 // Neglect makes a stream through one member and never reads it. Through the same member process
@@ -55,7 +55,7 @@ func Neglect(ctx context.Context, env Env) error {
 	second.client.Timeout = s.client.Timeout
 	stream := Operation{Op: Stream, Key: final.root(), Recursive: true}
 	neglect := func(from uint64) {
-		if !s.leavesOut() {
+		if !s.skipsNext() {
 			s.send([]Operation{{Op: Stream, Key: final.root(), Recursive: true, WaitIndex: from, Conduct: NeverReads}})
 		}
 	}
@@ -65,17 +65,17 @@ func Neglect(ctx context.Context, env Env) error {
 	neglect(0)
 	var wg sync.WaitGroup
 	failures, changed := 0, uint64(0)
-	for i := 0; i < besideChanges+besideReads && failures < besideFailures && !s.client.unreached; i++ {
+	for i := 0; i < neglectWrites+neglectReads && failures < neglectMaxFailures && !s.client.unreached; i++ {
 		o := Operation{Op: LocalRead, Key: final.root() + "/1"}
-		if i < besideChanges {
-			o.Op, o.Arg = Write, s.fresh()+strings.Repeat(".", besideBytes)
+		if i < neglectWrites {
+			o.Op, o.Arg = Write, s.fresh()+strings.Repeat(".", neglectValueBytes)
 		} else {
-			s.sleep(besidePause)
+			s.sleep(neglectPause)
 		}
-		if i == besideChanges && changed > besideBack {
-			neglect(changed - besideBack)
+		if i == neglectWrites && changed > neglectPastEvents {
+			neglect(changed - neglectPastEvents)
 		}
-		if i > besideChanges && i%4 == 0 && changed > 0 { // its event is there already
+		if i > neglectWrites && i%4 == 0 && changed > 0 { // its event is there already
 			o.Op, o.WaitIndex = Watch, changed
 		}
 		if o = s.perform(o); !o.answered() {
@@ -88,7 +88,7 @@ func Neglect(ctx context.Context, env Env) error {
 	}
 	stop()
 	wg.Wait()
-	if failures < besideFailures && !s.client.unreached {
+	if failures < neglectMaxFailures && !s.client.unreached {
 		save := Operation{Op: Save, Key: "/"}
 		wg.Go(func() { second.perform(save) })
 		s.perform(save)
@@ -103,8 +103,8 @@ func neglectLong(s *session, key string) {
 	if o := s.perform(Operation{Op: Write, Key: key, Arg: value}); o.Outcome != OK {
 		return
 	}
-	for range besideLong {
-		if !s.leavesOut() {
+	for range neglectLongReads {
+		if !s.skipsNext() {
 			s.send([]Operation{{Op: LocalRead, Key: key, Conduct: NeverReads}})
 		}
 	}

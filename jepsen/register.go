@@ -151,7 +151,7 @@ func dropUnobserved(h History) History {
 		if o.Op == CAS {
 			seen[o.Prev] = true
 		}
-		if tellsNoValue(o) {
+		if hidesObservedValue(o) {
 			return h
 		}
 		if !o.Missing {
@@ -171,7 +171,7 @@ func dropUnobserved(h History) History {
 
 // tellsNoValue reports whether an operation depends on the value of the key without showing it.
 // This includes any unknown delete, because it depends on whether the key exists.
-func tellsNoValue(o *Operation) bool {
+func hidesObservedValue(o *Operation) bool {
 	switch {
 	case o.Op == Create, o.Op == Update, o.Op == CAD, o.PrevIndex != 0:
 		return true

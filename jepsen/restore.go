@@ -178,7 +178,7 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
 	}
-	if why := l.notOneMoment(g.Event, r.Tick); g.Table != "" && why != "" {
+	if why := l.inconsistentBackup(g.Event, r.Tick); g.Table != "" && why != "" {
 		c.add("", g.At, "event %d (%s), first applied by %s at %s, restores a backup from cluster time %s, but %s", g.Index, g.Event, g.Member, sec(g.At), sec(g.ArchiveNow), why)
 	}
 }

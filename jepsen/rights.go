@@ -20,10 +20,10 @@ type accessState struct {
 }
 
 // rightsLog has all users and roles of a run in the order of the log. The first are those of a new cluster.
-type rightsLog []accessState
+type permissionLog []accessState
 
 // newRightsLog merges the reports of the members. If they disagree that is a finding of c.
-func newRightsLog(r *Run, c *collector) rightsLog {
+func newPermissionLog(r *Run, c *collector) permissionLog {
 	first := map[uint64]*Access{} // by revision
 	for i := range r.Access {
 		a := &r.Access[i]
@@ -37,7 +37,7 @@ func newRightsLog(r *Run, c *collector) rightsLog {
 			first[a.Is.Revision] = a
 		}
 	}
-	l := rightsLog{newAccessState(r, new(Access))}
+	l := permissionLog{newAccessState(r, new(Access))}
 	for _, a := range first {
 		l = append(l, newAccessState(r, a))
 	}
@@ -46,7 +46,7 @@ func newRightsLog(r *Run, c *collector) rightsLog {
 }
 
 // between returns the rights that there were from one log index to another, both included. It has one element at least.
-func (l rightsLog) between(from, to uint64) rightsLog {
+func (l permissionLog) between(from, to uint64) permissionLog {
 	at := func(index uint64) int {
 		return max(sort.Search(len(l), func(i int) bool { return l[i].from > index }), 1)
 	}

@@ -137,7 +137,7 @@ func command(o *Operation) *kernel.KeyCommand {
 		switch {
 		case o.compares():
 			c.Op = kernel.OpCompareAndSwap
-		case o.in(setsAnew):
+		case o.in(refreshBySet):
 			c.Op = kernel.OpSet
 		}
 	case CAS:

@@ -103,7 +103,7 @@ func (t *tree) hasTable(table string) bool {
 
 // notOneMoment returns why the backup of a restored table cannot be of its index and time; "" if it can. A
 // member takes it between two entries. It adds up to a tick to the cluster time of the last one.
-func (l *eventLog) notOneMoment(e *Event, tick time.Duration) string {
+func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
 	at, next := l.at(e.Archive), l.after(e.Archive)
 	switch {
 	case at == nil:
@@ -119,7 +119,7 @@ func (l *eventLog) notOneMoment(e *Event, tick time.Duration) string {
 }
 
 // askTables checks that a backup has the tables of its moment. What is in them shows when they are restored.
-func (p *replay) askTables(o *Operation) {
+func (p *replay) checkTables(o *Operation) {
 	want := slices.DeleteFunc(p.tree.tables(), func(table string) bool {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
 	})

@@ -15,7 +15,7 @@ const (
 	// other clients bursts are rarer.
 	burstOneIn = 2
 	// restartTime is how long a burst waits for a member that takes no connections.
-	restartTime = 250 * time.Millisecond
+	restartTimeout = 250 * time.Millisecond
 	// burstFailures is the number of requests in a row without an answer that ends a burst.
 	burstFailures = 4
 )
@@ -59,7 +59,7 @@ func (s *session) repeat(o Operation, times int, pause time.Duration) {
 
 // awaitRestart reports whether the client's member takes a connection within restartTime.
 func (s *session) awaitRestart() bool {
-	for until := time.Now().Add(restartTime); time.Now().Before(until) && s.sleep(burstPause); {
+	for until := time.Now().Add(restartTimeout); time.Now().Before(until) && s.sleep(burstPause); {
 		if _, err := s.client.reach(s.ctx, until); err == nil {
 			return true
 		}

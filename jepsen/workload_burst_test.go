@@ -21,7 +21,7 @@ func TestBurstEndsWithoutAnswers(t *testing.T) {
 		stays      bool
 	}{
 		"silent":     {0, burstFailures, true},
-		"comes back": {restartTime / 2, burstFailures, true},
+		"comes back": {restartTimeout / 2, burstFailures, true},
 		"stays down": {time.Hour, 1, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

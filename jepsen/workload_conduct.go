@@ -88,10 +88,10 @@ func (s *session) neglect() {
 	if c.oneIn(2) {
 		o.WaitIndex = s.latest - min(c.rng.Uint64N(maxBack), s.latest-1)
 	}
-	if !s.leavesOut() {
+	if !s.skipsNext() {
 		s.send([]Operation{o})
 	}
-	if o.Conduct == NeverReads && !s.leavesOut() {
+	if o.Conduct == NeverReads && !s.skipsNext() {
 		s.send([]Operation{{Op: Stream, Key: "/", Recursive: true}})
 	}
 }
@@ -106,7 +106,7 @@ func (s *session) together(o Operation) (ops []Operation, at int) {
 	for range 1 + s.careless.rng.IntN(pipelined) {
 		other := s.companion(o.Key)
 		switch {
-		case s.leavesOut():
+		case s.skipsNext():
 		case s.careless.oneIn(2):
 			ops, at = slices.Insert(ops, 0, other), at+1
 		default:

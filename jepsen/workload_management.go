@@ -211,7 +211,7 @@ func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 	defer withdraw()
 	v.move()
 	c.Manager = user
-	if v.perform(Operation{Op: Save, Key: "/"}).Outcome != OK || v.leavesOut() {
+	if v.perform(Operation{Op: Save, Key: "/"}).Outcome != OK || v.skipsNext() {
 		return
 	}
 	saved := c.archive

@@ -67,7 +67,7 @@ func workCAS(s *session) {
 }
 
 // wanderPatience is the time-out of a wanderer.
-const wanderPatience = 400 * time.Millisecond
+const wanderTimeout = 400 * time.Millisecond
 
 // wanders turns the last of several clients into a wanderer. It reads from random members with a
 // short time-out. So it sends many requests to a deposed leader that still believes to lead, while
@@ -76,7 +76,7 @@ func (s *session) wanders() bool {
 	if s.index == 0 || s.index != s.env.Clients-1 {
 		return false
 	}
-	s.client.Timeout = min(s.client.Timeout, wanderPatience)
+	s.client.Timeout = min(s.client.Timeout, wanderTimeout)
 	for s.next() {
 		s.move()
 		k := Read

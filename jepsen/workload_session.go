@@ -119,11 +119,11 @@ func (s *session) moveAway() {
 // finished, except for watches. After that no operation starts: it returns as failed and is not
 // recorded, like one that is left out. A careless client may send others at the same time.
 func (s *session) perform(o Operation) Operation {
-	if s.leavesOut() {
+	if s.skipsNext() {
 		o.Outcome = Fail
 		return o
 	}
-	o.Ways = drawWays(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.User(), s.looks)
+	o.Ways = drawVariants(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.User(), s.looks)
 	ops, at := s.together(o)
 	ops[0].Conduct = s.careless.conduct()
 	s.send(ops)
@@ -153,7 +153,7 @@ func (s *session) record(ops []Operation) {
 }
 
 // leavesOut reports whether the next operation is not to be performed.
-func (s *session) leavesOut() bool {
+func (s *session) skipsNext() bool {
 	n := s.began
 	s.began++
 	return s.ctx.Err() != nil || s.env.Skip != nil && s.env.Skip(s.client.Process, n)

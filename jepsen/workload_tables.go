@@ -68,7 +68,7 @@ func (s *session) backUp() {
 	if s.looks.IntN(3) == 0 {
 		tables = []string{s.ownTable(), rootTable}
 	}
-	if s.leavesOut() {
+	if s.skipsNext() {
 		return
 	}
 	o := s.client.backUp(id, tables, s.tablesPatience())
@@ -99,7 +99,7 @@ func (s *session) restoreTables() {
 	if mode != overwrite && tables[0] != rootTable && s.looks.IntN(2) == 0 {
 		s.perform(Operation{Op: RemoveAll, Key: "/" + tables[0]})
 	}
-	if s.leavesOut() {
+	if s.skipsNext() {
 		return
 	}
 	home := s.client.Endpoint
