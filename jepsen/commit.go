@@ -2,39 +2,40 @@ package jepsen
 
 import "holdfast/kernel"
 
-// Commit is a log entry, or a restored snapshot, as one member applied it. The committed log shows
-// what clients do not know: whether a write without an answer took place.
+// Commit is a log entry or snapshot as applied by one member. Commits reveal whether a write that received no response
+// took effect.
 type Commit struct {
 	Member string `json:"member"`
-	// Life is the number of the member's process, from 1.
+	// Life is the incarnation number of the member's process, starting at 1.
 	Life int `json:"life"`
-	// At is the true time, on the clock of the history.
+	// At is the true time of application, on the history's clock.
 	At       int64  `json:"at"`
 	LogIndex uint64 `json:"log_index"`
 	Term     uint64 `json:"term"`
-	// Hash is the member's history hash after the entry, StoreIndex its X-Etcd-Index.
+	// Hash and StoreIndex are the member's history hash and X-Etcd-Index after the entry.
 	Hash       uint64 `json:"hash"`
 	StoreIndex uint64 `json:"store_index"`
 	// Now is the cluster time after the entry, in nanoseconds. Session is the term of the current
 	// clock session.
 	Now     int64  `json:"now"`
 	Session uint64 `json:"session"`
-	// Quota is the quota after the entry, in bytes; 0: none.
+	// Quota is the storage quota in bytes after the entry, or 0 if there is none.
 	Quota int64 `json:"quota,omitempty"`
-	// Restored reports that the member replaced its whole state by a snapshot, at its start or from
-	// its leader. Then there are no events.
+	// Restored reports whether the member replaced its state with a snapshot, loaded at startup or received from the
+	// leader. If so, Events is empty.
 	Restored bool    `json:"restored,omitempty"`
 	Events   []Event `json:"events,omitempty"`
-	// Entry is the encoded entry, and Results has the result of each of its commands. They are optional, and explain findings.
+	// Entry is the encoded entry, and Results holds the result of each command. Both are optional and only add detail
+	// to findings.
 	Entry   []byte          `json:"-"`
 	Results []CommandResult `json:"-"`
 }
 
-// CommandResult is the error code of a command, and the store index of its event; 0: it has none.
+// CommandResult holds the error code of a command and the store index of its event. Each is 0 if absent.
 type CommandResult struct{ Code, EventIndex uint64 }
 
-// Role is a change of a member's Raft role: "follower", "candidate" or "leader". Each process
-// reports one at its start.
+// Role records a change of a member's Raft role to "follower", "candidate" or "leader". Each process also reports its
+// initial role.
 type Role struct {
 	Member string `json:"member"`
 	Life   int    `json:"life"`
@@ -43,8 +44,8 @@ type Role struct {
 	Term   uint64 `json:"term"`
 }
 
-// Vote is a vote of a member, which can be for itself. It is reported once it is durable. ReadBack
-// marks the vote that a process found on its disk.
+// Vote records a member's vote, possibly for itself, once the vote is durable. ReadBack marks a vote that was loaded
+// from disk.
 type Vote struct {
 	Member    string `json:"member"`
 	Life      int    `json:"life"`
@@ -54,23 +55,23 @@ type Vote struct {
 	ReadBack  bool   `json:"read_back,omitempty"`
 }
 
-// Server is a member in Raft's configuration or in the table of members.
+// Server is a member in the Raft configuration or the member table.
 type Server struct {
 	ID   string `json:"id"`
-	Addr string `json:"addr"` // of its peer port: "10.0.0.1:2380"
-	// Votes reports in a configuration that it is a voter, and in a table that it has run, and so is to
-	// vote.
+	Addr string `json:"addr"` // peer address, such as "10.0.0.1:2380"
+	// Votes reports whether the member is a voter or, in the member table, whether it has started and should become a
+	// voter.
 	Votes bool `json:"votes,omitempty"`
 }
 
 // The stages of a Configuration.
 const (
-	Stored  = "stored"  // the member is about to store it, and uses it from then on
-	Applied = "applied" // the member has applied it, so it is committed
-	Used    = "used"    // the member uses it; Index and Term are unknown
+	Stored  = "stored"  // the member is about to store the configuration and start using it
+	Applied = "applied" // the configuration is committed and the member has applied it
+	Used    = "used"    // the configuration is in use; Index and Term are unknown
 )
 
-// Configuration is a configuration of Raft as a member reported it.
+// Configuration is a Raft configuration as reported by a member.
 type Configuration struct {
 	Member  string   `json:"member,omitempty"`
 	Life    int      `json:"life,omitempty"`
@@ -81,7 +82,7 @@ type Configuration struct {
 	Servers []Server `json:"servers"`
 }
 
-// Table is the table of members after an entry that has changed it, or in a snapshot.
+// Table is the member table as reported after a change or a snapshot restore.
 type Table struct {
 	Member   string   `json:"member,omitempty"`
 	Life     int      `json:"life,omitempty"`
@@ -90,7 +91,7 @@ type Table struct {
 	Servers  []Server `json:"servers"`
 }
 
-// Access has the users and roles of a member after an entry that has changed them, or in a snapshot.
+// Access holds a member's users and roles as reported after a change or a snapshot restore.
 type Access struct {
 	Member   string        `json:"member,omitempty"`
 	Life     int           `json:"life,omitempty"`
@@ -99,8 +100,8 @@ type Access struct {
 	Is       kernel.Access `json:"is"`
 }
 
-// Joined says that a machine got a new member with an empty disk while the cluster ran. What it reports
-// and answers from then on is that member's.
+// Joined records that a new member with an empty disk joined the running cluster. Later reports and responses from that
+// machine belong to the new member.
 type Joined struct {
 	Member string `json:"member"`
 	At     int64  `json:"at"`

@@ -1,27 +1,25 @@
-// Package jepsen checks whether a store kept its promises.
+// Package jepsen records client histories and checks them against the store's guarantees.
 //
-// The simulator and the tests with real processes share this package. It has a format for
-// histories, the blocking clients that write them, the workloads of these clients, and the
-// checkers.
+// It is shared by the simulator and the tests that use real processes, and provides the history
+// format, blocking clients, workloads and checkers.
 //
-// A [History] is what clients saw: for each operation the time of the call, the time of the return,
-// and one of three outcomes. [Client] performs operations over HTTP and classifies their outcomes.
-// [RunWorkload] runs the clients of one of the [Workloads], and [ReadBack] reads what they have
-// left.
+// A [History] records the call time, return time and outcome of each client operation. [Client]
+// performs operations over HTTP and classifies their outcomes. [RunWorkload] runs the clients of
+// one of the [Workloads], and [ReadBack] reads the final state.
 //
-// A [Run] is everything that is known about one run: the history and, if available, what the
-// members reported about themselves: entries ([Commit]), roles ([Role]) and votes ([Vote]). Each of
-// the [Checkers] checks one promise and returns a [Result] with the violations that it found.
-// [CheckRegister] is for registers alone and needs no reports of members. Verdicts are ok, illegal
-// and timeout. A timeout never counts as ok.
+// A [Run] combines the history with the members' own reports, if available: applied entries
+// ([Commit]), role changes ([Role]) and votes ([Vote]). Each of the [Checkers] verifies one
+// guarantee and returns a [Result] that lists the violations. [CheckRegister] checks only registers
+// and needs no member reports. The verdict is ok, illegal or timeout; a timeout never counts as
+// success.
 //
-// An operation has failed only if it certainly had no effect. If that is not certain its outcome is
-// unknown. The committed log resolves it if there is one. Otherwise the checkers allow it to happen
-// at any time after its call, or never. Every value that a workload writes is unique in its run, so
-// an event identifies its operation. The random choices of a client depend only on its seed and its
+// An operation is marked as failed only if it definitely had no effect; otherwise its outcome is
+// unknown. The committed log, if available, resolves unknown outcomes. Without the log, such an
+// operation may take effect at any time after its call, or never. Workloads write unique values, so
+// each event identifies its operation. A client's random choices depend only on its seed and
 // process number.
 //
-// The package does not measure throughput and does not start servers; see jepsen/process for that.
-// It builds for wasip1, where the simulator runs its clients. docs/simulator.md explains how to add
-// a workload or a checker.
+// The package does not measure throughput or start servers; see jepsen/process. It builds for
+// wasip1, where the simulator runs its clients. See docs/simulator.md for how to add a workload or
+// a checker.
 package jepsen

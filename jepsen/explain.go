@@ -10,34 +10,30 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Explanation is the reason why no order of the operations on a key, or on the whole tree, explains
-// all answers.
+// Explanation describes why the operations on a key, or on the whole tree, are not linearizable.
 type Explanation struct {
-	// Key is empty if it is about the whole tree.
+	// Key is empty if the explanation covers the whole tree.
 	Key string `json:"key"`
-	// Ops has the operations that the model was asked about, ordered by call. An unknown change
-	// that is in the committed log is ok here, with its index. Open reports for each whether it may
-	// take effect at any time after its call.
+	// Ops holds the checked operations, ordered by call time. Unknown writes found in the committed log appear as OK,
+	// with their index. Open[i] reports whether Ops[i] may take effect at any time after its call.
 	Ops  []Operation `json:"ops"`
 	Open []bool      `json:"open"`
-	// Order is the longest order that was found, as indices of Ops. States has the state after each
-	// operation.
+	// Order is the longest partial linearization found, as indexes into Ops. States holds the state after each step.
 	Order  []int    `json:"order"`
 	States []string `json:"states"`
-	// Next has the operations one of which must follow, with the reason why it cannot. They began
-	// before any other remaining operation ended. The one that ended first comes first.
+	// Next lists the candidates for the next step, ordered by return time, with the reason why each is invalid. A
+	// candidate is an operation that was called before any remaining operation returned.
 	Next []Refusal `json:"next"`
 }
 
-// Refusal is an operation that cannot follow, and the reason.
+// Refusal describes why an operation cannot be linearized next.
 type Refusal struct {
-	Op  int    `json:"op"` // an index of Explanation.Ops
+	Op  int    `json:"op"` // index into Explanation.Ops
 	Why string `json:"why"`
 }
 
-// Explain repeats the search of the linearizability checker for one key or, with an empty key, for
-// the whole tree. It returns nil if there is such an order after all, if there was nothing to
-// search, or if the search does not end within limit, in real time.
+// Explain repeats the linearizability search for key, or for the whole tree if key is empty. It returns nil if the
+// history is linearizable, if there is nothing to check, or if the search exceeds limit in real time.
 func Explain(r *Run, key string, limit time.Duration) *Explanation {
 	l := newEventLog(r, nil)
 	h := resolve(r, l)
@@ -52,8 +48,8 @@ func Explain(r *Run, key string, limit time.Duration) *Explanation {
 	return explanation(key, registerOperations(dropUnobserved(of.byCall())), RegisterModel(), limit, register.refusal)
 }
 
-// explanation runs the search with a model whose states are S. Function why returns what keeps an
-// operation from following.
+// explanation runs the search on a model with state type S. The why function describes why an operation is invalid in a
+// state.
 func explanation[S fmt.Stringer](key string, ops []porcupine.Operation, m porcupine.Model, limit time.Duration, why func(S, *Operation) string) *Explanation {
 	if len(ops) == 0 {
 		return nil
@@ -64,7 +60,7 @@ func explanation[S fmt.Stringer](key string, ops []porcupine.Operation, m porcup
 		return nil
 	}
 	e := &Explanation{Key: key}
-	at := map[called][]int{} // read by key only
+	at := map[called][]int{} // never iterated
 	for i := range ops {
 		o := ops[i].Input.(Operation)
 		e.Ops, e.Open = append(e.Ops, o), append(e.Open, ops[i].Return == openEnd)
@@ -79,7 +75,7 @@ func explanation[S fmt.Stringer](key string, ops []porcupine.Operation, m porcup
 		_, state = m.Step(state, o, o)
 		e.Order, e.States = append(e.Order, i), append(e.States, state.(S).String())
 	}
-	first := int64(openEnd) // the earliest end among operations that have not been placed
+	first := int64(openEnd) // earliest return time among the remaining operations
 	for i := range ops {
 		if !placed[i] {
 			first = min(first, ops[i].Return)
@@ -97,7 +93,7 @@ func explanation[S fmt.Stringer](key string, ops []porcupine.Operation, m porcup
 	return e
 }
 
-// called identifies an operation of a client.
+// called identifies an operation by its process and call time.
 type called struct {
 	process int
 	call    int64
@@ -105,7 +101,7 @@ type called struct {
 
 func calledBy(o *Operation) called { return called{o.Process, o.Call} }
 
-// longestOrder returns the longest partial order.
+// longestOrder returns the longest partial linearization.
 func longestOrder(info porcupine.LinearizationInfo) (longest []porcupine.Operation) {
 	for _, part := range info.PartialLinearizationsOperations() {
 		for _, p := range part {
@@ -152,7 +148,7 @@ func (r register) explainFailure(o *Operation) string {
 	return fmt.Sprintf("it was rejected with a condition that requires %s, but the key is %s, so it should have succeeded", condition(o), r)
 }
 
-// condition describes what a change expects.
+// condition describes the precondition of a write.
 func condition(o *Operation) string {
 	switch {
 	case o.PrevIndex != 0:
@@ -192,7 +188,7 @@ func (w whole) refusal(o *Operation) string {
 	return fmt.Sprintf("it reported replacing %q from index %d (0 if none), but %s is %s", o.Result, o.PrevModified, o.Key, here)
 }
 
-// listed returns the names in a listing.
+// listed formats the keys of a listing for a report.
 func listed(nodes []Node) string {
 	names := make([]string, 0, len(nodes)+1)
 	for i := range nodes {
@@ -206,8 +202,7 @@ func (w whole) String() string {
 	return fmt.Sprintf("%d nodes (index = %d)", w.tree.root.size(false, true), w.index)
 }
 
-// Mentioned returns the operations that the text of a finding mentions, as indices of the history,
-// in the order of the text.
+// Mentioned returns the history indexes of the operations that a finding mentions, in order of appearance.
 func (r *Run) Mentioned(f *Finding) []int {
 	type mention struct{ op, at int }
 	var found []mention

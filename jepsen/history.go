@@ -15,7 +15,7 @@ import (
 	"holdfast/kernel"
 )
 
-// Limits for a history that is read from a file.
+// Limits for history files.
 const (
 	// MaxLineBytes bounds one line of a history file.
 	MaxLineBytes = 1 << 20
@@ -23,47 +23,47 @@ const (
 	MaxOperations = 5_000_000
 )
 
-// ErrHistory is wrapped by every error about a history that is not well formed.
+// ErrHistory indicates a malformed history.
 var ErrHistory = errors.New("malformed history")
 
 // Kind is the type of an operation.
 type Kind string
 
-// The types of operations with their requests. Quorum reads use quorum=true, local ones do not.
+// Operation kinds and the requests that they send. Quorum reads set quorum=true; local reads do not.
 const (
 	Read      Kind = "read"       // quorum GET of one key
 	LocalRead Kind = "local-read" // GET of one key from the local view of one member
 	Head      Kind = "head"       // quorum HEAD of one key
 	List      Kind = "list"       // quorum GET, recursive and sorted, of a directory
-	LocalList Kind = "local-list" // the same from the local view of one member
+	LocalList Kind = "local-list" // recursive, sorted GET from the local view of one member
 	Write     Kind = "write"      // PUT value, unconditional
 	Create    Kind = "create"     // PUT value, prevExist=false
 	Update    Kind = "update"     // PUT value, prevExist=true
 	CAS       Kind = "cas"        // PUT value, prevValue=Prev, prevIndex=PrevIndex, or both
-	Refresh   Kind = "refresh"    // PUT refresh=true, prevExist=true, ttl=TTL, perhaps with the conditions of a CAS
+	Refresh   Kind = "refresh"    // PUT refresh=true, prevExist=true, ttl=TTL, optionally with CAS conditions
 	Delete    Kind = "delete"     // DELETE of a key
 	CAD       Kind = "cad"        // DELETE, prevValue=Prev, prevIndex=PrevIndex, or both
 	InOrder   Kind = "in-order"   // POST value to a directory; Node is the created key
 	MakeDir   Kind = "make-dir"   // PUT dir=true, prevExist=false
-	SetDir    Kind = "set-dir"    // PUT dir=true, also in place of a key
-	RemoveDir Kind = "remove-dir" // DELETE dir=true: of an empty directory
+	SetDir    Kind = "set-dir"    // PUT dir=true, which may replace a key
+	RemoveDir Kind = "remove-dir" // DELETE dir=true; the directory must be empty
 	RemoveAll Kind = "remove-all" // DELETE recursive=true
 	Watch     Kind = "watch"      // GET wait=true: one long poll; at most one event
 	Save      Kind = "save"       // GET /v1/snapshot: the whole state; Key is "/"
-	StaleSave Kind = "stale-save" // the same with ?stale: as the member has it
+	StaleSave Kind = "stale-save" // GET /v1/snapshot?stale: the member's local state
 	Stream    Kind = "stream"     // GET wait=true, stream=true, until the client or the server ends it
-	Restore   Kind = "restore"    // PUT /v1/snapshot: the store becomes what the client saved last; Key is "/"
+	Restore   Kind = "restore"    // PUT /v1/snapshot with the client's last saved snapshot; Key is "/"
 
-	// These use Antfly's API. A request that restores several tables has an operation for each of them.
-	Backup       Kind = "backup"        // POST /api/v1/backup: some tables, or all; Key is "/"
-	RestoreTable Kind = "restore-table" // POST /api/v1/restore: Table, from a Backup; Key is "/"
+	// These kinds use the Antfly-compatible API. A restore request yields one operation per table.
+	Backup       Kind = "backup"        // POST /api/v1/backup for Tables, or for all tables; Key is "/"
+	RestoreTable Kind = "restore-table" // POST /api/v1/restore for Table; Key is "/"
 
-	// These change users, roles and tokens. Key is the path below /v2/auth, and Arg the body of the request.
-	PutAccess    Kind = "put-access"    // PUT
-	PostAccess   Kind = "post-access"   // POST, which makes a token: Result is its id
-	DeleteAccess Kind = "delete-access" // DELETE
+	// These kinds modify users, roles and tokens. Key is the path below /v2/auth, and Arg is the request body.
+	PutAccess    Kind = "put-access"    // creates or updates a user or role, or enables authentication
+	PostAccess   Kind = "post-access"   // creates a token; Result is the token ID
+	DeleteAccess Kind = "delete-access" // deletes a user, role or token, or disables authentication
 
-	// Manage is any other management request. It changes nothing. Key is its method and URI: "GET /v1/agent/self".
+	// Manage is any other, read-only management request. Key holds the method and URI, such as "GET /v1/agent/self".
 	Manage Kind = "manage"
 )
 
@@ -72,7 +72,7 @@ func (k Kind) Manages() bool {
 	return saves(k) || restoring(k) || changesAccess(k) || k == Backup || k == Manage
 }
 
-// Reads reports whether operations of this type change nothing.
+// Reads reports whether operations of this kind leave the store unchanged.
 func (k Kind) Reads() bool {
 	switch k {
 	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Watch, Stream, Backup, Manage:
@@ -89,123 +89,118 @@ func (k Kind) known() bool {
 	return k.Reads()
 }
 
-// Outcome is the result of an operation, as far as its client knows.
+// Outcome is the result of an operation from the client's point of view.
 type Outcome string
 
 // The three outcomes of an operation.
 const (
-	OK      Outcome = "ok"      // the server confirmed it
-	Fail    Outcome = "fail"    // it certainly had no effect
-	Unknown Outcome = "unknown" // it may take effect at any later time, or never
+	OK      Outcome = "ok"      // the server acknowledged the operation
+	Fail    Outcome = "fail"    // the operation definitely had no effect
+	Unknown Outcome = "unknown" // the operation may take effect at any time after its call, or never
 )
 
-// Operation is one line of a history: one operation of one client.
+// Operation is a single client request and its result. It is stored as one line of a history file.
 type Operation struct {
-	// Process is the client, or one place in the pipeline of a client (see Places). It has at most
-	// one operation in progress.
+	// Process identifies the client, or one slot in a client's pipeline (see Places). A process has at most one
+	// operation in progress.
 	Process int `json:"process"`
-	// Call and Return are nanoseconds since an origin that all clients share, in real or in virtual
-	// time. If the outcome is unknown Return is when the client gave up, not the end of the
-	// operation.
+	// Call and Return are real or virtual nanoseconds since an origin shared by all clients. If the outcome is unknown,
+	// Return is the time at which the client stopped waiting.
 	Call   int64 `json:"call"`
 	Return int64 `json:"return"`
 
 	Op Kind `json:"op"`
-	// User is who the client said it was, or "token" and the id of a token; empty: it did not say.
+	// User is the user name that the client sent, or "token" followed by a token ID. It is empty for an unauthenticated
+	// request.
 	User string `json:"user,omitempty"`
 	Key  string `json:"key"`
 	// Arg is the value to write. All long values are in a short form here.
 	Arg string `json:"arg,omitempty"`
-	// Prev is the value that a CAS or CAD expects, if not empty. PrevIndex is the expected
-	// modifiedIndex, if not 0.
+	// Prev and PrevIndex, if nonzero, are the value and modifiedIndex that a CAS or CAD expects.
 	Prev      string `json:"prev,omitempty"`
 	PrevIndex uint64 `json:"prev_index,omitempty"`
-	// TTL is the requested TTL in seconds; 0: none.
+	// TTL is the requested TTL in seconds, or 0 for no TTL.
 	TTL int64 `json:"ttl,omitempty"`
-	// WaitIndex is the first index of a watch (0: the next event). Recursive includes what is below
-	// its key.
+	// WaitIndex is the start index of a watch, or 0 for the next event. Recursive extends the watch to descendants of
+	// Key.
 	WaitIndex uint64 `json:"wait_index,omitempty"`
 	Recursive bool   `json:"recursive,omitempty"`
-	// Ways has parameters and headers of the request that do not change what it does: those of client_ways.go, with
-	// commas between them.
+	// Ways is a comma-separated list of request variants, as defined in client_ways.go.
 	Ways string `json:"ways,omitempty"`
-	// BackupID names the backup of a Backup and a RestoreTable. Tables are those that a Backup is to save,
-	// all if there are none, and Saved those that it has saved. Table is restored, in a mode.
+	// BackupID identifies the backup for Backup and RestoreTable. Tables lists the tables to back up (all if empty),
+	// and Saved lists those actually saved. Table and Mode are the parameters of RestoreTable.
 	BackupID string   `json:"backup_id,omitempty"`
 	Tables   []string `json:"tables,omitempty"`
 	Saved    []string `json:"saved,omitempty"`
 	Table    string   `json:"table,omitempty"`
 	Mode     string   `json:"mode,omitempty"`
-	// Archive and ArchiveEntry are the store index and the log index of the snapshot that a Restore sends.
-	// Archive is also the store index of the backup of a RestoreTable, 0 if the client does not know it.
+	// Archive and ArchiveEntry are the store index and log index of the snapshot that a Restore uploads. For
+	// RestoreTable, Archive is the store index of the backup, or 0 if unknown.
 	Archive      uint64 `json:"archive,omitempty"`
 	ArchiveEntry uint64 `json:"archive_entry,omitempty"`
 
 	Outcome Outcome `json:"outcome"`
-	// Result is the value that a read returned, the value that a change replaced or removed, or,
-	// for a compare that failed with code 101, the value that it found.
+	// Result is the value returned by a read, the previous value for a write or delete, or the actual value for a
+	// failed comparison (code 101).
 	Result string `json:"result,omitempty"`
-	// Shown is the value in the answer to a confirmed change, if it is not the expected one: Arg,
-	// or Result for a refresh.
+	// Shown is the value in the response to an acknowledged write. It is set only if it differs from Arg (or from
+	// Result, for a refresh).
 	Shown *string `json:"shown,omitempty"`
-	// Missing reports that the key did not exist, according to the answer.
+	// Missing reports whether the response indicated that the key did not exist.
 	Missing bool `json:"missing,omitempty"`
-	// ErrorCode is the errorCode of the answer, 0 if it had none.
+	// ErrorCode is the errorCode field of the response, or 0 if absent.
 	ErrorCode int `json:"error_code,omitempty"`
-	// Status is the HTTP status of the answer, if it does not fit the rest of the answer, or if the
-	// answer was not understood.
+	// Status is the HTTP status. It is set only if it is inconsistent with the body or the body could not be parsed.
 	Status int `json:"status,omitempty"`
-	// GaveUp reports that the client ended the operation before it had an answer, because its time
-	// was up, because of its Conduct, because it had kept the member waiting for too long, or because it could not send the next request of a Pipeline.
+	// GaveUp reports whether the client abandoned the operation before receiving a response, because of a timeout, its
+	// Conduct, a pause that exceeded the member's limit, or a failure to send the rest of a Pipeline.
 	GaveUp bool `json:"gave_up,omitempty"`
-	// KeptConn reports that a connection kept from an earlier operation ended without any answer. The
-	// member may have closed it before the request came, because it had been idle for too long.
+	// KeptConn reports whether a reused connection was closed without any response. The member may have closed it as
+	// idle before the request arrived.
 	KeptConn bool `json:"kept_conn,omitempty"`
-	// Error describes the error of a failed or unknown operation for people.
+	// Error is a human-readable description of a failed or unknown outcome.
 	Error string `json:"error,omitempty"`
 
-	// Action is the action in the answer. Node is the key of its node, if it is not Key ("/" if
-	// there is none: only the root has none). In a refusal it is the key that is in the way, or missing. Dir reports that the node is a directory.
+	// Action is the action field of the response. Node is the key of the returned node if it differs from Key ("/" for
+	// the root); for a rejection, it is the conflicting or missing key. Dir reports whether the node is a directory.
 	Action string `json:"action,omitempty"`
 	Node   string `json:"node,omitempty"`
 	Dir    bool   `json:"dir,omitempty"`
-	// ModifiedIndex and CreatedIndex are those of the node in the answer. PrevModified is the
-	// modifiedIndex of its prevNode, 0 if there was none, and for a watch that was refused with code 401 the first index
-	// that it can have.
+	// ModifiedIndex and CreatedIndex are the indexes of the returned node. PrevModified is the modifiedIndex of
+	// prevNode, or 0 if absent; for a watch rejected with code 401, it is the oldest available index.
 	ModifiedIndex uint64 `json:"modified_index,omitempty"`
 	CreatedIndex  uint64 `json:"created_index,omitempty"`
 	PrevModified  uint64 `json:"prev_modified,omitempty"`
-	// TTLLeft is the ttl of the node in the answer, in seconds.
+	// TTLLeft is the remaining TTL of the returned node, in seconds.
 	TTLLeft int64 `json:"ttl_left,omitempty"`
 	Rest
-	// Odd says what in the answer contradicts the API or the answer itself; empty: nothing.
+	// Odd, if not empty, describes how the response violates the API or contradicts itself.
 	Odd string `json:"odd,omitempty"`
-	// Nodes has the nodes in a listing, at any depth, sorted by key. A saved snapshot also has the
-	// hidden ones. A read of a directory has those right below it.
+	// Nodes holds all descendants in a listing, sorted by key, or the direct children for a directory read. For a saved
+	// snapshot, it includes hidden nodes.
 	Nodes []Node `json:"nodes,omitempty"`
-	// Unsorted reports that the answer was in another order although the request asked for a sorted
-	// one.
+	// Unsorted reports whether the nodes were out of order despite sorted=true.
 	Unsorted bool `json:"unsorted,omitempty"`
-	// Events has the events that a watch received, or those in a saved snapshot, in order.
+	// Events holds the events received by a watch, or the event history of a saved snapshot, in order.
 	Events []Event `json:"events,omitempty"`
-	// SavedAccess has the users and roles in a snapshot that a client other than root received, whatever the outcome.
+	// SavedAccess holds the users and roles in a snapshot received by a non-root client, regardless of the outcome.
 	SavedAccess *kernel.Access `json:"saved_access,omitempty"`
-	// EventsAt has the times at which Events arrived, if the client of a stream recorded them.
+	// EventsAt holds the arrival time of each event of a stream, if recorded.
 	EventsAt []int64 `json:"events_at,omitempty"`
-	// EtcdIndex, RaftIndex and RaftTerm are the X- headers of the answer. For a refusal EtcdIndex
-	// is the index in its body.
+	// EtcdIndex, RaftIndex and RaftTerm come from the response headers. For a rejection, EtcdIndex falls back to the
+	// index in the body.
 	EtcdIndex uint64 `json:"etcd_index,omitempty"`
 	RaftIndex uint64 `json:"raft_index,omitempty"`
 	RaftTerm  uint64 `json:"raft_term,omitempty"`
-	// Member is the endpoint that got the request.
+	// Member is the endpoint to which the request was sent.
 	Member string `json:"member,omitempty"`
 	// Cluster is the X-Etcd-Cluster-Id of the response, if the client records it.
 	Cluster string `json:"cluster,omitempty"`
-	// Conduct is how the client treated its connection.
+	// Conduct is the client's deliberate misbehavior during the operation, if any.
 	Conduct Conduct `json:"conduct,omitempty"`
 }
 
-// Client returns the process number of the client, which may have several operations in progress.
+// Client returns the client's base process number, which is shared by all slots of its pipeline.
 func (o *Operation) Client() int { return o.Process % Places }
 
 // Denied reports whether the request was rejected for lack of permission.
@@ -220,25 +215,23 @@ type Node struct {
 	CreatedIndex  uint64 `json:"created_index"`
 	TTLLeft       int64  `json:"ttl_left,omitempty"`
 	Expires       int64  `json:"expires,omitempty"` // see Rest
-	// Deadline is only known in a saved snapshot, instead of TTLLeft. It is in cluster time, 0 if
-	// the node never expires.
+	// Deadline replaces TTLLeft in a saved snapshot. It is in cluster time, or 0 if the node never expires.
 	Deadline int64 `json:"deadline,omitempty"`
 }
 
-// Rest is what an answer or an event shows of a node and of its state before, besides the values and indices.
+// Rest holds the secondary fields of a node and its previous state in a response or event.
 type Rest struct {
-	// Expires is the expiration of the node in Unix nanoseconds, 0 if it has none, and PrevExpires that of its
-	// state before, whose ttl was PrevTTL seconds.
+	// Expires is the node's expiration time in Unix nanoseconds, or 0 if it has none. PrevExpires and PrevTTL (in
+	// seconds) describe the previous node.
 	Expires     int64 `json:"expires,omitempty"`
 	PrevExpires int64 `json:"prev_expires,omitempty"`
 	PrevTTL     int64 `json:"prev_ttl,omitempty"`
-	// PrevDir and PrevCreated say whether it was a directory, and its createdIndex.
+	// PrevDir and PrevCreated are the dir and createdIndex fields of the previous node.
 	PrevDir     bool   `json:"prev_dir,omitempty"`
 	PrevCreated uint64 `json:"prev_created,omitempty"`
 }
 
-// Event is one change of the store, as a watch shows it or as it is in the committed log (see
-// [Commit]).
+// Event is a change to the store, as received by a watch or recorded in the committed log (see [Commit]).
 type Event struct {
 	// Index is the store index of the change, which is the node's modifiedIndex.
 	Index  uint64 `json:"index"`
@@ -246,34 +239,34 @@ type Event struct {
 	Key    string `json:"key,omitempty"`
 	Dir    bool   `json:"dir,omitempty"`
 	Value  string `json:"value,omitempty"`
-	// CreatedIndex is that of the node.
+	// CreatedIndex is the store index at which the node was created.
 	CreatedIndex uint64 `json:"created_index,omitempty"`
-	// PrevIndex is the modifiedIndex of the node before the change, 0 if there was none. PrevValue
-	// is its value.
+	// PrevIndex and PrevValue are the modifiedIndex and value of the previous node. PrevIndex is 0 if the node did not
+	// exist.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 	PrevValue string `json:"prev_value,omitempty"`
-	// TTLLeft is the ttl of the node in seconds, when the event took place.
+	// TTLLeft is the node's remaining TTL in seconds at the time of the event.
 	TTLLeft int64 `json:"ttl_left,omitempty"`
 	Rest
-	// The following fields are only known for committed events and those of a saved snapshot (see visible).
-	// Refresh marks a mere renewal of a TTL, of which watches are not notified. Deadline is that of
-	// the node, in cluster time, 0 if it never expires.
+	// The remaining fields are set only for events from the committed log or a saved snapshot (see visible). Refresh
+	// marks a TTL refresh, which does not notify watchers. Deadline is the node's expiration in cluster time, or 0 if
+	// it never expires.
 	Refresh  bool  `json:"refresh,omitempty"`
 	Deadline int64 `json:"deadline,omitempty"`
-	// Offset is the Unix time at cluster time 0, in nanoseconds, as the members showed it to clients.
+	// Offset converts cluster time to the Unix time that members report to clients, in nanoseconds.
 	Offset int64 `json:"offset,omitempty"`
-	// Now is the cluster time of the event if a restore in the same entry has changed that afterwards.
+	// Now is the cluster time of the event. It is set only if a later restore in the same entry changed the cluster
+	// time.
 	Now int64 `json:"now,omitempty"`
-	// Archive is the store index of the state that a restore has put in place, and ArchiveNow its cluster
-	// time. Table is the table that it has replaced, or empty for the whole store. Overwrite says that the table
-	// could exist.
+	// Archive and ArchiveNow are the store index and cluster time of the restored state. Table is the restored table,
+	// or empty for the whole store. Overwrite reports whether an existing table could be replaced.
 	Archive    uint64 `json:"archive,omitempty"`
 	ArchiveNow int64  `json:"archive_now,omitempty"`
 	Table      string `json:"table,omitempty"`
 	Overwrite  bool   `json:"overwrite,omitempty"`
 }
 
-// visible returns the event as a watch must show it.
+// visible returns the event without the fields that watchers cannot see.
 func (e Event) visible() Event {
 	e.Refresh, e.Deadline, e.Offset, e.Now, e.Archive, e.ArchiveNow, e.Table, e.Overwrite = false, 0, 0, 0, 0, 0, "", false
 	return e
@@ -282,7 +275,7 @@ func (e Event) visible() Event {
 // History is a list of operations, in no particular order.
 type History []Operation
 
-// validate returns what makes an operation unusable for a checker.
+// validate returns an error if the operation is incomplete or inconsistent.
 func (o *Operation) validate() error {
 	if !o.Op.known() {
 		return fmt.Errorf("unknown op %q", o.Op)
@@ -301,8 +294,8 @@ func (o *Operation) validate() error {
 	return nil
 }
 
-// Validate returns an error if checkers cannot use the history: an operation is incomplete, or a
-// process has two in progress at once. The error wraps [ErrHistory].
+// Validate returns an error wrapping [ErrHistory] if an operation is incomplete or if two operations of the same
+// process overlap.
 func (h History) Validate() error {
 	sorted := h.byCall()
 	last := map[int]Operation{}
@@ -320,7 +313,7 @@ func (h History) Validate() error {
 	return nil
 }
 
-// byCall returns a copy ordered by call, then return, then process.
+// byCall returns a copy of h sorted by call time, return time and process.
 func (h History) byCall() History {
 	s := append(History(nil), h...)
 	sort.SliceStable(s, func(i, j int) bool {
@@ -347,9 +340,9 @@ func (h History) Encode(w io.Writer) error {
 	return nil
 }
 
-// ReadHistory decodes JSON lines and validates the result. It skips blank lines and lines that
-// begin with #. It reads at most [MaxOperations] operations of [MaxLineBytes] bytes. Errors about
-// the content wrap [ErrHistory] and name the line.
+// ReadHistory decodes and validates a history in JSON Lines format, skipping blank lines and lines that begin with #.
+// It reads at most [MaxOperations] operations of up to [MaxLineBytes] bytes each. Errors caused by malformed input wrap
+// [ErrHistory].
 func ReadHistory(r io.Reader) (History, error) {
 	sc := bufio.NewScanner(r)
 	sc.Buffer(make([]byte, 0, 64<<10), MaxLineBytes)
@@ -377,7 +370,7 @@ func ReadHistory(r io.Reader) (History, error) {
 	return h, h.Validate()
 }
 
-// Recorder appends operations to a history. Any number of goroutines can use it.
+// Recorder appends operations to a history. It is safe for concurrent use.
 type Recorder struct {
 	mu  sync.Mutex
 	w   io.Writer
@@ -388,8 +381,8 @@ type Recorder struct {
 // in a single Write, to w.
 func NewRecorder(w io.Writer) *Recorder { return &Recorder{w: w} }
 
-// Record appends one operation. After the first error it always returns that error, so that an
-// incomplete history is never taken for a complete one.
+// Record appends an operation. After the first error, all calls return that error, so that an incomplete history is
+// never mistaken for a complete one.
 func (r *Recorder) Record(o Operation) error {
 	b, err := json.Marshal(o)
 	r.mu.Lock()
@@ -408,14 +401,14 @@ func (r *Recorder) Record(o Operation) error {
 
 func (o *Operation) acknowledged() bool { return o.Outcome == OK && !o.Op.Reads() && o.Cluster != "" }
 
-// served reports whether the response shows that a management request was authorized. So do the errors that handlers return
-// for invalid requests.
+// served reports whether the response shows that a management request was authorized. Validation errors count, because
+// handlers run only after authorization.
 func (o *Operation) served() bool {
 	return o.Outcome == OK || o.SavedAccess != nil ||
 		slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusGone}, o.Status)
 }
 
-// answered reports whether the member handled the request. A refusal counts too.
+// answered reports whether the member handled the request, either successfully or by rejecting it.
 func (o *Operation) answered() bool {
 	if watches(o.Op) && o.EtcdIndex != 0 {
 		return true

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The error codes of the v2 API that the models know, besides those in client.go.
+// Error codes of the v2 API used by the models. See client.go for the rest.
 const (
 	codeNotFile      = 102
 	codeNotDir       = 104
@@ -34,12 +34,11 @@ func removes(action string) bool {
 	return action == actionDelete || action == actionCAD || action == actionExpire
 }
 
-// tree is a simple model of the store: directories with children, searched name by name. It is
-// written from the documents of etcd's v2 API. It shares nothing with package kernel, which keeps
-// one flat ordered map.
+// tree is a simple model of the store as nested directories. It is based on etcd's v2 API documentation and shares no
+// code with package kernel, which uses a flat ordered map.
 type tree struct {
 	root leaf
-	// archives has the states of those store indices that a later event restores.
+	// archives holds the state at each store index that is restored later.
 	archives map[uint64]*leaf
 }
 
@@ -54,7 +53,7 @@ type leaf struct {
 
 func newTree() *tree { return &tree{root: leaf{dir: true, children: map[string]*leaf{}}} }
 
-// cut splits the first name from a path such as "/a/b".
+// cut splits a path such as "/a/b" into its first element and the rest.
 func cut(path string) (name, rest string) {
 	path = path[1:]
 	if i := strings.IndexByte(path, '/'); i >= 0 {
@@ -63,7 +62,7 @@ func cut(path string) (name, rest string) {
 	return path, ""
 }
 
-// parent returns the directory of a path.
+// parent returns the directory that contains path.
 func parent(path string) string {
 	if i := strings.LastIndexByte(path, '/'); i > 0 {
 		return path[:i]
@@ -76,7 +75,7 @@ func below(path, dir string) bool {
 	return dir == "/" && path != "/" || strings.HasPrefix(path, dir+"/")
 }
 
-// walk returns the node of path, or a code that says why there is none.
+// walk returns the node at path, or the error code for a failed lookup.
 func (t *tree) walk(path string) (*leaf, int) {
 	at := &t.root
 	if path == "/" || path == "" {
@@ -97,7 +96,8 @@ func (t *tree) walk(path string) (*leaf, int) {
 	return at, 0
 }
 
-// stop returns the path at which walk ends: that of the node, of the first name that is missing, or of a key above it.
+// stop returns the path at which walk stops: the node itself, the first missing element, or an ancestor that is not a
+// directory.
 func (t *tree) stop(path string) string {
 	for i := 1; i < len(path); i++ {
 		if path[i] != '/' {
@@ -115,13 +115,13 @@ func (t *tree) get(path string) *leaf {
 	return n
 }
 
-// put adds a node and creates missing directories above it.
+// put adds a node, creating parent directories as needed.
 func (t *tree) put(path string, n *leaf, index uint64) {
 	at := &t.root
 	for rest := path; ; {
 		var name string
 		name, rest = cut(rest)
-		if !at.dir { // possible only after an impossible event
+		if !at.dir { // only after an invalid event
 			at.dir, at.children = true, map[string]*leaf{}
 		}
 		if rest == "" {
@@ -143,8 +143,8 @@ func (t *tree) remove(path string) {
 	}
 }
 
-// size counts the nodes below n, at any depth if deep is set. Names that begin with "_" are hidden, with everything
-// below them. They count only if all is set.
+// size counts the children of n, or all descendants if deep is set. Hidden nodes (names beginning with "_") and their
+// descendants are counted only if all is set.
 func (n *leaf) size(all, deep bool) int {
 	count := 0
 	for name, child := range n.children {
@@ -172,8 +172,7 @@ func (n *leaf) paths(at string, all, deep bool) []string {
 	return list
 }
 
-// answer returns the code with which the store refuses an operation in this state, 0 if it does
-// not.
+// answer returns the error code that the store must return for o in this state, or 0 for success.
 func (t *tree) answer(o *Operation) int {
 	switch o.Op {
 	case Read, LocalRead, Head, List, LocalList, Save, StaleSave:
@@ -221,7 +220,7 @@ func writeErrorCode(n *leaf, code int) int {
 	return 0
 }
 
-// otherValue and otherIndex report whether a compare expects another value, or index.
+// otherValue and otherIndex report whether the operation's value or index condition fails.
 func (o *Operation) otherValue(value string) bool {
 	return (o.Prev != "" || o.PrevIndex == 0) && o.Prev != value
 }
@@ -230,7 +229,7 @@ func (o *Operation) otherIndex(modified uint64) bool {
 	return o.PrevIndex != 0 && o.PrevIndex != modified
 }
 
-// answerChange returns the answer to a change of an existing node.
+// changeErrorCode returns the error code for modifying the existing node n, or 0 for success.
 func changeErrorCode(n *leaf, o *Operation) int {
 	if o.compares() {
 		switch {
@@ -262,8 +261,7 @@ func changeErrorCode(n *leaf, o *Operation) int {
 	return 0
 }
 
-// fault returns why an event cannot follow this state; "" if it can. Parameter now is the cluster
-// time when it was applied.
+// fault returns the reason why e is invalid in this state, or "" if it is valid. now is the cluster time of the event.
 func (t *tree) fault(e *Event, now int64) string {
 	switch {
 	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.hasTable(e.Table):
@@ -336,8 +334,8 @@ func faultChange(old *leaf, e *Event, now int64) string {
 	return ""
 }
 
-// apply applies an event even if it could not follow, so that one fault does not cause many
-// findings. Parameter now is the cluster time, which only restores need.
+// apply applies an event even if it is invalid, to avoid cascading findings. now is the cluster time, which only
+// restores use.
 func (t *tree) apply(e *Event, now int64) {
 	t.change(e, now)
 	if _, later := t.archives[e.Index]; later {
@@ -362,13 +360,13 @@ func (t *tree) change(e *Event, now int64) {
 		n.children = map[string]*leaf{}
 	}
 	if old := t.get(e.Key); old != nil && e.Action == actionUpdate && old.dir {
-		// The modifiedIndex of a directory does not change, although the answer shows another one.
+		// Updating a directory does not change its stored modifiedIndex, although the response reports the new index.
 		n.modified, n.children = old.modified, old.children
 	}
 	t.put(e.Key, n, e.Index)
 }
 
-// clone copies the tree.
+// clone returns a deep copy of the tree, without its archives.
 func (t *tree) clone() *tree { return &tree{root: *t.root.clone()} }
 
 func (n *leaf) clone() *leaf {

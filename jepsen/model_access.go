@@ -8,7 +8,7 @@ import (
 	"holdfast/kernel"
 )
 
-// allows reports whether the store may serve an operation, and return what it returned, under these users and roles.
+// allows reports whether these users and roles permit the operation and the data that it returned.
 func (a accessState) allows(o *Operation) bool {
 	earliest, _ := a.run.wallTimes(o.Call)
 	return a.permits(o, earliest, false)
@@ -21,8 +21,8 @@ func (a accessState) denies(o *Operation) bool {
 	return !a.permits(o, latest, true)
 }
 
-// permits decides a request at a Unix time in nanoseconds. With strict, it assumes the type of node that needs the most
-// permissions. Otherwise it uses the type in the response.
+// permits reports whether a request is authorized at the Unix time now, in nanoseconds. If strict is set, it assumes
+// the node type that requires the most permissions; otherwise it uses the type in the response.
 func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	if !a.Is.Enabled {
 		return true
@@ -49,7 +49,7 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	}
 	self, below := a.model.Grants(roles, o.Key, true)
 	switch {
-	case !readsKey && (o.Prev != "" || o.Op == Refresh || o.Outcome == OK && o.PrevModified != 0): // these reveal the value
+	case !readsKey && (o.Prev != "" || o.Op == Refresh || o.Outcome == OK && o.PrevModified != 0): // these requests reveal the previous value
 		return false
 	case o.Op == InOrder:
 		return below && (self || o.in(trailingSlash))
@@ -60,7 +60,7 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	return self
 }
 
-// explains reports whether an operation is valid in the state before and results in this state.
+// explains reports whether o is valid in the state before and transforms it into a.
 func (a accessState) explains(o *Operation, before accessState) bool {
 	c := access.Change{Method: strings.ToUpper(strings.TrimSuffix(string(o.Op), "-access")), Path: o.Key, Body: o.Arg, User: o.User, TokenID: o.Result}
 	c.Earliest, _ = a.run.wallTimes(o.Call)

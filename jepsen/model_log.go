@@ -14,14 +14,14 @@ type logged struct {
 
 // eventLog is the committed log, merged from the commits of all members.
 type eventLog struct {
-	base    []Node    // see Run
-	events  []logged  // by store index, which jumps when an archive of another cluster is restored
-	entries []*Commit // the first commit of each log index, ordered by log index; no restored states
-	// restores has the events that restore an earlier state.
+	base    []Node    // initial contents of the store; see Run.base
+	events  []logged  // sorted by store index, which jumps when another cluster's archive is restored
+	entries []*Commit // the first commit of each log index, in order, excluding snapshot restores
+	// restores holds the restore events.
 	restores restores
-	// ringSizes caches the total size of the first i events at i: see ringStartBySize.
+	// ringSizes[i] caches the total size of the first i events; see ringStartBySize.
 	ringSizes []int64
-	gap       uint64 // the first store index that no member reported although the store did not skip it; 0: none
+	gap       uint64 // first store index whose event is missing from the reports, or 0
 }
 
 // last returns the highest store index with a reported event.
@@ -32,7 +32,7 @@ func (l *eventLog) last() uint64 {
 	return l.events[len(l.events)-1].Index
 }
 
-// position returns the number of events below a store index, and whether there is an event at that index.
+// position returns the number of events before a store index and reports whether an event exists at that index.
 func (l *eventLog) position(index uint64) (int, bool) {
 	if i := index - 1; i < uint64(len(l.events)) && l.events[i].Index == index {
 		return int(i), true
@@ -40,7 +40,7 @@ func (l *eventLog) position(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(l.events, index, func(g logged, index uint64) int { return cmp.Compare(g.Index, index) })
 }
 
-// at returns the event of a store index, nil if no member reported one.
+// at returns the event at a store index, or nil if no member reported it.
 func (l *eventLog) at(index uint64) *logged {
 	if i, found := l.position(index); found {
 		return &l.events[i]
@@ -48,7 +48,7 @@ func (l *eventLog) at(index uint64) *logged {
 	return nil
 }
 
-// after returns the event that follows a store index, nil if no member reported one.
+// after returns the event that follows a store index, or nil if no member reported it.
 func (l *eventLog) after(index uint64) *logged {
 	if i, found := l.position(index + 1); found || i < len(l.events) && l.events[i].Action == actionRestore {
 		return &l.events[i]
@@ -56,7 +56,7 @@ func (l *eventLog) after(index uint64) *logged {
 	return nil
 }
 
-// known yields the events in order, as long as none is missing.
+// known yields the events in order, up to the first gap.
 func (l *eventLog) known(yield func(*logged) bool) {
 	for g := l.after(0); g != nil && yield(g); g = l.after(g.Index) {
 	}
@@ -68,7 +68,7 @@ func (l *eventLog) all(yield func(*logged) bool) {
 	}
 }
 
-// newEventLog merges the commits. If members disagree that is a finding of c.
+// newEventLog merges the commits of all members and reports disagreements to c.
 func newEventLog(r *Run, c *collector) *eventLog {
 	l := &eventLog{restores: restoresOf(r.Commits), base: r.base}
 	byLog := make(map[uint64]*Commit, len(r.Commits))
@@ -103,7 +103,7 @@ func newEventLog(r *Run, c *collector) *eventLog {
 	return l
 }
 
-// add inserts an event.
+// add inserts an event, or compares it with the event already recorded at its index.
 func (l *eventLog) add(e *Event, k *Commit, c *collector) {
 	i, found := l.position(e.Index)
 	switch {
@@ -124,8 +124,8 @@ func (l *eventLog) add(e *Event, k *Commit, c *collector) {
 	}
 }
 
-// upTo returns the last command up to a log index, nil if none is known. Entries that are not
-// commands, such as a leader's first one, are not reported.
+// upTo returns the last command entry at or before logIndex, or nil. Members do not report other entries, such as a new
+// leader's no-op.
 func (l *eventLog) upTo(logIndex uint64) *Commit {
 	i, found := slices.BinarySearchFunc(l.entries, logIndex, func(k *Commit, index uint64) int { return cmp.Compare(k.LogIndex, index) })
 	if found {
@@ -137,7 +137,7 @@ func (l *eventLog) upTo(logIndex uint64) *Commit {
 	return l.entries[i-1]
 }
 
-// newTree returns an empty model of the store, for all events of the log in order.
+// newTree returns a model of the initial store, ready for replaying the log.
 func (l *eventLog) newTree() *tree {
 	t := newTree()
 	t.load(l.base)
@@ -156,7 +156,7 @@ func (g *logged) nowAt() int64 {
 	return g.Commit.Now
 }
 
-// deadlineFor returns the deadline of an event with a TTL in seconds.
+// deadlineFor returns the deadline that the event should set for a TTL in seconds, or 0 if ttl is 0.
 func (g *logged) deadlineFor(ttl int64) int64 {
 	if ttl == 0 {
 		return 0

@@ -36,12 +36,12 @@ var actionOf = map[Kind]string{
 	CAD: actionCAD, InOrder: actionCreate, MakeDir: actionCreate, SetDir: actionSet, RemoveDir: actionDelete, RemoveAll: actionDelete,
 }
 
-// compares reports whether an operation has a value or an index as its condition.
+// compares reports whether the operation is conditional on a value or an index.
 func (o *Operation) compares() bool {
 	return o.Op == CAS || o.Op == CAD || o.Op == Refresh && (o.Prev != "" || o.PrevIndex != 0)
 }
 
-// action returns the action of the event of an operation.
+// action returns the action of the event that the operation produces.
 func (o *Operation) action() string {
 	switch {
 	case o.Op == Refresh && o.compares():
@@ -52,7 +52,7 @@ func (o *Operation) action() string {
 	return actionOf[o.Op]
 }
 
-// mismatch returns why the event is not the effect of the operation; "" if it may be.
+// mismatch returns the reason why e cannot be the effect of o, or "" if it can.
 func mismatch(o *Operation, e *Event) string {
 	if want := o.action(); e.Action != want {
 		return fmt.Sprintf("its action is %s", e.Action)
@@ -92,9 +92,8 @@ func mismatch(o *Operation, e *Event) string {
 	return ""
 }
 
-// misquote returns where the answer to a confirmed operation differs from its event, or from the
-// log entry of the event; "" if it does not. The answer shows everything that the event has, except
-// for the value that was removed.
+// responseMismatch describes how the response to an acknowledged write differs from its event or log entry, or returns
+// "" if they match.
 func responseMismatch(o *Operation, g *logged) string {
 	key, e := o.Node, g.Event
 	if key == "" {
@@ -111,7 +110,7 @@ func responseMismatch(o *Operation, g *logged) string {
 		return fmt.Sprintf("the response has action %q", o.Action)
 	case !shows && o.Missing != (e.PrevIndex == 0):
 		return fmt.Sprintf("the response status indicates created=%v", o.Missing)
-	case !shows: // only the headers follow
+	case !shows: // the response has no node, so check only the headers
 	case key != e.Key:
 		return fmt.Sprintf("the response has key %s", key)
 	case o.Dir != e.Dir:
@@ -140,11 +139,11 @@ func responseMismatch(o *Operation, g *logged) string {
 
 // causes maps events to the operations that caused them, and back.
 type causes struct {
-	of    map[uint64]int // by store index: an index of the history
-	event []uint64       // by index of the history: a store index, 0 if there is none
+	of    map[uint64]int // maps a store index to a history index
+	event []uint64       // maps a history index to a store index, or to 0
 }
 
-// cause returns the operation that caused an event, nil if none is known.
+// cause returns the operation that caused the event at index, or nil if it is unknown.
 func (m *causes) cause(r *Run, index uint64) *Operation {
 	if at, ok := m.of[index]; ok {
 		return &r.History[at]
@@ -154,9 +153,8 @@ func (m *causes) cause(r *Run, index uint64) *Operation {
 
 func (m *causes) pair(op int, index uint64) { m.of[index], m.event[op] = op, index }
 
-// findCauses finds the cause of each event of the log. Confirmed operations are found by the index
-// in their answer, unknown ones by their value or, without a value, by key, type and time.
-// Contradictions are findings of c.
+// findCauses matches each event in the log to the operation that caused it, and reports contradictions to c.
+// Acknowledged operations are matched by index; unknown operations by value or, lacking a value, by key, kind and time.
 func findCauses(r *Run, l *eventLog, c *collector) *causes {
 	m := &causes{of: make(map[uint64]int, len(l.events)), event: make([]uint64, len(r.History))}
 	for i := range r.History {
@@ -165,7 +163,7 @@ func findCauses(r *Run, l *eventLog, c *collector) *causes {
 		}
 	}
 	byValue, byKey := candidates(r.History)
-	applied := map[string]uint64{} // by value: the first event with it
+	applied := map[string]uint64{} // index of the first event for each value
 	for g := range l.all {
 		if g.Action == actionInternal || g.Action == actionExpire {
 			continue
@@ -193,7 +191,7 @@ func findCauses(r *Run, l *eventLog, c *collector) *causes {
 	return m
 }
 
-// claim assigns a confirmed change to the event that its answer names.
+// claim matches an acknowledged write to the event at the index in its response.
 func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	o := &r.History[i]
 	g := l.at(o.ModifiedIndex)
@@ -222,8 +220,7 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	}
 }
 
-// candidates returns the changes by how they can be recognized: by value if they have one, and the
-// unknown ones without a value by key, ordered by call.
+// candidates indexes writes by value, and valueless writes whose index is unknown by key.
 func candidates(h History) (byValue, byKey map[string][]int) {
 	byValue, byKey = map[string][]int{}, map[string][]int{}
 	for i := range h {
@@ -238,8 +235,8 @@ func candidates(h History) (byValue, byKey map[string][]int) {
 	}
 	for _, list := range byKey {
 		slices.SortStableFunc(list, func(a, b int) int {
-			// The most specific ones come first. An event that a plain delete explains must not use
-			// up a recursive one that another event may need.
+			// Sort the most specific kinds first, so that an event that matches a plain delete does not consume a
+			// recursive delete that another event needs.
 			if d := generality(h[a].Op) - generality(h[b].Op); d != 0 {
 				return d
 			}
@@ -259,8 +256,8 @@ func generality(k Kind) int {
 	return 0
 }
 
-// matchValue looks for the operation that wrote the event's value. Parameter earlier is an earlier
-// event with the same value, 0 if there is none.
+// matchValue finds the operation that wrote the event's value. earlier is the index of a previous event with the same
+// value, or 0.
 func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *collector) {
 	why := ""
 	for _, i := range ops {

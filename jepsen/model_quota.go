@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-// The model of the quota follows docs/monitoring.md. It covers only keys and directories, so runs with users must not have a
+// The quota model follows docs/monitoring.md. It covers only keys and directories, so runs with users must not have a
 // small quota.
 
 // OverQuota reports whether the store rejected the operation because of its quota.
@@ -18,7 +18,7 @@ func (o *Operation) OverQuota() bool { return o.Outcome == Fail && o.ErrorCode =
 // mayGrow reports whether the quota applies to the operation. Deletes and refreshes are always allowed.
 func (o *Operation) mayGrow() bool { return writes(o.Op) || o.Op == MakeDir || o.Op == SetDir }
 
-// nodeSize returns what a node counts against the quota. value is in its short form.
+// nodeSize returns the number of bytes that a node counts against the quota. value is in its short form.
 func nodeSize(path, value string) int64 {
 	return int64(kernel.ItemOverheadBytes + len(path) + values.Len(value))
 }
@@ -31,7 +31,7 @@ func (n *leaf) bytes(path string) (size int64) {
 	return size
 }
 
-// smallQuota is the quota below which the model computes sizes. No run comes close to a larger one.
+// smallQuota is the threshold below which the model enforces the quota. Runs never approach a larger quota.
 const smallQuota = 1 << 20
 
 // applyWithinQuota applies an event to the model, and checks that it did not grow the store beyond the quota.
@@ -61,12 +61,13 @@ func (p *replay) exceedsQuota(o *Operation) bool {
 	return quota != 0 && after > quota && after > p.tree.root.bytes("")
 }
 
-// ringStart returns the index of the oldest event in the ring of a member that has applied everything up to index.
+// ringStart returns the index of the oldest event in the ring of a member that has applied all events up to index.
 func (l *eventLog) ringStart(r *Run, index uint64) uint64 {
 	return max(l.restores.ringStart(r.Ring, index), l.ringStartBySize(r, index))
 }
 
-// ringStartBySize is ringStart for the size limit alone: a quarter of the quota, but at least Run.MinRingBytes.
+// ringStartBySize is like ringStart but applies only the size limit, which is a quarter of the quota and at least
+// Run.MinRingBytes.
 func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
 	last := l.at(index)
 	if last == nil || last.Quota == 0 {
@@ -83,7 +84,7 @@ func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
 	return l.events[sort.Search(i, func(dropped int) bool { return l.ringSizes[i+1]-l.ringSizes[dropped] <= limit })].Index
 }
 
-// size returns what an event counts in the ring: its node and the previous one.
+// size returns the number of bytes that an event occupies in the ring, including the previous node.
 func (e *Event) size() int64 {
 	switch {
 	case e.Action == actionInternal || e.Action == actionRestore:

@@ -8,11 +8,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// whole is the state of the model of the whole tree for porcupine.
+// whole is the porcupine state of the whole-tree model.
 type whole struct {
 	tree  *tree
 	index uint64 // modifiedIndex of the last change
-	key   string // both as text, to compare states
+	key   string // tree and index as text, for comparing states
 }
 
 func (n *leaf) write(b *strings.Builder) {
@@ -36,8 +36,8 @@ func newWhole(t *tree, index uint64) whole {
 	return whole{t, index, b.String()}
 }
 
-// treeModel returns the sequential specification of the whole tree for porcupine. Inputs are
-// [Operation] values, none of them unknown, and none with a TTL.
+// treeModel returns the sequential specification of the whole tree for porcupine. Inputs are [Operation] values with a
+// known outcome and no TTL.
 func treeModel() porcupine.Model {
 	return porcupine.Model{
 		Init:              func() any { return newWhole(newTree(), 0) },
@@ -78,8 +78,7 @@ func (w whole) step(o Operation) (bool, whole) {
 	return true, newWhole(next, o.ModifiedIndex)
 }
 
-// replaces reports whether the answer is right about the node before the change. What the answer
-// leaves out is checked by the order checker.
+// replaces reports whether the previous node in the response matches n. The order checker detects omitted fields.
 func replaces(o *Operation, n *leaf) bool {
 	if n == nil {
 		return o.Result == "" && o.PrevModified == 0
@@ -103,8 +102,8 @@ func showsNode(o *Operation, n *leaf, t *tree) bool {
 	return len(o.Nodes) == n.size(saves(o.Op), true)
 }
 
-// treeOperations returns the operations for the model of the whole tree; false if there are none or
-// too many, or if there are some that it does not know.
+// treeOperations returns the operations for the whole-tree model. ok is false if there are none, if there are more than
+// limit, or if the model does not support one of them.
 func treeOperations(h History, l *eventLog, limit int) (ops []porcupine.Operation, ok bool) {
 	for g := range l.all {
 		if l.gap != 0 || g.Action == actionExpire || g.Action == actionRestore || g.Dir && g.Action == actionSet {
@@ -127,7 +126,7 @@ func treeOperations(h History, l *eventLog, limit int) (ops []porcupine.Operatio
 	return ops, len(ops) > 0 && len(ops) <= limit
 }
 
-// explainTree describes the longest order and what could not follow.
+// explainTree describes the longest partial linearization and the operations that cannot extend it.
 func (s *search) explainTree(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	longest := longestOrder(info)
 	placed := map[called]bool{}

@@ -13,30 +13,30 @@ import (
 	"holdfast/kernel"
 )
 
-// What happens beside the stream of Neglect that is never read. The changes are more than a small
-// receive window holds. The reads show that the member still answers when they have been made.
+// Parameters of the traffic that Neglect generates alongside an unread stream. The writes overflow a small receive
+// window, and the reads verify that the member still responds afterward.
 const (
 	neglectWrites     = 12
 	neglectValueBytes = 1000
 	neglectReads      = 20
-	neglectPastEvents = 7 // events from before its start that the second neglected stream shows
+	neglectPastEvents = 7 // past events that the second unread stream requests
 	neglectPause      = 50 * time.Millisecond
-	neglectLongReads  = 5 // answers as long as a value may be that are never read, with Env.Longest
-	// besideFailures is the number of operations without an answer after which no more are made.
+	neglectLongReads  = 5 // unread maximum-size responses, if Env.Longest is set
+	// neglectMaxFailures is the number of failed requests after which Neglect stops.
 	neglectMaxFailures = 5
 )
 
-// Neglect makes a stream through one member and never reads it. Through the same member process
-// env.Process makes changes for the stream. Then it neglects a second one, which begins with these
-// changes, and makes reads and watches. The next process reads another stream of the same directory. The
-// member must serve both, which the checkers find out. At the end two processes save a snapshot at the
-// same time.
+// Neglect exercises a member with clients that never read their responses. Process env.Process opens a
+// stream that it never reads, and writes to the watched directory. It then opens a second unread stream
+// that replays those writes, and issues reads and watches. Meanwhile, the next process reads a stream of
+// the same directory. Finally, two processes save a snapshot concurrently. The checkers verify that the
+// member kept serving all of these requests.
 //
-// With env.Longest the first process begins with long answers that it never reads. They exceed the memory
-// for clients of a member with a low limit, which must serve everything else all the same.
+// If env.Longest is set, the first process starts by requesting large responses that it never reads. These
+// exceed a low client memory limit, but the member must still serve the other requests.
 //
-// Call it when members have to answer, as after ReadBack. The connections of the neglected streams are
-// left to env.Careless.
+// Call Neglect when the members are expected to be available, such as after ReadBack. The unread
+// connections are handed over to env.Careless.
 func Neglect(ctx context.Context, env Env) error {
 	unread := env.Careless
 	env.Clients, env.Careless = 3, nil
@@ -75,14 +75,14 @@ func Neglect(ctx context.Context, env Env) error {
 		if i == neglectWrites && changed > neglectPastEvents {
 			neglect(changed - neglectPastEvents)
 		}
-		if i > neglectWrites && i%4 == 0 && changed > 0 { // its event is there already
+		if i > neglectWrites && i%4 == 0 && changed > 0 { // the event already exists, so the watch returns immediately
 			o.Op, o.WaitIndex = Watch, changed
 		}
 		if o = s.perform(o); !o.answered() {
 			failures++
 		}
 		changed = max(changed, o.ModifiedIndex)
-		if i == 0 { // now the member has the first stream
+		if i == 0 { // by now, the member has registered the first stream
 			wg.Go(func() { other.perform(stream) })
 		}
 	}
@@ -97,7 +97,7 @@ func Neglect(ctx context.Context, env Env) error {
 	return errors.Join(s.err, other.err, second.err)
 }
 
-// neglectLong writes a value as long as the limit and reads it several times without looking at an answer.
+// neglectLong writes a maximum-size value and requests it several times without reading the responses.
 func neglectLong(s *session, key string) {
 	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), kernel.MaxValueBytes)
 	if o := s.perform(Operation{Op: Write, Key: key, Arg: value}); o.Outcome != OK {

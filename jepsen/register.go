@@ -15,34 +15,35 @@ type Verdict string
 
 // The verdicts. Only Legal is a success.
 const (
-	Legal   Verdict = "ok"      // some order of the operations explains every answer
-	Illegal Verdict = "illegal" // no order does
-	Timeout Verdict = "timeout" // the search did not end in time: nothing is known
+	Legal   Verdict = "ok"      // no violation was found
+	Illegal Verdict = "illegal" // the history violates a guarantee
+	Timeout Verdict = "timeout" // the search timed out, so the result is inconclusive
 )
 
 // Report is the result of CheckRegister.
 type Report struct {
 	Verdict Verdict
-	// Keys and Operations count what was checked.
+	// Keys and Operations are the numbers of keys and operations checked.
 	Keys       int
 	Operations int
-	// Key is the first key, in lexical order, that is not ok; empty if none.
+	// Key is the first failing key in lexical order, or empty if all keys passed.
 	Key string
-	// Detail describes, for people, the operation that could not follow, and the order before it.
+	// Detail is a human-readable description of the longest partial linearization and the operations that cannot extend
+	// it.
 	Detail string
-	// TimedOut lists the keys whose search did not end in time.
+	// TimedOut lists the keys whose search timed out.
 	TimedOut []string
 }
 
-// CheckRegister decides for every key whether its reads, writes, creates, updates, swaps and
-// deletes are linearizable. Each key has at most perKey of real time; zero means no limit. Local
-// reads are not linearizable and are left out.
+// CheckRegister checks that the reads, writes, creates, updates, swaps and deletes on each key are
+// linearizable. perKey limits the real time spent on each key; zero means no limit. Local reads are
+// not linearizable and are ignored.
 //
-// The model also compares the modifiedIndex of the answers with the order. The indices of one key's
-// changes rise, and a read shows the index of the change that it saw. So a write that was applied
-// twice is found although its value is the same.
+// The model also checks modifiedIndex: the indexes of a key's writes must increase, and a read must
+// return the index of the write that it observed. This detects a write that was applied twice, even
+// though the value is unchanged.
 //
-// The error is that of [History.Validate].
+// CheckRegister returns an error only if [History.Validate] fails.
 func CheckRegister(h History, perKey time.Duration) (Report, error) {
 	if err := h.Validate(); err != nil {
 		return Report{}, err
@@ -89,13 +90,13 @@ func checkOneRegister(ops []porcupine.Operation, limit time.Duration) (Verdict, 
 	}
 }
 
-// openEnd is the return time of an operation that may happen at any time.
+// openEnd is the return time of an operation that may take effect at any time after its call.
 const openEnd = math.MaxInt64
 
 // registerOperations converts the history of one key for porcupine.
 //
-// An unknown operation stays open for ever. This includes the case that it was never applied: then
-// it comes last in the order.
+// An operation with an unknown outcome never returns. If it was never applied, it can be linearized
+// after all other operations.
 func registerOperations(h History) []porcupine.Operation {
 	var ops []porcupine.Operation
 	for i := range h {
@@ -112,7 +113,7 @@ func registerOperations(h History) []porcupine.Operation {
 	return ops
 }
 
-// constrains reports whether an operation can change the state or says anything about it.
+// constrains reports whether an operation can modify or observe the state.
 func constrains(o *Operation) bool {
 	switch {
 	case o.Op == LocalRead:
@@ -135,10 +136,9 @@ func constrains(o *Operation) bool {
 	return true
 }
 
-// dropUnobserved removes unknown writes whose value no answer ever showed and no swap ever
-// expected. If an order has such a write in the middle, there is also one that has it at the very
-// end, because every operation that could tell the difference would have shown the value. This
-// keeps the search short if many writes time out.
+// dropUnobserved removes unknown writes whose value was never returned by a response or expected by a swap. Such a
+// write can always be linearized last, because any operation that could distinguish the two orders would have revealed
+// its value. This keeps the search fast when many writes time out.
 func dropUnobserved(h History) History {
 	seen := map[string]bool{}
 	blind := map[string]int{} // number of operations that write this value
@@ -169,8 +169,8 @@ func dropUnobserved(h History) History {
 	return out
 }
 
-// tellsNoValue reports whether an operation depends on the value of the key without showing it.
-// This includes any unknown delete, because it depends on whether the key exists.
+// hidesObservedValue reports whether an operation depends on the key's value without revealing it. This includes
+// deletes with an unknown outcome, which depend on whether the key exists.
 func hidesObservedValue(o *Operation) bool {
 	switch {
 	case o.Op == Create, o.Op == Update, o.Op == CAD, o.PrevIndex != 0:
@@ -183,12 +183,12 @@ func hidesObservedValue(o *Operation) bool {
 	return false
 }
 
-// register is the state of the model: one key.
+// register is the porcupine state of the single-key model.
 type register struct {
 	exists bool
 	value  string
-	// index is the modifiedIndex of the last change. If exact is false the last change is an
-	// unknown one, and index is a value that it must exceed.
+	// index is the modifiedIndex of the last write. If exact is false, the write's index is unknown and index is an
+	// exclusive lower bound.
 	index uint64
 	exact bool
 }
@@ -222,12 +222,12 @@ func (r register) step(o Operation) (bool, register) {
 		return true, r.stepUnknown(o)
 	}
 	if o.Result != "" && o.Op != Read && (!r.exists || r.value != o.Result) {
-		return false, r // it replaced or removed something else
+		return false, r // the reported previous value does not match
 	}
 	switch o.Op {
 	case Read:
 		return r.read(o)
-	case Restore: // the index is an earlier one
+	case Restore: // a restore may decrease the index
 		return true, register{!o.Missing, o.Arg, o.ModifiedIndex, true}
 	case Write:
 		return r.change(o, true)
@@ -254,8 +254,8 @@ func (r register) step(o Operation) (bool, register) {
 	}
 }
 
-// mayEqual reports whether the key may be what a compare expects, mayDiffer whether it may be
-// something else. If the index is not exact both are possible.
+// mayEqual and mayDiffer report whether the operation's comparison can succeed or fail, respectively. Both can be true
+// if the index is not exact.
 func (r register) mayEqual(o *Operation) bool {
 	return !o.otherValue(r.value) && (o.PrevIndex == 0 || r.exact && r.index == o.PrevIndex || !r.exact && r.index < o.PrevIndex)
 }
@@ -284,7 +284,7 @@ func (r register) read(o Operation) (bool, register) {
 	return true, r
 }
 
-// change applies a confirmed change. An answer without an index fits any state.
+// change applies an acknowledged write. A response without an index is consistent with any state.
 func (r register) change(o Operation, exists bool) (bool, register) {
 	next := register{exists: exists, index: r.index}
 	if exists {
@@ -299,8 +299,8 @@ func (r register) change(o Operation, exists bool) (bool, register) {
 	return true, next
 }
 
-// stepUnknown applies an unknown change if it can take effect here. If that is uncertain it does.
-// The other case is the order in which it comes last.
+// stepUnknown applies a write with an unknown outcome if its condition may hold. The case in which it had no effect is
+// covered by linearizing it last.
 func (r register) stepUnknown(o Operation) register {
 	switch {
 	case o.Op == Write, o.Op == Create && !r.exists, o.Op == Update && r.exists, o.Op == CAS && r.exists && r.mayEqual(&o):
@@ -323,7 +323,7 @@ func (r register) String() string {
 	return fmt.Sprintf("%q (index %s %d)", r.value, sign, r.index)
 }
 
-// explain describes the longest order and what could not follow.
+// explain describes the longest partial linearization and the operations that cannot extend it.
 func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	longest := longestOrder(info)
 	state := register{}

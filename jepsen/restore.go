@@ -10,27 +10,26 @@ import (
 	"holdfast/kernel"
 )
 
-// A restore puts the store back into the state of a saved snapshot. It has an event of its own, which
-// stands for all changes that it makes. The store index goes on behind it, so indices still are the order
-// of all changes. Cluster time goes on from that of the snapshot.
+// A restore resets the store to a saved snapshot and is represented by a single event. The store index keeps
+// increasing, so indexes still order all changes. Cluster time resumes from the time of the snapshot.
 
-// actionRestore is the action of the event of a restore in the committed log. Clients never see it.
+// actionRestore is the action of a restore event in the committed log. Clients never see it.
 const actionRestore = "restore"
 
 // archived is a snapshot that a client has saved and can restore.
 type archived struct {
 	body         []byte
-	index, entry uint64 // the store index and the log index that it ends with
+	index, entry uint64 // store index and log index of the snapshot
 }
 
-// keep keeps the archive of a Save that was answered.
+// keep retains the archive of a successful Save if KeepArchive is set.
 func (c *Client) keep(o *Operation) {
 	if c.KeepArchive && o.Outcome == OK {
 		c.archive = archived{bytes.Clone(c.resp.Body()), o.EtcdIndex, o.RaftIndex}
 	}
 }
 
-// upload returns the body of a Restore.
+// upload returns the request body for a Restore.
 func (a *archived) upload(o *Operation) ([]byte, error) {
 	switch {
 	case o.in(truncatedArchive):
@@ -41,11 +40,10 @@ func (a *archived) upload(o *Operation) ([]byte, error) {
 	return a.body, nil
 }
 
-// restoring reports whether operations of this type have an event for all that they change.
+// restoring reports whether k restores a snapshot or a table.
 func restoring(k Kind) bool { return k == Restore || k == RestoreTable }
 
-// EventsOf converts the events of an entry. Parameter swapped describes the restore that the entry has
-// completed, nil if there was none.
+// EventsOf converts the kernel events of an entry. swapped describes the restore that the entry completed, if any.
 func EventsOf(events []*kernel.Event, swapped *kernel.Swapped) []Event {
 	var out []Event
 	for _, e := range events {
@@ -62,17 +60,17 @@ func EventsOf(events []*kernel.Event, swapped *kernel.Swapped) []Event {
 	return out
 }
 
-// Swaps reports whether the entry has put the state of an archive in place, or a table of a backup.
+// Swaps reports whether the entry restored a snapshot or a table.
 func (k *Commit) Swaps() bool {
 	return slices.ContainsFunc(k.Events, func(e Event) bool { return e.Action == actionRestore })
 }
 
-// swapsTime reports whether the entry has restored the whole store, and with it the cluster time.
+// swapsTime reports whether the entry restored the whole store, including the cluster time.
 func (k *Commit) swapsTime() bool {
 	return slices.ContainsFunc(k.Events, func(e Event) bool { return e.Action == actionRestore && e.Table == "" })
 }
 
-// restores has the events of all restores of a run, in the order of the log.
+// restores holds the restore events of a run, in log order.
 type restores []Event
 
 func restoresOf(commits []Commit) (list restores) {
@@ -87,18 +85,18 @@ func restoresOf(commits []Commit) (list restores) {
 	return list
 }
 
-// undid reports whether a restore up to an index has undone the change of a key or directory at an earlier
-// one. A later restore may have brought it back.
+// undid reports whether a restore at or before index until undid the write to key at index change. A later restore may
+// have reinstated the write.
 func (l restores) undid(key string, dir bool, change, until uint64) bool {
 	return slices.ContainsFunc(l, func(e Event) bool {
 		return e.Archive < change && change < e.Index && e.Index <= until && e.replaces(key, dir)
 	})
 }
 
-// stands reports whether the state at an index is the result of an earlier change of a key or directory, among
-// others: no restore has undone it, or a later one has brought it back.
+// stands reports whether the state at index at includes the write to key at index change, either because no restore
+// undid the write or because a later restore reinstated it.
 func (l restores) stands(key string, dir bool, change, at uint64) bool {
-	for i := len(l) - 1; i >= 0; i-- { // a restore leads back to the state of its archive
+	for i := len(l) - 1; i >= 0; i-- { // follow each restore back to the state of its archive
 		if e := &l[i]; change < e.Index && e.Index <= at && e.replaces(key, dir) {
 			at = e.Archive
 		}
@@ -106,8 +104,8 @@ func (l restores) stands(key string, dir bool, change, at uint64) bool {
 	return change <= at
 }
 
-// ringStart returns where the event ring of a member begins that has applied all up to a store index. A
-// restore empties it.
+// ringStart returns the oldest index in the event ring of a member that has applied all events up to index. A restore
+// clears the ring.
 func (l restores) ringStart(ring int, index uint64) uint64 {
 	first := max(index, uint64(ring)) - uint64(ring) + 1
 	for i := range l {
@@ -118,11 +116,14 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 	return first
 }
 
-// pairRestore gives a restore an operation that may have caused it, and reports whether there is one. There is one restore at a
-// time, and each has certainly happened before its confirmation. So of several candidates the first to return is the cause.
+// pairRestore matches a restore event to an operation that may have caused it, and reports whether it found one.
+// Restores are
+// serialized and take effect before they are acknowledged, so the candidate that returned first is preferred.
 //
-// But a client that got no answer to its backup does not know which state it restores, and may have been given the event of
-// another. So if no candidate is free, one is taken from an event that can have another cause. Parameter tried has those.
+// A client whose backup received no response cannot identify the state that it restores, and may have been matched to
+// the wrong
+// event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the operations
+// already visited.
 func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
 	best, until := -1, int64(math.MaxInt64)
 	var taken []int
@@ -132,7 +133,7 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 			continue
 		}
 		if k := l.upTo(o.ArchiveEntry); o.Op == Restore && k != nil && k.Now != g.Commit.Now {
-			continue // the time of the cluster is that of another archive
+			continue // the cluster time belongs to a different archive
 		}
 		end := int64(math.MaxInt64)
 		if o.Outcome == OK {
@@ -159,11 +160,12 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 	return best >= 0
 }
 
-// foreignStep is how far the store index must exceed that of an archive from another cluster: see docs/guarantees.md.
+// foreignStep is the minimum amount by which the store index must exceed the index of an archive from another cluster.
+// See docs/guarantees.md.
 const foreignStep = 1_000_000_000
 
-// indexFits reports whether the event of a restore has the store index that an operation requires. The index increases by
-// one, unless the archive is from another cluster. It must then exceed every index that the other cluster may have issued.
+// indexFits reports whether a restore event has the store index that o requires. The index increases by one, unless the
+// archive is from another cluster, in which case it must exceed every index that the other cluster may have issued.
 func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
 	if !o.in(foreignArchive) {
 		return g.Index == 1 || l.at(g.Index-1) != nil || l.gap != 0
@@ -172,7 +174,7 @@ func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
 	return g.Index > max(o.Archive+foreignStep, uint64(earliest/int64(time.Microsecond)))
 }
 
-// matchRestore checks that a restore has a cause, and a backup of one moment.
+// matchRestore checks that a restore event has a cause and that a restored backup is a consistent point-in-time copy.
 func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
 		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
@@ -183,7 +185,7 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	}
 }
 
-// missRestores reports each confirmed restore that did not take place.
+// missRestores reports acknowledged restores that were never applied.
 func (m *causes) missRestores(r *Run, c *collector) {
 	for i := range r.History {
 		if o := &r.History[i]; restoring(o.Op) && o.Outcome == OK && m.event[i] == 0 {
@@ -192,9 +194,9 @@ func (m *causes) missRestores(r *Run, c *collector) {
 	}
 }
 
-// addRestores adds the restores to the histories of keys, as operations that put back what each key was. Each
-// takes place at one moment, when a member first applies it: the log has no other order, and a longer time
-// would make the search long.
+// addRestores adds each restore to the history of every affected key, as a write of the restored value. The write is
+// instantaneous, at the time when a member first applied it, because the log fixes its order and a longer interval
+// would slow the search.
 func (l *eventLog) addRestores(byKey map[string]History) {
 	if len(l.restores) == 0 {
 		return
@@ -205,7 +207,7 @@ func (l *eventLog) addRestores(byKey map[string]History) {
 		if g.Action != actionRestore {
 			continue
 		}
-		for key, h := range byKey { // each key has its own history: no order matters
+		for key, h := range byKey { // keys are independent, so iteration order does not matter
 			if !g.replaces(key, false) {
 				continue
 			}

@@ -10,21 +10,21 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// accessState has the users and roles from a log index on.
+// accessState holds the users and roles in effect starting at a log index.
 type accessState struct {
 	from  uint64
-	at    int64 // when a member first applied that entry
+	at    int64 // when a member first applied the entry
 	run   *Run
 	model *access.State
 	*Access
 }
 
-// rightsLog has all users and roles of a run in the order of the log. The first are those of a new cluster.
+// permissionLog holds the successive access states of a run in log order, starting with the state of a new cluster.
 type permissionLog []accessState
 
-// newRightsLog merges the reports of the members. If they disagree that is a finding of c.
+// newPermissionLog merges the members' reports and reports disagreements to c.
 func newPermissionLog(r *Run, c *collector) permissionLog {
-	first := map[uint64]*Access{} // by revision
+	first := map[uint64]*Access{} // earliest report of each revision
 	for i := range r.Access {
 		a := &r.Access[i]
 		known := first[a.Is.Revision]
@@ -32,7 +32,7 @@ func newPermissionLog(r *Run, c *collector) permissionLog {
 			c.add("", a.At, "members disagree on users and roles: %s had %s at %s (log index %d), %s had %s at %s (log index %d)",
 				known.Member, known.Summary(), sec(known.At), known.LogIndex, a.Member, a.Summary(), sec(a.At), a.LogIndex)
 		}
-		// One that comes from a snapshot has a higher log index than its entry.
+		// Prefer the lowest log index, because a report from a snapshot has a higher index than the original entry.
 		if known == nil || a.LogIndex < known.LogIndex || a.LogIndex == known.LogIndex && a.At < known.At {
 			first[a.Is.Revision] = a
 		}
@@ -45,7 +45,7 @@ func newPermissionLog(r *Run, c *collector) permissionLog {
 	return l
 }
 
-// between returns the rights that there were from one log index to another, both included. It has one element at least.
+// between returns the states in effect at log indexes in [from, to]. The result is never empty.
 func (l permissionLog) between(from, to uint64) permissionLog {
 	at := func(index uint64) int {
 		return max(sort.Search(len(l), func(i int) bool { return l[i].from > index }), 1)
@@ -53,7 +53,7 @@ func (l permissionLog) between(from, to uint64) permissionLog {
 	return l[at(from)-1 : at(max(from, to))]
 }
 
-// Summary describes the rights of those for whom they change.
+// Summary describes the revision and the permissions of the visitor role for reports.
 func (a *Access) Summary() string {
 	if !a.Is.Enabled {
 		return fmt.Sprintf("revision %d, authentication is disabled", a.Is.Revision)
@@ -66,10 +66,10 @@ func (a *Access) Summary() string {
 	return fmt.Sprintf("revision %d, %s does not exist", a.Is.Revision, visitor)
 }
 
-// progress says which log index each member had applied at a time.
+// progress records which log index each member had applied at any time.
 type progress struct {
-	members map[string][]*Commit // by time
-	highest []*Commit            // each has a higher log index than all before
+	members map[string][]*Commit // commits of each member, sorted by time
+	highest []*Commit            // commits that raised the highest applied log index
 }
 
 func newProgress(r *Run) progress {
@@ -88,7 +88,7 @@ func newProgress(r *Run) progress {
 	return p
 }
 
-// lastUntil returns the last of some commits, ordered by time, up to a time. There may be none.
+// lastUntil returns the last commit at or before the given time, or a zero Commit. list must be sorted by time.
 func lastUntil(list []*Commit, at int64) *Commit {
 	if i := sort.Search(len(list), func(i int) bool { return list[i].At > at }); i > 0 {
 		return list[i-1]
@@ -96,8 +96,9 @@ func lastUntil(list []*Commit, at int64) *Commit {
 	return new(Commit)
 }
 
-// span returns the log indices that the state can have had which answered an operation: from what its member had
-// applied at the call to what anybody had at the return. While a member catches up after a start others answer for it.
+// span returns the range of log indexes that may have served an operation: from the member's applied index at the call
+// to the highest applied index at the return. The range is wider for a restarted member, which forwards requests while
+// catching up.
 func (p *progress) span(r *Run, o *Operation) (from, to uint64) {
 	to = lastUntil(p.highest, o.Return).LogIndex
 	name := r.member(o.Member)
@@ -108,7 +109,7 @@ func (p *progress) span(r *Run, o *Operation) (from, to uint64) {
 		return k.At <= o.Call && k.LogIndex > from
 	}) || slices.ContainsFunc(r.Roles, func(b Role) bool { return b.Member == name && b.Life > before.Life && b.At <= o.Return })
 	if catchesUp {
-		for other, list := range p.members { // for the least value: no order matters
+		for other, list := range p.members { // computes a minimum, so iteration order does not matter
 			if other != name {
 				from = min(from, lastUntil(list, o.Call).LogIndex)
 			}

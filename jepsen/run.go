@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Run is everything that is known about one run: what its clients saw, and what its members
-// reported. Times are true (or virtual) nanoseconds on one clock.
+// Run holds the client history and the member reports of one test run. Times are true (or virtual) nanoseconds on a
+// single clock.
 type Run struct {
 	History History
 	// Commits, Roles and Votes are ordered by time. Without Commits, as in a run with real
@@ -16,66 +16,64 @@ type Run struct {
 	Commits []Commit
 	Roles   []Role
 	Votes   []Vote
-	// Configurations, Tables and Joined say who was a member, also ordered by time.
+	// Configurations, Tables and Joined describe the membership. They are ordered by time.
 	Configurations []Configuration
 	Tables         []Table
 	Joined         []Joined
-	// MemberRequests has either all requests that change the membership, or none. Silences has intervals in which members
-	// certainly could not respond to each other.
+	// MemberRequests holds either all membership change requests or none. Silences holds the intervals in which members
+	// definitely could not respond to each other.
 	MemberRequests []MemberRequest
 	Silences       []Silence
-	// Access has the users and roles of members, ordered by time. Management has the operations that change
-	// them, and those of the kind Manage. They are not in History.
+	// Access holds the members' reports of users and roles, ordered by time. Management holds the auth API and Manage
+	// operations, which are not in History.
 	Access     []Access
 	Management History
-	// Formation describes the nodes if they found their cluster by themselves; nil: the cluster is static.
+	// Formation describes the nodes of a cluster formed through discovery. It is nil for a static cluster.
 	Formation *Formation
-	// Ring is the capacity of the event ring; 0: unknown.
+	// Ring is the capacity of the event ring, or 0 if unknown.
 	Ring int
-	// MinRingBytes is the size that the ring may have whatever the quota; 0: the kernel's.
+	// MinRingBytes is the minimum size limit of the event ring, regardless of the quota. Zero means the kernel's
+	// default.
 	MinRingBytes int64
-	// Rho is the greatest rate error of any clock (0.01 is 1 %).
+	// Rho is the maximum drift rate of any clock; 0.01 means 1%.
 	Rho float64
-	// Tick is the interval at which the leader looks for expired keys.
+	// Tick is the interval at which the leader checks for expired keys.
 	Tick time.Duration
-	// Election is the members' election timeout; 0: unknown.
+	// Election is the members' election timeout, or 0 if unknown.
 	Election time.Duration
-	// ShortRequests says that a leader sends only a few entries at a time. A member that is behind needs many round trips then.
+	// ShortRequests reports whether the leader sends only a few entries per request, so that a lagging member needs
+	// many round trips.
 	ShortRequests bool
-	// Stalls has the times in which the monotonic clock of a member was stopped. Keys that exist
-	// then may live longer by these times.
+	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys.
 	Stalls []Stall
-	// Outages has the times in which a member may have lost connections to clients through no fault
-	// of its own.
+	// Outages holds the intervals in which an external cause may have closed a member's client connections.
 	Outages []Outage
-	// Epoch is what an exact wall clock shows at time 0, in Unix nanoseconds; 0: unknown, or some wall clock is far from it.
+	// Epoch is the true Unix time, in nanoseconds, at time 0. It is 0 if unknown or if any wall clock is badly skewed.
 	Epoch int64
-	// QuietAt is the start of the quiet period: from then on there are no faults. At End everything
-	// had stopped.
+	// QuietAt is the start of the quiet period, in which no faults are injected. End is the time at which the run
+	// ended.
 	QuietAt, End int64
 	// Addrs maps the peer address of a member ("10.0.0.1:2380") and its client URL
 	// ("http://10.0.0.1:2379") to its name.
 	Addrs map[string]string
-	// Absent has the names of the machines whose member was destroyed or removed. They need not answer any
-	// more.
+	// Absent is the set of machines whose member was destroyed or removed. They are not required to respond.
 	Absent map[string]bool
-	// SmallLimits reports that members had smaller limits than in production, for example for the events that wait for a
+	// SmallLimits reports whether members ran with lower limits than in production, for example on events buffered per
 	// client.
 	SmallLimits bool
-	// PasswordKiB, if not 0, is the memory with which members hash passwords, whatever the hashes state.
+	// PasswordKiB, if nonzero, overrides the memory parameter recorded in password hashes.
 	PasswordKiB uint32
-	// Whole reports that the clients finished, so that History has every operation that was begun.
+	// Whole reports whether all clients finished, so that History contains every operation that was started.
 	Whole bool
 
-	// base is the content of the store before the first event that is not internal; see CheckExternal.
+	// base is the content of the store before the first non-internal event; see CheckExternal.
 	base []Node
 }
 
-// Stall is a time, on the clock of the history, in which the monotonic clock of a member stood
-// still.
+// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped.
 type Stall struct{ From, To int64 }
 
-// member returns the name of the member with an address.
+// member returns the name of the member at addr, or addr itself if it is unknown.
 func (r *Run) member(addr string) string {
 	if name, ok := r.Addrs[addr]; ok {
 		return name
@@ -86,13 +84,13 @@ func (r *Run) member(addr string) string {
 	return addr
 }
 
-// identity is a member. A machine that joined the running cluster runs another one than before.
+// identity distinguishes the successive members on a machine. Each join creates a new member.
 type identity struct {
 	member string
-	joined int // how often its machine had joined
+	joined int // number of times the machine has joined
 }
 
-// identity returns which member ran on a machine at a time.
+// identity returns the member that was running on a machine at the given time.
 func (r *Run) identity(member string, at int64) identity {
 	id := identity{member: member}
 	for i := range r.Joined {
@@ -103,22 +101,22 @@ func (r *Run) identity(member string, at int64) identity {
 	return id
 }
 
-// configuredBy reports whether a member has applied a configuration of that entry.
+// configuredBy reports whether any member applied a configuration entry with the given index and term.
 func (r *Run) configuredBy(index, term uint64) bool {
 	return slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index && c.Term == term })
 }
 
-// configuredAt is the same for an entry of any term. Without reported configurations it may be so.
+// configuredAt is like configuredBy but accepts any term. It returns true if no configurations were reported.
 func (r *Run) configuredAt(index uint64) bool {
 	return len(r.Configurations) == 0 || slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index })
 }
 
-// Finding is one violation. Its text says what contradicts what.
+// Finding describes a violation found by a checker.
 type Finding struct {
 	Checker string `json:"checker"`
-	// Key is the key that it is about, empty if there is none.
+	// Key is the affected key, if any.
 	Key string `json:"key,omitempty"`
-	// At is the true time at which it became visible, in nanoseconds.
+	// At is the true time, in nanoseconds, at which the violation became observable.
 	At     int64  `json:"at"`
 	Detail string `json:"detail"`
 }
@@ -127,26 +125,24 @@ type Finding struct {
 type Result struct {
 	Checker string  `json:"checker"`
 	Verdict Verdict `json:"verdict"`
-	// Operations counts the operations that were checked, or the reports of members if the checker
-	// does not use operations.
+	// Operations is the number of operations checked, or of member reports if the checker does not use operations.
 	Operations int `json:"operations"`
-	// Findings has the first few violations. If there were more the last one says how many.
+	// Findings holds the first few violations. The last finding includes the number of omitted violations, if any.
 	Findings []Finding `json:"findings,omitempty"`
 }
 
-// Checker checks runs for one promise.
+// Checker verifies one guarantee for a run.
 type Checker struct {
 	Name  string
 	Check func(*Run, Limits) Result
 }
 
-// Limits are for the checkers that search. Zero fields mean the defaults.
+// Limits bounds the linearizability search. Zero fields select the defaults.
 type Limits struct {
-	// PerKey limits the search on one key, Total all searches of a checker, in real time. Defaults:
-	// 500 ms and 2 s.
+	// PerKey and Total limit the real time spent on one key and on all keys. The defaults are 500 ms and 2 s.
 	PerKey, Total time.Duration
-	// KeyOperations and TreeOperations limit what is searched at all. Longer histories of one key,
-	// or of the whole tree, are skipped. Defaults: 400 and 60.
+	// KeyOperations and TreeOperations are the maximum history lengths for one key and for the whole tree. Longer
+	// histories are skipped. The defaults are 400 and 60.
 	KeyOperations, TreeOperations int
 }
 
@@ -166,7 +162,7 @@ func (l Limits) orDefaults() Limits {
 	return l
 }
 
-// maxFindings is how many findings of one checker are kept.
+// maxFindings is the maximum number of findings kept per checker.
 const maxFindings = 10
 
 // collector collects the findings of a checker. A nil collector ignores them.
@@ -202,10 +198,10 @@ func (c *collector) result() Result {
 	return res
 }
 
-// sec formats a time.
+// sec formats nanoseconds as seconds.
 func sec(ns int64) string { return fmt.Sprintf("%.6f s", float64(ns)/1e9) }
 
-// tell describes an operation in one line, with its times and the member.
+// describe returns a one-line description of an operation, including its times and member.
 func (r *Run) describe(o *Operation) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "p%d's %s of %s", o.Process, o.Op, o.Key)

@@ -10,16 +10,16 @@ import (
 	"holdfast/kernel"
 )
 
-// savePath is where a member sends its whole state.
+// savePath is the endpoint for saving and restoring snapshots.
 const savePath = "/v1/snapshot"
 
-// saveTimeout limits a saved snapshot if Client.Timeout is shorter. A large state takes a while.
+// saveTimeout is the minimum timeout for saving or restoring a snapshot, which can be slow for a large store.
 const saveTimeout = 5 * time.Second
 
 func saves(k Kind) bool { return k == Save || k == StaleSave }
 
-// saveParameters asks for the state of this member as it is, or for one that has everything that
-// was acknowledged before. The latter is the default, which half of the clients spell out.
+// saveParameters requests a stale or a consistent snapshot. Consistent is the default, but half of the clients specify
+// it explicitly.
 func (c *Client) saveParameters(o *Operation) {
 	switch {
 	case o.Op == StaleSave:
@@ -29,11 +29,11 @@ func (c *Client) saveParameters(o *Operation) {
 	}
 }
 
-// errNoLeader is the error of a saved snapshot of a member without a leader. It has all entries of the log,
-// also those that will never be committed. So it says nothing about the store.
+// errNoLeader is reported for a snapshot from a member without a leader. Such a snapshot may include entries that are
+// never committed, so it cannot be checked.
 var errNoLeader = errors.New("the member knew no leader, so the snapshot may have entries that are not committed")
 
-// allNodes appends everything below a directory, hidden nodes too, in the order of the paths.
+// allNodes appends all descendants of dir, including hidden nodes, in path order.
 func allNodes(v *kernel.View, dir string, to []Node) []Node {
 	v.Children(dir, func(n *kernel.Node) bool {
 		to = append(to, Node{
@@ -47,8 +47,7 @@ func allNodes(v *kernel.View, dir string, to []Node) []Node {
 	return to
 }
 
-// EventOf converts an event of the kernel to that of a history, with the short forms of long values.
-// The result shares no memory with it.
+// EventOf converts a kernel event to a history event, shortening long values. The result shares no memory with e.
 func EventOf(e *kernel.Event) Event {
 	out := Event{Index: uint64(e.Index), Action: e.Action.String(), Refresh: e.Refresh, Offset: e.Clock.WallOffset}
 	lifetime := func(deadline kernel.Time) (ttl, expires int64) {

@@ -8,24 +8,24 @@ import (
 	"holdfast/kernel"
 )
 
-// A table is a directory directly below the root, or all keys there. Its restore has an event like that of
-// the whole store. It puts the nodes of the table back, and leaves all others alone. Cluster time goes on,
-// and the nodes have the rest of their time to live, as if no time had passed since the backup.
+// A table is either a top-level directory or the set of top-level keys. Restoring a table produces a single event and
+// leaves other tables unchanged. Cluster time is unaffected, and restored nodes keep the TTL that remained at the time
+// of the backup.
 
-// The names of the table of all keys directly below the root, and of that of the directory with that name.
+// rootTable is the table of top-level keys. rootDirTable is the table of a directory that is itself named "_root".
 const (
 	rootTable    = "_root"
 	rootDirTable = "_root/"
 )
 
-// What a restore does with a table that exists.
+// Restore modes, which determine how an existing table is handled.
 const (
 	failIfExists = "fail_if_exists"
 	skipIfExists = "skip_if_exists"
 	overwrite    = "overwrite"
 )
 
-// tableOf returns the table of a key or directory.
+// tableOf returns the table that contains a key or directory.
 func tableOf(key string, dir bool) string {
 	switch name, rest := cut(key); {
 	case rest == "" && !dir:
@@ -37,13 +37,12 @@ func tableOf(key string, dir bool) string {
 	}
 }
 
-// replaces reports whether a restore puts back what a key or directory was.
+// replaces reports whether the restore event e covers the given key or directory.
 func (e *Event) replaces(key string, dir bool) bool {
 	return e.Table == "" || e.Table == tableOf(key, dir)
 }
 
-// deadlineFrom returns the deadline after a restore, at a cluster time, of a node that had another one in
-// the backup.
+// deadlineFrom returns the new deadline of a node restored at cluster time now, given its deadline in the backup.
 func (e *Event) deadlineFrom(was, now int64) int64 {
 	if e.Table == "" || was == 0 {
 		return was
@@ -51,14 +50,14 @@ func (e *Event) deadlineFrom(was, now int64) int64 {
 	return max(now+max(was-e.ArchiveNow, 0), 1)
 }
 
-// restore puts back a state, or a table of it.
+// restore applies a restore of the whole store or of one table.
 func (t *tree) restore(e *Event, now int64) {
 	from := t.archives[e.Archive].clone()
 	if e.Table == "" {
 		t.root = *from
 		return
 	}
-	for name, n := range t.root.children { // each is handled alone: no order matters
+	for name, n := range t.root.children { // iteration order does not matter
 		if e.replaces("/"+name, n.dir) {
 			delete(t.root.children, name)
 		}
@@ -71,7 +70,7 @@ func (t *tree) restore(e *Event, now int64) {
 	}
 }
 
-// postpone changes the deadlines of a restored node, and of those below it.
+// postpone adjusts the deadlines of a restored node and its descendants.
 func (n *leaf) postpone(e *Event, now int64) {
 	n.deadline = e.deadlineFrom(n.deadline, now)
 	for _, child := range n.children {
@@ -79,7 +78,7 @@ func (n *leaf) postpone(e *Event, now int64) {
 	}
 }
 
-// tables returns the names of the tables, in order. The keys directly below the root are always one.
+// tables returns the sorted table names, which always include rootTable.
 func (t *tree) tables() []string {
 	list := []string{rootTable}
 	for name, n := range t.root.children {
@@ -91,7 +90,7 @@ func (t *tree) tables() []string {
 	return list
 }
 
-// hasTable reports whether a table has any node.
+// hasTable reports whether a table contains any nodes.
 func (t *tree) hasTable(table string) bool {
 	for name, n := range t.root.children {
 		if tableOf("/"+name, n.dir) == table {
@@ -101,8 +100,8 @@ func (t *tree) hasTable(table string) bool {
 	return false
 }
 
-// notOneMoment returns why the backup of a restored table cannot be of its index and time; "" if it can. A
-// member takes it between two entries. It adds up to a tick to the cluster time of the last one.
+// inconsistentBackup returns the reason why a restored backup cannot have the index and time that it claims, or "" if
+// it can. A backup is taken between two entries, at most one tick after the cluster time of the first.
 func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
 	at, next := l.at(e.Archive), l.after(e.Archive)
 	switch {
@@ -118,7 +117,8 @@ func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
 	return ""
 }
 
-// askTables checks that a backup has the tables of its moment. What is in them shows when they are restored.
+// checkTables checks that a backup lists the tables that existed at its index. Their contents are checked when they are
+// restored.
 func (p *replay) checkTables(o *Operation) {
 	want := slices.DeleteFunc(p.tree.tables(), func(table string) bool {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
@@ -128,7 +128,7 @@ func (p *replay) checkTables(o *Operation) {
 	}
 }
 
-// caused reports whether an operation may be the cause of a restore, apart from times.
+// caused reports whether o may have caused the restore event e, ignoring timing.
 func (o *Operation) caused(e *Event) bool {
 	if o.Op == RestoreTable {
 		return o.Table == e.Table && (o.Mode == overwrite) == e.Overwrite && (o.Archive == e.Archive || o.Archive == 0)
@@ -136,7 +136,7 @@ func (o *Operation) caused(e *Event) bool {
 	return o.Op == Restore && !o.in(truncatedArchive) && e.Table == "" && o.Archive == e.Archive
 }
 
-// describeSwap fills in the event of a restore.
+// describeSwap turns e into the restore event described by s.
 func (e *Event) describeSwap(s *kernel.Swapped) {
 	e.Action, e.Archive, e.Table, e.Overwrite, e.ArchiveNow = actionRestore, uint64(s.From), s.Table, s.Overwrite, int64(s.FromTime)
 }

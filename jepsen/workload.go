@@ -21,85 +21,75 @@ const (
 	DefaultWatchTimeout = 3 * time.Second
 )
 
-// Env has the settings for the clients of a workload. Endpoints, Now, Recorder and Clients are
-// required.
+// Env configures the clients of a workload. Endpoints, Now, Recorder and Clients are required.
 type Env struct {
-	// Clients is the number of clients that work at the same time. Their process numbers are
-	// Process, Process+1 and so on. No other client of the history may have them.
+	// Clients is the number of concurrent clients. Their process numbers start at Process and must be unique within the
+	// history.
 	Clients, Process int
-	// Keys is the number of keys that they share; 0: the default of the workload. Few keys mean
-	// much contention.
+	// Keys is the number of shared keys, or 0 for the workload's default. Fewer keys cause more contention.
 	Keys int
-	// Operations is the number of steps of each client; 0: until the context ends. A step is one
-	// operation or a few that belong together.
+	// Operations is the number of steps per client, or 0 to run until the context is done. A step is one operation or a
+	// few related operations.
 	Operations int
-	// Endpoints has the URLs of the members. A client uses the same one for a long time, so some
-	// clients continue to use a deposed leader.
+	// Endpoints lists the member URLs. Clients rarely switch endpoints, so some keep using a deposed leader.
 	Endpoints []string
-	// Dial and Now are those of Client.
+	// Dial and Now are passed to each Client.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Now  func() int64
-	// Ring is the number of events that the members keep; 0: the kernel's default. Some watches
-	// begin about there.
+	// Ring is the number of events that members retain, or 0 for the kernel's default. Some watches start near this
+	// boundary.
 	Ring int
-	// Seed and the process number decide all random choices of a client.
+	// Seed, together with the process number, determines a client's random choices.
 	Seed uint64
-	// Bulk, if not 0, is the greatest length in bytes of half of the values. Log records then cross
-	// the sectors of a disk.
+	// Bulk, if nonzero, pads half of the values by up to this many bytes, so that log records span disk sectors.
 	Bulk int
-	// Longest makes a few values as long as the store allows, or one byte longer.
+	// Longest makes a few values reach the store's size limit or exceed it by one byte.
 	Longest bool
-	// Restores makes clients put the store back, every now and then, into the state of the last snapshot
-	// that they have saved.
+	// Restores makes clients occasionally restore the last snapshot that they saved.
 	Restores bool
-	// RestoreBoost multiplies the rate of these restores; 0: 1.
+	// RestoreBoost multiplies the rate of restores. Zero means 1.
 	RestoreBoost int
-	// Backups is a location at which clients back up tables, from which they restore them every now and
-	// then; empty: there are no backups. It is a directory of each member, such as file:///backup.
+	// Backups, if set, makes clients occasionally back up and restore tables. It specifies a directory on each member,
+	// such as file:///backup.
 	Backups string
-	// Users makes clients say who they are. The workload "rights" makes these users, and always has it.
+	// Users makes clients authenticate. The "rights" workload creates the users and implies this option.
 	Users bool
-	// Monitors makes clients request health, status and metrics every now and then.
+	// Monitors makes clients occasionally query the health, status and metrics endpoints.
 	Monitors bool
 	// RecordCluster makes clients set Operation.Cluster.
 	RecordCluster bool
-	// Pause is the longest time that a client waits before a step. The times are drawn evenly.
+	// Pause is the maximum delay before each step. Delays are uniformly distributed.
 	Pause time.Duration
-	// Round makes clients begin their steps together, at the multiples of it on the clock of Now, like
-	// jobs that start with the minute. 0: each begins by itself.
+	// Round, if nonzero, aligns the clients' steps to multiples of this duration on the Now clock, like cron jobs.
 	Round time.Duration
-	// Timeout and WatchTimeout limit an operation, and a poll or stream; 0: DefaultTimeout and
+	// Timeout bounds an operation, and WatchTimeout a long poll or stream. They default to DefaultTimeout and
 	// DefaultWatchTimeout.
 	Timeout, WatchTimeout time.Duration
-	// Careless, if set, makes some of the clients treat their connections badly at times (see Conduct),
-	// or send several requests at once. It gets the connections that they never read. Some clients are
-	// also very patient: they wait long for an answer, and keep their member.
+	// Careless, if set, makes some clients occasionally misbehave (see Conduct) or pipeline requests, and takes over
+	// the connections that they never read. It also makes some clients use long timeouts and stay with one member.
 	Careless *Unread
-	// PatientUntil is the time, on the clock of Now, until which ReadBack repeats failed reads,
-	// because members may still be starting.
+	// PatientUntil is the time, on the Now clock, until which ReadBack waits for members that may still be starting.
 	PatientUntil int64
-	// Skip, if set, leaves out operations. If it returns true for the n-th operation of a process,
-	// counted from 0, this one is neither sent nor recorded, and fails. It must not return true for
-	// all operations for ever.
+	// Skip, if set, reports whether to skip the n-th operation of a process, counting from 0. A skipped operation fails
+	// without being sent or recorded. Skip must eventually return false.
 	Skip func(process, n int) bool
-	// Recorder records each operation when it has ended.
+	// Recorder records each operation when it completes.
 	Recorder *Recorder
 
 	tokens *access.Pool // shared by the clients of one workload
 }
 
-// workload is one kind of work. Its clients work below the directory of its name.
+// workload is a named client behavior. Its clients operate under the directory of the same name.
 type workload struct {
 	name string
 	work func(*session)
-	// keys is the default for Env.Keys; 0: the tree is fixed.
+	// keys is the default for Env.Keys, or 0 if the workload uses a fixed set of paths.
 	keys int
 }
 
 func (w *workload) root() string { return "/" + w.name }
 
-// names returns the names of the keys that clients share. Parameter keys is their number; 0: the
-// default.
+// names returns the paths of the shared keys. If keys is 0, the workload's default count is used.
 func (w *workload) names(keys int) []string {
 	if keys == 0 {
 		keys = w.keys
@@ -114,12 +104,12 @@ func (w *workload) names(keys int) []string {
 	return list
 }
 
-// allWorkloads returns the workloads in the order of Workloads.
+// allWorkloads returns all workloads, in the same order as Workloads.
 func allWorkloads() []workload {
 	return append(keyWorkloads(), workload{RightsWorkload, workRights, 0})
 }
 
-// keyWorkloads returns those that change only keys.
+// keyWorkloads returns the workloads that modify only keys.
 func keyWorkloads() []workload {
 	return []workload{
 		{"register", workRegister, 4},
@@ -133,11 +123,12 @@ func keyWorkloads() []workload {
 	}
 }
 
-// Workloads lists the names that RunWorkload accepts. A workload writes only below the directory of
-// its name: /register and so on.
+// Workloads returns the names that RunWorkload accepts. Each workload writes only under the directory of the same name,
+// such as /register.
 func Workloads() []string { return append(KeyWorkloads(), RightsWorkload) }
 
-// KeyWorkloads lists those that change only keys. If the workload "rights" runs beside them, they need Env.Users.
+// KeyWorkloads returns the names of the workloads that modify only keys. They require Env.Users when run alongside the
+// "rights" workload.
 func KeyWorkloads() []string {
 	var names []string
 	for _, w := range keyWorkloads() {
@@ -155,15 +146,15 @@ func findWorkload(name string) (workload, error) {
 	return workload{}, fmt.Errorf("unknown workload %q; valid values: %v", name, Workloads())
 }
 
-// PauseFor returns the Pause with which that many clients make about perSecond steps a second
-// together, if they get quick answers.
+// PauseFor returns the Env.Pause at which the clients together perform about perSecond steps per second, assuming fast
+// responses.
 func PauseFor(clients int, perSecond float64) time.Duration {
 	return time.Duration(2 * float64(clients) / perSecond * float64(time.Second))
 }
 
-// RunWorkload runs the clients of a workload until ctx ends or their steps are done. Operations in
-// progress are finished when ctx ends, except for watches. The error is that of the Env or of the
-// recorder. Failed operations are not errors.
+// RunWorkload runs the clients of a workload until they finish their steps or ctx is done. Operations in progress,
+// except for watches, run to completion. It returns an error for an invalid name or Env or a recorder failure, but not
+// for failed operations.
 func RunWorkload(ctx context.Context, name string, env Env) error {
 	w, err := findWorkload(name)
 	if err != nil {
@@ -209,9 +200,8 @@ func (env *Env) complete() error {
 	return nil
 }
 
-// How ReadBack treats a member that does not answer: how long it continues after the last answer,
-// the pause after each failure, and the shortest time-out for each request, even if the clients
-// before had a shorter one. A watch only waits for its response header, not for an event.
+// Timing of ReadBack: how long to retry an unresponsive member, the pause between retries, the minimum request timeout,
+// and the timeout of the final watch, which only needs its response headers.
 const (
 	finalPatience = 6 * time.Second
 	finalPause    = 200 * time.Millisecond
@@ -219,26 +209,25 @@ const (
 	finalWatch    = 500 * time.Millisecond
 )
 
-// Finished is a workload that has ended.
+// Finished identifies a completed workload for ReadBack.
 type Finished struct {
 	Name string
-	Keys int // as in its Env
+	Keys int // the Env.Keys that the workload used
 }
 
-// ReadBack reads what workloads have left through every member.
+// ReadBack reads the final state of the workloads from every member. Call it after all other clients
+// have finished. It waits until env.PatientUntil, and stops when ctx is done.
 //
-// With env.Users it makes the users first, because a restore may have taken them away.
+// If env.Users is set, it first re-creates the users, which a restore may have removed.
 //
-// Then it writes the key "/final/0", as process env.Process, through the first member that
-// confirms it. A member that no longer applies new entries cannot have it. Then, for one member
-// after the other, it makes a List of the directory "/NAME" of each workload, and a Read of each
-// key that its clients shared, "/NAME/0" and so on. Then it saves a snapshot. Last comes one Watch of
-// "/", recursive, for half a second.
+// It then writes "/final/0", as process env.Process, through the first member that acknowledges the
+// write. This exposes members that no longer apply entries. On each member in turn, it lists the
+// directory "/NAME" of each workload, reads each shared key ("/NAME/0" and so on), saves a snapshot,
+// and watches "/" recursively for half a second.
 //
-// A request without an answer, or a Watch without a response header, is repeated until it has one.
-// But a member without any answer for 6 seconds is left alone. One that cannot save a snapshot for as long, because
-// clients that never read have all places for them, is asked for the rest. Call ReadBack when all other clients
-// have finished. It waits for env.PatientUntil. The end of ctx stops it.
+// Requests are retried until they receive a response (for a watch, the response headers). A member that
+// is unresponsive for 6 seconds is skipped. If unread snapshot downloads exhaust a member's limit for
+// that long, only the snapshot is skipped.
 func ReadBack(ctx context.Context, work []Finished, env Env) error {
 	env.Clients, env.Longest = 1, false
 	if err := env.complete(); err != nil {
@@ -274,8 +263,8 @@ func ReadBack(ctx context.Context, work []Finished, env Env) error {
 	return s.err
 }
 
-// readBack reads everything from one member until it has waited too long. It reports whether there
-// was any answer.
+// readBack sends the requests to one member, retrying until finalPatience expires. It reports whether any request
+// succeeded.
 func (s *session) readBack(reads []Operation) bool {
 	answered := s.env.Now()
 	for i := 0; i < len(reads) && s.err == nil; {
@@ -284,7 +273,7 @@ func (s *session) readBack(reads []Operation) bool {
 			i, answered = i+1, o.Return
 			continue
 		}
-		if o.ErrorCode == codeUnauthorized { // by a restore that ended late
+		if o.ErrorCode == codeUnauthorized { // a late restore removed the users
 			s.prepare()
 			s.client.Endpoint = o.Member
 		}

@@ -2,28 +2,26 @@ package jepsen
 
 import "time"
 
-// A burst of reads of one member: the number of reads, the longest pause between two, and their
-// time-out.
+// Parameters of a burst: the number of reads, the maximum pause between reads, and the timeout of each read.
 const (
 	burstReads   = 16
 	burstPause   = 12 * time.Millisecond
 	burstTimeout = 60 * time.Millisecond
-	// A poll returns with the next change and keeps its connection. So there are more polls by this
-	// factor, with shorter pauses.
+	// pollsPerRead scales up the number and rate of long polls, which return at the next change and reuse their
+	// connection.
 	pollsPerRead = 3
-	// burstOneIn is the chance of a watcher to make a burst instead of a watch: one in so many. For
-	// other clients bursts are rarer.
+	// burstOneIn is the inverse probability that a watcher runs a burst instead of a watch. Other clients run bursts
+	// less often.
 	burstOneIn = 2
-	// restartTime is how long a burst waits for a member that takes no connections.
+	// restartTimeout is how long a burst waits for a member to accept connections again.
 	restartTimeout = 250 * time.Millisecond
-	// burstFailures is the number of requests in a row without an answer that ends a burst.
+	// burstFailures is the number of consecutive failed requests that aborts a burst.
 	burstFailures = 4
 )
 
-// burst reads the local view of one member many times in a short time, by reads, or by streams or
-// long polls for the next event in the whole tree. Some states are visible only at that moment:
-// what a member shows while it catches up after its start, and what a watcher gets of a change that
-// the member is just sending to others.
+// burst samples the local view of one member in rapid succession, using reads, streams or long polls. It exposes
+// short-lived states, such as a member that is catching up after a restart, or a watch that races with the replication
+// of a write.
 func (s *session) burst() {
 	switch s.rng.IntN(8) {
 	case 0:
@@ -35,8 +33,8 @@ func (s *session) burst() {
 	}
 }
 
-// repeat performs an operation so many times, with pauses up to the given one. Reads without an answer test
-// nothing. So it waits for a member that is down, and ends if that does not come back or does not answer.
+// repeat performs o the given number of times, with random pauses of up to pause. It waits for a member that is down,
+// and stops early if the member does not restart or respond, because failed reads test nothing.
 func (s *session) repeat(o Operation, times int, pause time.Duration) {
 	c := s.client
 	timeout, watchTimeout := c.Timeout, c.WatchTimeout
@@ -57,7 +55,7 @@ func (s *session) repeat(o Operation, times int, pause time.Duration) {
 	}
 }
 
-// awaitRestart reports whether the client's member takes a connection within restartTime.
+// awaitRestart reports whether the client's member accepts a connection within restartTimeout.
 func (s *session) awaitRestart() bool {
 	for until := time.Now().Add(restartTimeout); time.Now().Before(until) && s.sleep(burstPause); {
 		if _, err := s.client.reach(s.ctx, until); err == nil {

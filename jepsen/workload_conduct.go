@@ -7,32 +7,32 @@ import (
 	"time"
 )
 
-// The chances of a client, or of an operation of a careless client: one in so many.
+// Inverse probabilities of client misbehavior.
 const (
-	carelessOneIn = 2  // to treat its connections badly at times
-	patientOneIn  = 5  // to wait for any answer
+	carelessOneIn = 2  // clients that occasionally misbehave
+	patientOneIn  = 5  // clients that use a long timeout
 	rudeOneIn     = 10 // operations with a Conduct
-	pipelineOneIn = 10 // operations that are sent together with others
-	neglectOneIn  = 50 // steps before which the client neglects a stream
+	pipelineOneIn = 10 // operations that are pipelined with others
+	neglectOneIn  = 50 // steps that are preceded by a neglected stream
 )
 
 const (
-	// patience is the time-out of a patient client. It is longer than an election, and than a member
-	// itself waits for the cluster.
+	// patience is the timeout of a patient client. It exceeds both the duration of an election and the member's own
+	// request timeout.
 	patience = 10 * time.Second
-	// maxUnread is the number of connections that one client may leave unread.
+	// maxUnread is the maximum number of connections that a client leaves unread.
 	maxUnread = 2
-	// maxBack is how far back a neglected stream begins at most, in events.
+	// maxBack is the maximum number of past events that a neglected stream requests.
 	maxBack = 60
-	// pipelined is the greatest number of requests that are sent together with another.
+	// pipelined is the maximum number of extra requests in a pipeline.
 	pipelined = 3
 )
 
-// careless has the choices of a client about its connections. They are separate from the others, so
-// that they do not influence them.
+// careless decides how a client misbehaves. It has its own random source, so that it does not affect the workload's
+// choices.
 type careless struct {
-	rng *rand.Rand // nil: the client is always polite
-	// patient clients keep their member, and so their connection, while it has a process.
+	rng *rand.Rand // nil if the client never misbehaves
+	// patient clients stay connected to the same member as long as it is running.
 	patient bool
 	unread  int
 }
@@ -51,8 +51,7 @@ func newCareless(env *Env, process int) careless {
 
 func (c *careless) oneIn(n int) bool { return c.rng.IntN(n) == 0 }
 
-// What careless clients do during any operation, and to the streams that they neglect. Each is done
-// as often as it is listed.
+// Conducts for ordinary operations and for neglected streams. Repeating an entry increases its weight.
 var (
 	rude = []Conduct{
 		InPieces, InPieces, InPieces, ReadsSlowly, ReadsSlowly, ReadsSlowly, Pauses, CutsRequest, CutsRequest, CutsAnswer, CutsAnswer, NeverReads,
@@ -60,7 +59,7 @@ var (
 	neglects = []Conduct{ReadsSlowly, Pauses, Pauses, Pauses, CutsAnswer, NeverReads, NeverReads, NeverReads}
 )
 
-// conduct draws how a client treats its connection during an operation.
+// conduct picks a random Conduct for the next operation.
 func (c *careless) conduct() Conduct {
 	if c.rng == nil || !c.oneIn(rudeOneIn) {
 		return ""
@@ -76,9 +75,8 @@ func (c *careless) among(list []Conduct) Conduct {
 	return how
 }
 
-// neglect makes a stream of everything that happens, so that the member has much to send to a client
-// that does not read at once. Whatever its workload, a careless client does this at times. If it never
-// reads the stream, it makes another one, and reads that: its events must come all the same.
+// neglect occasionally opens a stream of all events and reads it slowly or not at all, so that output backs up in the
+// member. If the stream is never read, the client opens a second stream, which must still receive its events.
 func (s *session) neglect() {
 	c := &s.careless
 	if s.latest == 0 || c.rng == nil || !c.oneIn(neglectOneIn) {
@@ -96,8 +94,7 @@ func (s *session) neglect() {
 	}
 }
 
-// together returns an operation, at an index, with others that are sent at the same time, before and
-// behind it. Mostly there are none.
+// together returns a pipeline that contains o at index at. Usually, o is the only operation.
 func (s *session) together(o Operation) (ops []Operation, at int) {
 	ops = []Operation{o}
 	if s.careless.rng == nil || o.Op == Stream || !s.careless.oneIn(pipelineOneIn) {
@@ -116,7 +113,8 @@ func (s *session) together(o Operation) (ops []Operation, at int) {
 	return ops, at
 }
 
-// companion draws an operation that disturbs no workload: it changes only a key of this client.
+// companion returns a random operation to add to a pipeline. It modifies only the client's private key, so it does not
+// interfere with workloads.
 func (s *session) companion(key string) Operation {
 	own := fmt.Sprintf("/pipeline/p%d", s.client.Process)
 	switch s.careless.rng.IntN(8) {
@@ -128,7 +126,7 @@ func (s *session) companion(key string) Operation {
 		return Operation{Op: Read, Key: own}
 	case 3:
 		return Operation{Op: Delete, Key: own}
-	case 4: // an event that there already is, so that it delays the others only if nobody writes
+	case 4: // watch a past event, so that the pipeline rarely blocks
 		if s.latest > 0 {
 			return Operation{Op: Watch, Key: "/", Recursive: true, WaitIndex: s.latest}
 		}

@@ -5,14 +5,13 @@ var dirKinds = []chosen{
 	{List, 12}, {LocalList, 5}, {Read, 7}, {LocalRead, 2}, {Head, 2}, {InOrder, 4}, {SetDir, 4},
 }
 
-// dirNames has only a few names, so that keys and directories conflict. One is hidden.
+// dirNames is kept small so that keys and directories collide. It includes a hidden name.
 var dirNames = []string{"a", "b", "_x"}
 
 const dirDepth = 3
 
-// workDirs creates, fills, lists and removes directories in a small tree. Some requests are
-// refused: a value for a directory, a key below a key, the removal of a directory that is not
-// empty.
+// workDirs creates, fills, lists and removes directories in a small tree. Some requests are expected to fail, such as
+// setting a value on a directory, creating a key under a key, or removing a non-empty directory.
 func workDirs(s *session) {
 	for s.next() {
 		if s.oneIn(40) {
@@ -42,7 +41,7 @@ var mixedKinds = []chosen{
 
 var mixedPaths = []string{"/a", "/b", "/d", "/d/a", "/d/b", "/d/_x"}
 
-// workMixed uses all types of operations on one small tree.
+// workMixed runs all kinds of operations on one small tree.
 func workMixed(s *session) {
 	last := make([]seen, len(mixedPaths))
 	for s.next() {
@@ -76,7 +75,7 @@ func mixedDetails(s *session, o *Operation, last seen) {
 		o.Key = s.root
 	case Save, StaleSave:
 		o.Key = "/"
-	case Watch, Stream: // not from an old index, which would return all events since then
+	case Watch, Stream: // start at a recent index to limit the number of events
 		o.Key, o.Recursive, o.WaitIndex = s.root, true, s.latest+1-min(s.latest, s.rng.Uint64N(12))
 	}
 	if writes(o.Op) {

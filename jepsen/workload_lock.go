@@ -6,30 +6,27 @@ const (
 	// minLockTTL and maxLockTTL limit the TTL of a lock, in seconds.
 	minLockTTL = 2
 	maxLockTTL = 4
-	// lockPause is the longest time that a client waits between two attempts.
+	// lockPause is the maximum delay between attempts to acquire a lock.
 	lockPause = 500 * time.Millisecond
 )
 
-// lockHolder is a client that uses a lock. The lock is the key name/holder, which exists while a
-// client has the lock. It guards the key name/data.
+// lockHolder is a client of a lock. The key name/holder exists while the lock is held, and guards the key name/data.
 type lockHolder struct {
 	*session
 	holder, data string
 	mine         string // the value that this client writes to the holder key
 	ttl          int64
-	// token is the index at which the holder key was created, the fencing token. Later holders have
-	// higher tokens.
+	// token is the fencing token: the index at which the holder key was created. Later holders have higher tokens.
 	token   uint64
 	renewed int64 // time of the call that last created or renewed the lock
 	at      uint64
-	held    uint64 // the store index at which another client had the lock
+	held    uint64 // a store index at which another client held the lock
 }
 
-// workLock acquires a lock by creating a key with a short TTL. It works on the guarded key while it
-// renews the lock, and then releases it. A client that does not get the lock tries again after a
-// while, or when a watch shows the release. Some holders stall until the lock has expired and then
-// continue, like a paused process. The fencing token stops them: work is a swap on the condition of
-// the data's index, and a holder begins only if that index is below its token.
+// workLock acquires a lock by creating a key with a short TTL, updates the guarded key while renewing the lock, and
+// then releases the lock. If the lock is taken, the client retries after a delay or watches for its release. Some
+// holders stall until the lock expires and then continue, like a paused process. Fencing stops them: each update is a
+// compare-and-swap on the data's index, and a holder starts only if that index is below its token.
 func workLock(s *session) {
 	for s.next() {
 		name := pick(s, s.names)
@@ -50,7 +47,7 @@ func (l *lockHolder) acquire() bool {
 		l.token = o.ModifiedIndex
 	case o.ErrorCode == codeNodeExist:
 		l.held = o.EtcdIndex
-	case o.Outcome == Unknown || l.oneIn(3): // the key may be this client's after all
+	case o.Outcome == Unknown || l.oneIn(3): // the create may have succeeded
 		if o = l.do(Operation{Op: Read, Key: l.holder}); o.Outcome == OK && o.Result == l.mine {
 			l.token = o.CreatedIndex
 		}
@@ -58,7 +55,7 @@ func (l *lockHolder) acquire() bool {
 	return l.token != 0
 }
 
-// await waits for some time, or until the lock is released.
+// await sleeps for a random time or watches for the lock's release.
 func (l *lockHolder) await() {
 	if l.held == 0 || l.oneIn(3) {
 		l.sleep(time.Duration(l.rng.Int64N(int64(lockPause))))
@@ -67,10 +64,10 @@ func (l *lockHolder) await() {
 	l.do(Operation{Op: Watch, Key: l.holder, WaitIndex: l.held + 1})
 }
 
-// useLock works for a while and then releases the lock, if it has not been lost.
+// useLock performs a few steps under the lock, and then releases the lock if the client still holds it.
 func (l *lockHolder) useLock() {
 	o := l.do(Operation{Op: Read, Key: l.data})
-	l.at = o.ModifiedIndex // 0: never written
+	l.at = o.ModifiedIndex // 0 if the key was never written
 	if o.Outcome == OK && l.at < l.token {
 		for range 2 + l.rng.IntN(6) {
 			if !l.next() || !l.step() {
@@ -81,7 +78,7 @@ func (l *lockHolder) useLock() {
 	l.do(Operation{Op: CAD, Key: l.holder, Prev: l.mine})
 }
 
-// step does one step of a holder. It returns false if the lock was lost, or may have been.
+// step renews the lock, stalls, or updates the data. It returns false if the lock may have been lost.
 func (l *lockHolder) step() bool {
 	switch p := l.rng.IntN(100); {
 	case p < 25:
@@ -92,8 +89,8 @@ func (l *lockHolder) step() bool {
 	return l.work()
 }
 
-// renew refreshes the lock. Without a condition it could renew that of another client, so then it does so only if the lock
-// has certainly not expired.
+// renew refreshes the lock's TTL. An unconditional refresh could extend another client's lock, so it is used only when
+// the lock cannot have expired.
 func (l *lockHolder) renew() bool {
 	now, mine := l.env.Now(), l.mine
 	if l.oneIn(2) {
@@ -109,7 +106,7 @@ func (l *lockHolder) renew() bool {
 	return o.Outcome == Unknown || internal(o.ErrorCode) || o.Outcome == OK && o.Result == l.mine
 }
 
-// work changes the data if no other client has changed it since this one last saw it.
+// work updates the data key, provided that it has not changed since this client last observed it.
 func (l *lockHolder) work() bool {
 	o := Operation{Op: CAS, Key: l.data, PrevIndex: l.at, Arg: l.fresh()}
 	if l.at == 0 {

@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	// uploaderPlace and the places from intruderPlace on give the clients in this file their process numbers, see Places.
+	// Pipeline slots from which the uploader and the intruders derive their process numbers; see Places.
 	uploaderPlace = 12
 	intruderPlace = 13
-	// After a member has opened its port, it gets openingRounds rounds of intrudersPerMember concurrent requests.
+	// When a member opens its port, it receives openingRounds rounds of intrudersPerMember concurrent requests.
 	intrudersPerMember = 3
 	openingRounds      = 4
-	// intruderRestoreOneIn is the chance that an intruder uploads a valid archive, with Env.Restores.
+	// intruderRestoreOneIn is the inverse probability that an intruder uploads a valid archive, if Env.Restores is set.
 	intruderRestoreOneIn = 16
 )
 
 const (
-	// dialPause is the time between attempts to connect to a closed port. dialTimeout bounds each: a machine without
-	// power does not refuse connections.
+	// dialPause is the delay between attempts to connect to a closed port. dialTimeout bounds each attempt, because a
+	// powered-off machine does not refuse connections.
 	dialPause   = 15 * time.Millisecond
 	dialTimeout = 100 * time.Millisecond
-	// intruderPause is the longest pause between requests to a member that has been up for a while.
+	// intruderPause is the maximum pause between requests after the opening rounds.
 	intruderPause = 600 * time.Millisecond
 	// intruderTimeout is longer than a member waits for its leader to confirm permissions.
 	intruderTimeout = 3 * time.Second
-	// uploadDelay is how long a member has to authorize the headers of an upload before the permission is withdrawn.
+	// uploadDelay gives a member time to authorize an upload's headers before the permission is revoked.
 	uploadDelay = 30 * time.Millisecond
 )
 
@@ -43,12 +43,12 @@ const (
 
 var manageRequests = slices.Concat(access.PublicRequests, access.UserRequests, access.UserRequests, access.RootRequests)
 
-// monitorRequests are the requests of monitoring systems.
+// monitorRequests lists the requests that monitoring systems typically send.
 var monitorRequests = []string{
 	healthRequest, statusRequest + "?fresh=true", statusRequest, "GET /v1/agent/metrics", "GET /v2/stats/leader", "GET /v1/operator/autopilot/health",
 }
 
-// monitorOneIn is the chance that a client sends one of them before a step.
+// monitorOneIn is the inverse probability that a client sends a monitoring request before a step.
 const monitorOneIn = 60
 
 func (s *session) monitor() {
@@ -57,14 +57,14 @@ func (s *session) monitor() {
 	}
 }
 
-// intrusions are the requests of intruders besides manageRequests.
+// intrusions lists the requests that intruders send in addition to manageRequests.
 var intrusions = []Operation{
 	{Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: Save, Key: "/"},
 	{Op: DeleteAccess, Key: "/enable"}, putRole(access.RoleRequest{Role: visitor, Grant: access.Keys(visitKeys[:1], nil)}),
 }
 
-// intruderUsers lists the credentials of intruders, each as often as it is used. revokedToken stands for the token with the
-// root role that was revoked last, and tokenPrefix for any recent token.
+// intruderUsers lists the intruders' credentials, repeated by weight. revokedToken stands for the most recently revoked
+// root token, and tokenPrefix for any recent token.
 var intruderUsers = []string{
 	"", "", "", "", revokedToken, revokedToken, revokedToken, tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
 }
@@ -74,7 +74,7 @@ const revokedToken = "revoked token"
 // intruders are the clients that send management requests, mostly without permission, while admin changes users and roles.
 type intruders struct {
 	admin, uploader *session
-	token           Token // has the role root, and is the next to be revoked
+	token           Token // the next root token to be revoked
 
 	revoked atomic.Pointer[Token]
 	archive atomic.Pointer[archived]
@@ -103,7 +103,7 @@ func (s *session) startIntruders() *intruders {
 	return in
 }
 
-// stop waits for the requests in progress, and returns the error of the recorder.
+// stop waits for the requests in progress and returns the first recorder error.
 func (in *intruders) stop() error {
 	in.cancel()
 	in.running.Wait()
@@ -115,7 +115,8 @@ func (in *intruders) stop() error {
 	return in.uploader.err
 }
 
-// besiege sends requests to one member: many as soon as its port opens, which is when it knows least, and few afterwards.
+// besiege sends requests to one member: a burst as soon as its port opens, when its state is most likely to be stale,
+// and occasional requests afterward.
 func (in *intruders) besiege(group []*session) {
 	first := group[0]
 	for rounds, pause := 0, time.Duration(0); first.sleep(pause); {
@@ -142,7 +143,7 @@ func (c *Client) portIsOpen() bool {
 	return err == nil
 }
 
-// intrude sends one request.
+// intrude sends a random management request with random credentials.
 func (in *intruders) intrude(v *session) {
 	c, o := v.client, Operation{Op: Manage, Key: pick(v, manageRequests)}
 	defer c.Close()
@@ -156,18 +157,18 @@ func (in *intruders) intrude(v *session) {
 	if a := in.archive.Load(); a != nil && v.env.Restores && v.oneIn(intruderRestoreOneIn) {
 		c.archive, o = *a, Operation{Op: Restore, Key: "/"}
 	}
-	if c.Manager == Root && changesAccess(o.Op) { // these are the job of admin
+	if c.Manager == Root && changesAccess(o.Op) { // only admin changes users and roles as root
 		o = Operation{Op: Manage, Key: statusRequest}
 	}
 	v.perform(o)
 }
 
-// reopen disables authentication for some steps, so that snapshots are taken meanwhile. It enables it again during an upload
-// by a guest.
+// reopen disables authentication briefly, so that some snapshots are taken without it, and re-enables it during an
+// upload by a guest.
 func (in *intruders) reopen() {
 	s := in.admin
 	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK && s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
-		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // enabling depends on both
+		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // both affect whether and how authentication is enabled
 			if s.oneIn(4) {
 				s.perform(Operation{Op: DeleteAccess, Key: path})
 			}
@@ -176,14 +177,14 @@ func (in *intruders) reopen() {
 	}
 }
 
-// revoke withdraws the root role from the manager or from a token during an upload. It creates the next token now, so that
-// snapshots contain it.
+// revoke revokes the root role from the manager or from a token during an upload. It creates the next token in advance,
+// so that snapshots contain that token.
 func (in *intruders) revoke() {
 	if s := in.admin; s.oneIn(3) {
 		s.change(putUser(access.UserRequest{User: manager, Password: manager}))
 		s.change(putUser(access.UserRequest{User: manager, Grant: []string{Root}}))
 		s.client.Manager = manager
-		if s.client.Token = s.createToken(access.TokenRequest{Role: Root}); s.client.Token.Text != "" { // these depend on the manager
+		if s.client.Token = s.createToken(access.TokenRequest{Role: Root}); s.client.Token.Text != "" { // create tokens that derive from the manager's permissions
 			s.client.Manager = s.client.Token.User()
 			s.createToken(access.TokenRequest{Role: worker})
 		}
@@ -202,8 +203,8 @@ func (in *intruders) revoke() {
 	}
 }
 
-// uploadDuring withdraws the permission of a user while the user's restore lacks its last byte. That byte follows the
-// confirmation. With Env.Restores it may also race with the withdrawal, and then the restore may succeed.
+// uploadDuring revokes a user's permission while the last byte of the user's restore request is held back. The byte is
+// sent after the revocation is acknowledged. With Env.Restores, the two may instead race, and the restore may succeed.
 func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 	v, c := in.uploader, in.uploader.client
 	defer c.Close()
@@ -220,7 +221,7 @@ func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 		if v.sleep(uploadDelay); !v.env.Restores || v.oneIn(2) {
 			return withdraw()
 		}
-		go withdraw() // the deferred call waits for it
+		go withdraw() // the deferred call waits for completion
 		return v.sleep(time.Duration(v.rng.Int64N(int64(rivalDelay))))
 	}
 	v.send([]Operation{{Op: Restore, Key: "/", Conduct: HoldsLastByte}})

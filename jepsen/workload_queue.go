@@ -3,9 +3,8 @@ package jepsen
 // backlog is the length of the queue at which clients stop appending, to keep the listings short.
 const backlog = 8
 
-// workQueue appends in-order keys to a directory, lists it, and removes the first one, by its
-// value, by its index, or without a condition. Clients with even numbers append more than they
-// remove, the others the reverse.
+// workQueue appends in-order keys to a directory, lists the directory, and deletes the first key by value, by index, or
+// unconditionally. Even-numbered clients mostly append, and odd-numbered clients mostly delete.
 func workQueue(s *session) {
 	length, appends := 0, 70-50*(s.index%2)
 	for s.next() {

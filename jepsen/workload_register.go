@@ -4,8 +4,7 @@ import "time"
 
 var registerKinds = []chosen{{Read, 32}, {LocalRead, 15}, {Write, 28}, {CAS, 20}, {Delete, 5}}
 
-// workRegister reads, writes, swaps and deletes a few registers. Sometimes it reads one of them
-// from all members.
+// workRegister reads, writes, swaps and deletes a few registers. It occasionally reads a register from every member.
 func workRegister(s *session) {
 	if s.wanders() {
 		return
@@ -33,9 +32,8 @@ func workRegister(s *session) {
 
 var casKinds = []chosen{{CAS, 60}, {CAD, 12}, {Create, 14}, {Update, 11}, {Delete, 3}}
 
-// workCAS reads a key and changes it on the condition of what it read, mostly at once, otherwise
-// after other clients had time to change it. If it reads the local view of a member the value, and
-// thus the condition, may be old.
+// workCAS reads a key and conditionally updates it, usually immediately but sometimes after a delay that lets other
+// clients interfere. Some reads are local, so the condition may be stale.
 func workCAS(s *session) {
 	if s.wanders() {
 		return
@@ -66,12 +64,12 @@ func workCAS(s *session) {
 	}
 }
 
-// wanderPatience is the time-out of a wanderer.
+// wanderTimeout is the request timeout of the client started by wanders.
 const wanderTimeout = 400 * time.Millisecond
 
-// wanders turns the last of several clients into a wanderer. It reads from random members with a
-// short time-out. So it sends many requests to a deposed leader that still believes to lead, while
-// other clients wait for the answer to their first request.
+// wanders makes the last of several clients read from random members with a short timeout, and reports whether s is
+// that client. It keeps probing a deposed leader that has not yet stepped down, while other clients are blocked on
+// their first request.
 func (s *session) wanders() bool {
 	if s.index == 0 || s.index != s.env.Clients-1 {
 		return false

@@ -17,35 +17,36 @@ import (
 // RightsWorkload is the name of the workload that changes users, roles and tokens while other clients use them.
 const RightsWorkload = "rights"
 
-// The chances of the administrator's steps: one in so many.
+// Inverse probabilities of the administrator's steps.
 const (
 	prepareOneIn = 10 // re-create the basic users and roles, which a restore or a change may have removed
 	openOneIn    = 10 // disable authentication for a while
-	revokeOneIn  = 6  // withdraw the root role during an upload
+	revokeOneIn  = 6  // revoke the root role during an upload
 	outliveOneIn = 24 // use a token beyond its expiration
 )
 
 const (
 	// changesPerStep is the maximum number of random changes in one step.
 	changesPerStep = 5
-	// These places give the administrator's other sessions their own process numbers, see Places.
+	// Pipeline slots from which the administrator's other sessions derive their process numbers; see Places.
 	deputyPlace   = 9
 	rivalPlace    = 10
 	listenerPlace = 11
-	// overhearFor is how long a watch lasts before its permission is withdrawn, and after the next event.
+	// overhearFor is how long a watch runs before its permission is revoked, and again after the next write.
 	overhearFor = 30 * time.Millisecond
 	// rivalDelay is the maximum time between the start of a change and a request that races with it.
 	rivalDelay = 8 * time.Millisecond
 )
 
-// The keys that visitors use, and the roles that they get. The paths in visitDirs never hold a value.
+// Keys and roles used by visitors. The paths in visitDirs never hold a value.
 var (
 	visitKeys  = []string{"/rights/a", "/rights/ab", "/rights/d/a", "/rights/d/b", "/rights/da"}
 	visitDirs  = []string{"/rights", "/rights/d", "/rights/d", "/rights/e"}
 	visitRoles = []string{visitor, visitor, extraRole, kernel.GuestRole}
 )
 
-// preparations creates the basic users and roles, and then enables authentication. Requests for existing ones are rejected.
+// preparations lists the requests that create the basic users and roles and enable authentication. Requests for
+// existing users and roles are rejected.
 var preparations = []Operation{
 	putUser(access.UserRequest{User: Root, Password: Root, Roles: []string{Root}}),
 	putRole(access.RoleRequest{Role: worker, Permissions: access.Keys([]string{"/*"}, []string{"/*"})}),
@@ -64,7 +65,7 @@ func accessRequest(k Kind, path string, body any) Operation {
 	return Operation{Op: k, Key: path, Arg: string(text)}
 }
 
-// prepare sends the preparations. It returns false if a member did not respond.
+// prepare sends the requests in preparations. It returns false if a member did not respond.
 func (s *session) prepare() bool {
 	for _, o := range preparations {
 		if o = s.perform(o); o.Outcome != OK && (o.Status < 400 || o.Status >= 500) {
@@ -75,13 +76,14 @@ func (s *session) prepare() bool {
 	return true
 }
 
-// prepareFor repeats prepare until it succeeds or the time is up.
+// prepareFor retries prepare until it succeeds or the timeout expires.
 func (s *session) prepareFor(patience time.Duration) {
 	for until := s.env.Now() + int64(patience); s.err == nil && !s.prepare() && s.env.Now() < until && s.sleep(finalPause); {
 	}
 }
 
-// change sends a request to the auth API, and shares the token that it creates.
+// change sends a request to the auth API. If the request creates a token, change shares the token with the other
+// clients.
 func (s *session) change(o Operation) Operation {
 	switch o = s.perform(o); {
 	case o.Outcome == OK && o.Op == PostAccess:
@@ -103,9 +105,9 @@ func (s *session) createToken(r access.TokenRequest) Token {
 // administrator changes users, roles and tokens while its other sessions race with it.
 type administrator struct {
 	*session
-	rival  *session // uses keys
+	rival  *session // reads and writes keys
 	deputy *session // makes concurrent changes, with credentials that may be revoked
-	// readable is the last key that the rival could read.
+	// readable is the last key that the rival read successfully.
 	readable string
 }
 
@@ -118,7 +120,7 @@ func workRights(s *session) {
 		}
 		return
 	}
-	s.careless = careless{} // a client that hangs up changes little
+	s.careless = careless{} // abandoned requests would rarely change permissions
 	a := &administrator{session: s, rival: s.visitor(s.ctx, rivalPlace), deputy: s.visitor(s.ctx, deputyPlace), readable: visitKeys[0]}
 	defer a.rival.client.Close()
 	defer a.deputy.client.Close()
@@ -132,7 +134,7 @@ func workRights(s *session) {
 			ready = false
 		case s.oneIn(revokeOneIn):
 			intruders.revoke()
-		case !outlived && s.oneIn(outliveOneIn): // once, because it takes seconds
+		case !outlived && s.oneIn(outliveOneIn): // only once, because it takes several seconds
 			outlived = true
 			a.outliveToken()
 		default:
@@ -147,14 +149,14 @@ func workRights(s *session) {
 	s.err = errors.Join(s.err, a.rival.err, a.deputy.err, intruders.stop())
 }
 
-// visitor returns another session, with the visitor's credentials.
+// visitor returns a new session with the visitor's credentials.
 func (s *session) visitor(ctx context.Context, place int) *session {
 	v := newSession(ctx, &workload{name: RightsWorkload}, s.env, s.index+place*Places)
 	v.client.User, v.careless = visitor, careless{}
 	return v
 }
 
-// drawChange returns a random request to the auth API. Some are invalid. None affects the worker or the password of root.
+// drawChange returns a random, possibly invalid, auth API request. It never affects the worker user or root's password.
 func (s *session) drawChange() Operation {
 	role, user, userRole := pick(s, visitRoles), visitor, []string{pick(s, visitRoles)}
 	if s.oneIn(2) {
@@ -169,7 +171,7 @@ func (s *session) drawChange() Operation {
 	return accessRequest(Kind(strings.ToLower(method)+"-access"), path, body)
 }
 
-// race makes a change while the rival uses keys, and sometimes while the deputy makes another change.
+// race performs the auth change o while the rival accesses keys and, sometimes, the deputy makes another change.
 func (a *administrator) race(o Operation) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -186,7 +188,8 @@ func (a *administrator) race(o Operation) {
 	a.probe()
 }
 
-// probe sends one request as the rival, which mostly keeps credentials that work and a member that has cached them.
+// probe sends one request as the rival. The rival tends to keep valid credentials and to stay with the member that has
+// cached them.
 func (a *administrator) probe() {
 	r := a.rival
 	if r.oneIn(4) {
@@ -200,7 +203,7 @@ func (a *administrator) probe() {
 	}
 }
 
-// listen watches a key with some credentials while during runs.
+// listen watches a key with the given credentials while it calls during and then writes the key.
 func (a *administrator) listen(k Kind, key, user string, token Token, during func()) {
 	ctx, stop := context.WithCancel(a.ctx)
 	l := a.visitor(ctx, listenerPlace)
@@ -217,7 +220,7 @@ func (a *administrator) listen(k Kind, key, user string, token Token, during fun
 	a.err = errors.Join(a.err, l.err)
 }
 
-// overhear withdraws a permission of the rival's credentials during a watch, which must not receive the next event.
+// overhear revokes a permission of the rival during a watch, which must not receive the next event.
 func (a *administrator) overhear() {
 	c, role := a.rival.client, pick(a.session, visitRoles)
 	ways := []Operation{putRole(access.RoleRequest{Role: role, Revoke: access.Keys(access.Patterns, nil)}), {Op: DeleteAccess, Key: "/roles/" + role}}
@@ -229,7 +232,7 @@ func (a *administrator) overhear() {
 	a.listen(pick(a.session, []Kind{Watch, Stream}), a.readable, c.User, c.Token, func() { a.change(pick(a.session, ways)) })
 }
 
-// withdrawals returns the changes that take a role away from a client that has the credentials of a user.
+// withdrawals returns the changes that revoke a role from a client authenticated as user.
 func withdrawals(user, role, credentials string) []Operation {
 	password := otherPassword
 	if credentials != user {
@@ -240,8 +243,8 @@ func withdrawals(user, role, credentials string) []Operation {
 	}
 }
 
-// outliveToken streams and reads with a token until well after its expiration. It changes no permissions in the meantime,
-// because every change makes members check their watches.
+// outliveToken streams and reads with a token until well after its expiration. It changes no permissions in the
+// meantime, because every change makes members reauthorize their watches.
 func (a *administrator) outliveToken() {
 	token, key := a.createToken(access.TokenRequest{Role: worker, TTL: 1}), visitKeys[0]
 	if token.Text == "" {
@@ -261,11 +264,11 @@ var (
 		{Write, 20}, {Create, 3}, {Update, 3}, {CAS, 5}, {InOrder, 4}, {Delete, 3}, {RemoveAll, 3}, {MakeDir, 5}, {Refresh, 5}, {Read, 10}, {LocalRead, 20}, {List, 4}, {LocalList, 6},
 	}
 	visitKinds = append([]chosen{{Watch, 6}, {Stream, 6}, {Head, 2}}, probeKinds...)
-	// visitors lists the credentials of visitors, each as often as it is used. tokenPrefix stands for a recent token.
+	// visitors lists the visitors' credentials, repeated by weight. tokenPrefix stands for a recent token.
 	visitors = []string{visitor, visitor, visitor, visitor + ":" + otherPassword, visitor + ":" + otherPassword, tokenPrefix, tokenPrefix, tokenPrefix, worker, "", "", absent}
 )
 
-// switchUser draws the credentials for keys.
+// switchUser picks random credentials for key requests.
 func (s *session) switchUser() {
 	if s.client.User, s.client.Token = pick(s, visitors), (Token{}); s.client.User == tokenPrefix {
 		s.client.Token = s.env.tokens.Pick(s.rng)
@@ -280,7 +283,7 @@ func (s *session) manageAs(user string) {
 	}
 }
 
-// visit performs one random operation. last has what the client has seen of each key.
+// visit performs one random operation. last holds the last observed state of each key.
 func (s *session) visit(kinds []chosen, last map[string]*seen) Operation {
 	o := Operation{Op: s.choose(kinds), Key: pick(s, visitKeys)}
 	onDir := slices.Contains([]Kind{InOrder, RemoveAll, MakeDir, List, LocalList}, o.Op) || (o.Op.Reads() || o.Op == Refresh) && s.oneIn(2)

@@ -10,48 +10,46 @@ import (
 	"holdfast/jepsen/internal/values"
 )
 
-// The chance of a client to switch to another member: one in so many.
+// Inverse probabilities that a client switches to another member.
 const (
-	moveOneIn     = 60 // before a step
-	moveAwayOneIn = 8  // after an operation without an answer
+	moveOneIn     = 60 // checked before each step
+	moveAwayOneIn = 8  // checked after each operation without a response
 )
 
-// The chances of a client to read what it has just changed, and to save a snapshot then: one in so
-// many.
+// Inverse probabilities that a client follows a write with a local read or a snapshot save.
 const (
 	lookOneIn = 8
 	saveOneIn = 24
 )
 
-// The chances of a client, with Env.Restores, to save its first snapshot before a step, and then to restore
-// the last one: one in so many.
+// Inverse probabilities that a client saves its first snapshot, or restores its last one, before a step. They apply
+// only with Env.Restores.
 const (
 	archiveOneIn = 8
 	restoreOneIn = 40
 )
 
-// gone is the time within which an operation fails if there is no process to answer it. With such a
-// member a client would only fail again and again, so it switches. With a silent member it may
-// stay, and find out what a deposed leader answers.
+// gone is the threshold below which a failure suggests that the member is down, so the client switches members. After a
+// slower failure the client may stay, in order to observe a deposed leader.
 const gone = 20 * time.Millisecond
 
-// session is one client at work.
+// session is the state of one workload client.
 type session struct {
 	ctx      context.Context //nolint:containedctx // a session is one run
 	env      *Env
 	root     string // the workload's directory
 	names    []string
-	index    int // its number among the clients of the workload
+	index    int // position among the workload's clients
 	client   *Client
 	rng      *rand.Rand
-	looks    *rand.Rand // decides when to read what was changed; separate, so that it does not influence the other choices
+	looks    *rand.Rand // random source for auxiliary requests; separate so that it does not affect rng
 	careless careless
-	left     int // remaining steps; negative: no limit
-	values   int // number of values so far
-	began    int // number of operations so far
-	// latest is the highest store index in any answer.
+	left     int // remaining steps, or negative for no limit
+	values   int // number of values generated so far
+	began    int // number of operations started so far
+	// latest is the highest store index in any response.
 	latest  uint64
-	err     error // the error of the recorder
+	err     error // first error from the recorder
 	backups backups
 }
 
@@ -80,7 +78,7 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 	return s
 }
 
-// next waits for the time of the next step. It returns false if there is none.
+// next waits until the next step is due. It returns false if the session should stop.
 func (s *session) next() bool {
 	if s.err != nil || s.left == 0 {
 		return false
@@ -115,9 +113,8 @@ func (s *session) moveAway() {
 	}
 }
 
-// perform performs an operation and records it. When the context ends operations in progress are
-// finished, except for watches. After that no operation starts: it returns as failed and is not
-// recorded, like one that is left out. A careless client may send others at the same time.
+// perform executes and records an operation, possibly pipelined with others. Once the context is done, operations in
+// progress run to completion, except for watches, and new operations fail without being sent or recorded.
 func (s *session) perform(o Operation) Operation {
 	if s.skipsNext() {
 		o.Outcome = Fail
@@ -130,7 +127,7 @@ func (s *session) perform(o Operation) Operation {
 	return ops[at]
 }
 
-// send performs operations together and records them.
+// send executes ops as one pipeline and records them.
 func (s *session) send(ops []Operation) {
 	ctx := context.Background()
 	if slices.ContainsFunc(ops, func(o Operation) bool { return watches(o.Op) }) {
@@ -152,16 +149,15 @@ func (s *session) record(ops []Operation) {
 	}
 }
 
-// leavesOut reports whether the next operation is not to be performed.
+// skipsNext counts the next operation and reports whether it should be skipped.
 func (s *session) skipsNext() bool {
 	n := s.began
 	s.began++
 	return s.ctx.Err() != nil || s.env.Skip != nil && s.env.Skip(s.client.Process, n)
 }
 
-// do performs an operation. Without an answer the client may switch to another member, and always
-// does if there was no process. After a confirmed change it sometimes reads the local view of the
-// same member, which must have it, or saves a snapshot.
+// do performs an operation. If there is no response, the client may switch members, and always does if the member is
+// down. After an acknowledged write, it sometimes saves a snapshot or reads the key locally from the same member.
 func (s *session) do(o Operation) Operation {
 	o = s.perform(o)
 	if !o.Op.Reads() && o.Outcome == OK {
@@ -188,7 +184,7 @@ func (s *session) look(key string) {
 	}
 }
 
-// restore sends the last snapshot that the client has saved, every now and then.
+// restore occasionally restores the client's last saved snapshot.
 func (s *session) restore() {
 	switch {
 	case !s.env.Restores:
@@ -201,7 +197,7 @@ func (s *session) restore() {
 	}
 }
 
-// everywhere reads from all members, one after the other.
+// everywhere reads key from each member in turn.
 func (s *session) everywhere(k Kind, key string) {
 	home := s.client.Endpoint
 	for _, endpoint := range s.env.Endpoints {
@@ -211,11 +207,11 @@ func (s *session) everywhere(k Kind, key string) {
 	s.client.Endpoint = home
 }
 
-// longestOneIn is the chance of a value to be as long as the limit, with Env.Longest: one in so many.
-// One in four of these is one byte longer.
+// longestOneIn is the inverse probability that a value has the maximum size, if Env.Longest is set. A quarter of these
+// values exceed the limit by one byte.
 const longestOneIn = 25
 
-// fresh returns a value that no other client writes.
+// fresh returns a value that is unique within the run.
 func (s *session) fresh() string {
 	s.values++
 	v := fmt.Sprintf("p%d-%d", s.client.Process, s.values-1)
@@ -228,16 +224,16 @@ func (s *session) fresh() string {
 	return v
 }
 
-// pick draws one of several items.
+// pick returns a random element of from.
 func pick[T any](s *session, from []T) T { return from[s.rng.IntN(len(from))] }
 
-// chosen is a type of operation with its weight.
+// chosen is an operation kind with a selection weight.
 type chosen struct {
 	kind   Kind
 	weight int
 }
 
-// choose draws a type by weight.
+// choose picks a random operation kind according to the weights.
 func (s *session) choose(among []chosen) Kind {
 	sum := 0
 	for _, c := range among {
@@ -252,13 +248,13 @@ func (s *session) choose(among []chosen) Kind {
 	return Read
 }
 
-// seen is what a client believes to be the state of a key; the zero value: it does not exist.
+// seen is the last state of a key that a client observed. The zero value means that the key does not exist.
 type seen struct {
 	value string
-	index uint64 // 0: unknown
+	index uint64 // 0 if unknown
 }
 
-// learn updates the belief from the result of an operation on the key.
+// learn updates k from the result of an operation on the key.
 func (k *seen) learn(o *Operation) {
 	switch {
 	case o.Missing && (o.Op.Reads() || o.Outcome != OK):
@@ -277,9 +273,8 @@ func (k *seen) learn(o *Operation) {
 	}
 }
 
-// condition makes o depend on what was seen: the value, the index or both. It returns false if
-// nothing was seen. With both the index is sometimes an old one, so that the value alone must not
-// be enough.
+// condition makes o conditional on the observed value, index or both. It returns false if nothing was observed. When
+// both are used, the index is sometimes stale, to verify that a matching value is not sufficient.
 func (s *session) condition(o *Operation, k seen) bool {
 	by := s.rng.IntN(5)
 	switch {
@@ -298,7 +293,7 @@ func (s *session) condition(o *Operation, k seen) bool {
 	return true
 }
 
-// writes reports whether operations of the type have a value.
+// writes reports whether operations of kind k store a value.
 func writes(k Kind) bool {
 	switch k {
 	case Write, Create, Update, CAS, InOrder:

@@ -6,30 +6,29 @@ import (
 	"time"
 )
 
-// The chances of a client, with Env.Backups, to back up tables before a step, and to restore some: one in so
-// many.
+// Inverse probabilities that a client backs up or restores tables before a step, if Env.Backups is set.
 const (
 	backupOneIn       = 15
 	restoreTableOneIn = 8
 )
 
 const (
-	// backupsKept is how many of its last backups a client restores.
+	// backupsKept is the number of recent backups from which a client restores.
 	backupsKept = 4
-	// tablesPatience is how long a client waits for a backup or a restore. Some leave much earlier.
+	// tablesPatience is the timeout for a backup or restore. Some requests use briefPatience instead.
 	tablesPatience = 5 * time.Second
 	briefPatience  = 30 * time.Millisecond
 )
 
-// backups has what a client knows of its backups.
+// backups tracks the backups that a client has requested.
 type backups struct {
 	made []savedTables
 	n    int
-	// failed is the id of the last one, if it failed. Nothing of it may be left.
+	// failed is the ID of the last backup if it failed. A failed backup must leave no files.
 	failed string
 }
 
-// useBackups backs up tables, and restores them, every now and then.
+// useBackups occasionally backs up or restores tables.
 func (s *session) useBackups() {
 	if s.env.Backups == "" {
 		return
@@ -42,10 +41,10 @@ func (s *session) useBackups() {
 	}
 }
 
-// ownTable returns the table in which the client works.
+// ownTable returns the table that contains the workload's keys.
 func (s *session) ownTable() string { return s.root[1:] }
 
-// tablesPatience draws how long the client waits.
+// tablesPatience picks a timeout for a backup or restore.
 func (s *session) tablesPatience() time.Duration {
 	if s.looks.IntN(6) == 0 {
 		return time.Duration(s.looks.Int64N(int64(briefPatience)))
@@ -53,10 +52,10 @@ func (s *session) tablesPatience() time.Duration {
 	return tablesPatience
 }
 
-// backUp makes a backup. After one that has failed, the same id must do.
+// backUp creates a backup. It reuses the ID of a failed backup, which must be available again.
 func (s *session) backUp() {
 	b := &s.backups
-	if s.looks.IntN(2) == 0 { // so that there are keys directly below the root
+	if s.looks.IntN(2) == 0 { // populate the table of top-level keys
 		s.perform(Operation{Op: Write, Key: fmt.Sprintf("/p%d", s.client.Process), Arg: s.fresh()})
 	}
 	id := b.failed
@@ -84,13 +83,13 @@ func (s *session) backUp() {
 	b.made = b.made[max(0, len(b.made)-backupsKept):]
 }
 
-// restoreTables restores some tables of a backup, or all, through the member that has made it.
+// restoreTables restores one or all tables of a backup through the member that created it.
 func (s *session) restoreTables() {
 	from := s.backups.made[s.looks.IntN(len(s.backups.made))]
 	tables := slices.Clone(from.tables)
 	switch {
 	case len(tables) == 0:
-		tables = []string{s.ownTable()} // it is unknown whether there is a backup
+		tables = []string{s.ownTable()} // the backup may not exist
 	case s.looks.IntN(2) == 0:
 		at := s.looks.IntN(len(tables))
 		tables = tables[at : at+1]

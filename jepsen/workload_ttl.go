@@ -10,14 +10,14 @@ var ttlKinds = []chosen{
 	{Read, 16}, {LocalRead, 6}, {List, 6},
 }
 
-// How long before and after the expiry of a key a client reads it.
+// Bounds of the window around a key's expiry in which a client reads the key.
 const (
 	tooEarly = 300 * time.Millisecond
 	tooLate  = 900 * time.Millisecond
 )
 
-// workTTL sets TTLs for keys and a directory. It renews some and lets others expire. After an
-// expiry it reads the key from every member.
+// workTTL sets TTLs on keys and a directory, refreshes some, and lets others expire. Around an expiry, it reads the key
+// from every member.
 func workTTL(s *session) {
 	own := fmt.Sprintf("%s/p%d", s.root, s.client.Process)
 	for s.next() {
@@ -41,7 +41,7 @@ func workTTL(s *session) {
 			o.Key, o.TTL = s.root+"/d", s.lifetime()
 		case RemoveAll:
 			o.Key = s.root + "/d"
-		case Update: // without a TTL, unless one is set
+		case Update: // an update without a TTL clears the existing TTL
 			if s.oneIn(2) {
 				o.TTL = s.lifetime()
 			}
@@ -55,11 +55,10 @@ func workTTL(s *session) {
 	}
 }
 
-// lifetime draws a TTL in seconds.
+// lifetime returns a random TTL in seconds.
 func (s *session) lifetime() int64 { return 1 + s.rng.Int64N(6) }
 
-// letExpire writes a key that no other client uses, may renew it, and reads it at about the time of
-// its expiry.
+// letExpire writes a private key, optionally refreshes it, and reads it around the time that it expires.
 func (s *session) letExpire(key string) {
 	o := s.do(Operation{Op: Write, Key: key, Arg: s.fresh(), TTL: 1 + s.rng.Int64N(3)})
 	if s.oneIn(3) {
@@ -68,7 +67,7 @@ func (s *session) letExpire(key string) {
 		}
 		renewal := Operation{Op: Refresh, Key: key, TTL: 1 + s.rng.Int64N(3)}
 		if s.oneIn(2) {
-			renewal.PrevIndex = o.ModifiedIndex // 0: unknown, so there is no condition
+			renewal.PrevIndex = o.ModifiedIndex // 0 if unknown, which makes the refresh unconditional
 		}
 		o = s.do(renewal)
 	}

@@ -4,8 +4,8 @@ var stirKinds = []chosen{{Write, 45}, {Create, 8}, {Update, 8}, {Delete, 12}, {M
 
 var stirPaths = []string{"/a", "/b", "/d/a", "/d/b", "/d/_x", "/d/e/a"}
 
-// workWatch makes all clients but the first watch their own directory and those of the other
-// workloads. The first one, if it is not alone, makes changes for them.
+// workWatch watches the directories of this and other workloads. If there are several clients, the first generates
+// events for the others.
 func workWatch(s *session) {
 	if s.index == 0 && s.env.Clients > 1 {
 		s.stir()
@@ -29,7 +29,7 @@ func workWatch(s *session) {
 	}
 }
 
-// stir changes a small tree in every way that watches may or may not see.
+// stir modifies a small tree, generating both visible and hidden events.
 func (s *session) stir() {
 	for s.next() {
 		o := Operation{Op: s.choose(stirKinds), Key: s.root + pick(s, stirPaths)}
@@ -49,15 +49,15 @@ func (s *session) stir() {
 	}
 }
 
-// watcher is a session that watches one place for a while.
+// watcher is a session that issues a series of watches on one key.
 type watcher struct {
 	*session
 	key       string
 	recursive bool
-	from      uint64 // the index to continue from
+	from      uint64 // waitIndex of the next watch
 }
 
-// target draws the place to watch.
+// target picks a random key to watch.
 func (w *watcher) target() {
 	of := pick(w.session, keyWorkloads())
 	w.key, w.recursive = "/"+of.name, true
@@ -71,16 +71,16 @@ func (w *watcher) target() {
 		w.key, w.recursive = w.key+pick(w.session, stirPaths), w.oneIn(3)
 	case p < 30 && of.keys > 0:
 		w.key, w.recursive = w.key+"/0", w.oneIn(3)
-	case p < 35: // a directory without recursion: only changes of the directory itself
+	case p < 35: // non-recursive: only changes to the directory itself
 		w.recursive = false
 	}
 }
 
-// begin draws the index to start from. It returns false if it needs an index and none is known.
+// begin picks a random start index. It returns false if the current index is needed but cannot be read.
 func (w *watcher) begin() bool {
 	p := w.rng.IntN(100)
 	if p < 15 {
-		return true // from the next event
+		return true // start at the next event
 	}
 	look := w.do(Operation{Op: LocalRead, Key: w.key})
 	if look.EtcdIndex == 0 {
@@ -89,30 +89,29 @@ func (w *watcher) begin() bool {
 	w.from = look.EtcdIndex + 1
 	back := uint64(0)
 	switch {
-	case p < 55: // without a gap
+	case p < 55: // start immediately after the read
 	case p < 80:
 		back = w.rng.Uint64N(40)
-	case p < 88: // about where the event ring begins
+	case p < 88: // start near the oldest event in the ring
 		back = uint64(w.env.Ring) + w.rng.Uint64N(20)
 		back -= min(back, 10)
 	case p < 95:
 		back = w.from - 1
-	default: // an index in the future
+	default: // start at a future index
 		w.from += 1 + w.rng.Uint64N(20)
 	}
 	w.from -= min(back, w.from-1)
 	return true
 }
 
-// follow makes a few watches, each continuing where the last one ended, through this or another
-// member.
+// follow issues a series of watches, each resuming after the previous one, and occasionally switches members.
 func (w *watcher) follow(k Kind, times int) {
 	for range times {
 		o := w.do(Operation{Op: k, Key: w.key, Recursive: w.recursive, WaitIndex: w.from})
 		switch {
 		case len(o.Events) > 0:
 			w.from = o.Events[len(o.Events)-1].Index + 1
-		case o.ErrorCode != 0 && o.EtcdIndex != 0: // the event ring no longer has the index
+		case o.ErrorCode != 0 && o.EtcdIndex != 0: // the index was evicted from the event ring
 			w.from = o.EtcdIndex + 1
 		}
 		if w.oneIn(6) {

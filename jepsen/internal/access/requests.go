@@ -18,7 +18,7 @@ var (
 	RootRequests = []string{
 		"GET /v2/auth/users", "GET /v2/auth/users/root", "GET /v2/auth/roles", "GET /v2/auth/roles/worker", "GET /v2/auth/tokens",
 		"DELETE /v2/members/1", "POST /v2/members", "PUT /v2/members/1", "PUT /v2/quota", "GET /v2/usage",
-		"PUT /v1/snapshot?dc=dc1", // the query keeps faults that wait for a restore from striking
+		"PUT /v1/snapshot?dc=dc1", // sleep waits for d. It returns false if the session's context is done.
 		"GET /v1/agent/self", "GET /v1/agent/members", "GET /v1/agent/metrics", "GET /v1/operator/raft/configuration?stale",
 		"GET /v1/operator/autopilot/health", "DELETE /v1/operator/raft/peer", "GET /v1/cluster", "GET /v1/nodes", "GET /v1/bootstrap",
 		"GET /api/v1/secrets", "DELETE /api/v1/secrets/absent", "GET /api/v1/restore", "POST /db/v1/restore", "GET /api/v1/backups",
