@@ -7,7 +7,7 @@ func oneEdit(id, fault, file, old, replacement string) Mutant {
 	return Mutant{ID: id, Fault: fault, Known: "synthetic: guest coverage", Edits: []patch.Edit{{File: file, Old: old, New: replacement}}}
 }
 
-// accessAndRestore are bugs in situations that guest coverage showed to be missing.
+// accessAndRestore lists mutants in access control and restore code that coverage showed to be untested.
 var accessAndRestore = []Mutant{
 	oneEdit("M130", "a user's old password still authenticates status requests on members that have cached it",
 		"node/auth/checker.go", "return u != nil && u.Password == i.hash", "return u != nil && u.Password == i.hash || u != nil"),

@@ -15,23 +15,21 @@ const DefaultBudget = 3 * time.Minute
 // maxSeeds bounds a campaign whose runs take no measurable time.
 const maxSeeds = 100_000
 
-// ErrCampaign is wrapped by errors about a run that says nothing about its module: it could not be
-// run, or ended without a verdict that counts.
+// ErrCampaign is wrapped by the errors of [Campaign.Hunt], which mean that a run could not be completed.
 var ErrCampaign = errors.New("campaign")
 
 // Outcome is the result of one run.
 type Outcome struct {
 	Verdict sim.Verdict
-	// Checker is the checker that found the fault, or the verdict if it was not a checker.
+	// Checker is the checker that detected the bug, or the verdict if no checker did.
 	Checker string
-	// Detail describes it in one line.
+	// Detail is a one-line description of the failure.
 	Detail string
-	// CPU is the processor time of the run, user and system.
+	// CPU is the user and system CPU time of the run.
 	CPU time.Duration
 }
 
-// Red reports whether the run found a fault of the cluster. A run without a conclusion, or one that
-// was not deterministic, found none.
+// Red reports whether the run detected a bug. It is false for inconclusive and nondeterministic runs.
 func (o Outcome) Red() bool {
 	switch o.Verdict {
 	case sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash:
@@ -40,18 +38,16 @@ func (o Outcome) Red() bool {
 	return false
 }
 
-// Play runs one seed with the mutant that has this ID. An error ends the campaign. A fault of the
-// cluster is not an error.
+// Play runs one seed with the given mutant. An error aborts the campaign; a detected bug is not an error.
 type Play func(ctx context.Context, id string, seed uint64) (Outcome, error)
 
-// Campaign describes the search for the fault of a build.
+// Campaign configures the search for a seed that catches a mutant.
 type Campaign struct {
 	// Play is required.
 	Play Play
-	// Budget is the CPU time after which no new seed is started; 0: DefaultBudget.
+	// Budget is the CPU time after which no new seed is started. Zero means DefaultBudget.
 	Budget time.Duration
-	// First is the first seed. The others follow it one by one. Use seeds that were not used to
-	// tune the simulator.
+	// First is the first of the consecutive seeds to run. Avoid seeds that were used to tune the simulator.
 	First uint64
 	// Played, if set, is called after every run.
 	Played func(seed uint64, o Outcome)
@@ -59,19 +55,19 @@ type Campaign struct {
 
 // Score is the result of a campaign.
 type Score struct {
-	// Seeds is the number of runs, CPU their total time, and Seed the last one.
+	// Seeds is the number of runs, Seed is the last seed, and CPU is the total CPU time.
 	Seeds int
 	Seed  uint64
 	CPU   time.Duration
-	// Outcome is the first failed run; meaningful if Caught.
+	// If Caught is set, Outcome describes the run that caught the mutant.
 	Caught  bool
 	Outcome Outcome
-	// Undecided counts runs without a conclusion. They are included in Seeds and CPU.
+	// Undecided counts inconclusive runs. They are included in Seeds and CPU.
 	Undecided int
 }
 
-// Hunt runs new seeds with the mutant that has this ID until the first one fails, or until the
-// budget is spent. At least one seed runs. If it returns an error the score has the runs before it.
+// Hunt runs seeds with the given mutant until a run fails or the budget is exhausted. It always runs at least one seed.
+// On error, the score covers the completed runs.
 func (c Campaign) Hunt(ctx context.Context, id string) (Score, error) {
 	budget := c.Budget
 	if budget == 0 {

@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// clients are faults that show only if clients treat their connections badly.
+// clients lists mutants that only slow or stalled clients expose.
 var clients = []Mutant{
 	{
 		ID:    "M73",

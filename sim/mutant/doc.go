@@ -1,15 +1,13 @@
-// Package mutant plants known faults in builds of the guest, one at a time, and lets the simulator
-// search for them. The simulator's "ok" is worth something only if it finds these faults.
+// Package mutant tests the simulator by injecting known bugs into the guest, one at a time. A passing simulation is
+// meaningful only if the simulator detects these bugs.
 //
-// Every fault in All is one that a similar store has had, or nearly had. From M50 on some faults
-// break a promise that few checkers look at. The faults are planted in the current production
-// sources. An edit whose text has changed fails to apply, so no mutant can become a build without a
-// fault unnoticed. A Campaign runs new seeds against one mutant until one fails or the time is
-// spent. WriteTable writes the results of all of them, including those that were not caught.
+// Most mutants in [All] reproduce a bug of a similar store or, from M50 on, violate a guarantee that few checkers
+// cover. Mutants patch the current production source, and a patch that no longer applies fails the build. A [Campaign]
+// runs seeds against one mutant until a run fails or the budget is exhausted. [WriteTable] reports the results,
+// including mutants that survived.
 //
-// If production has several guards against a fault, a mutant has several edits: the fault, and the
-// removal of the other guards. Some faults of Raft only show if the transport sends a message
-// twice, which ours never does. Then an edit makes it do that.
+// If production code has several defenses against a bug, the mutant removes all of them. Some Raft bugs require
+// duplicate messages, which the transport never sends, so those mutants also patch the transport.
 //
-// Faults of the environment are not mutants. The simulator produces those itself.
+// Environmental faults, such as partitions, are not mutants; the simulator injects those itself.
 package mutant

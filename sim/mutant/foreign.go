@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// foreign has faults in how a member recognizes its own cluster and members of other clusters.
+// foreign lists mutants in the checks that reject members of other clusters.
 var foreign = []Mutant{
 	{
 		ID:    "M67",

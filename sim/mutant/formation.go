@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// formation has bugs that show only in runs whose nodes find their cluster by gossip.
+// formation lists mutants that require gossip-based cluster formation.
 var formation = []Mutant{
 	{
 		ID:    "M116",

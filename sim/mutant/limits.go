@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// limits are faults that show only at a limit that no run reaches unless it is drawn small.
+// limits lists mutants that are exposed only when a run reduces a limit.
 var limits = []Mutant{
 	{
 		ID:    "M77",

@@ -13,18 +13,17 @@ import (
 // moduleRaft is the path of the dependency that some mutants change.
 const moduleRaft = "github.com/hashicorp/raft"
 
-// Mutant is a fault planted in a build.
+// Mutant is a bug to inject into a build.
 type Mutant struct {
 	// ID is "M" and two or three digits.
 	ID string
-	// Fault describes the fault in one sentence.
+	// Fault describes the bug in one sentence.
 	Fault string
-	// Known says where the fault is known from.
+	// Known cites the origin of the bug.
 	Known string
-	// Hard says why it is hard to catch, and what would help, for the page if it is not caught;
-	// empty: it is not hard.
+	// Hard, if set, explains why the bug is hard to catch. The report shows it if the mutant survives.
 	Hard string
-	// Edits are the changes that plant it.
+	// Edits are the source patches that inject the bug.
 	Edits []patch.Edit
 }
 
@@ -38,7 +37,7 @@ func All() []Mutant {
 // Compare orders mutants by the numbers in their IDs.
 func Compare(a, b Mutant) int { return cmp.Or(len(a.ID)-len(b.ID), strings.Compare(a.ID, b.ID)) }
 
-// ByID returns the mutant with an ID.
+// ByID returns the mutant with the given ID.
 func ByID(id string) (Mutant, bool) {
 	all := All()
 	i := slices.IndexFunc(all, func(m Mutant) bool { return m.ID == id })
@@ -48,7 +47,7 @@ func ByID(id string) (Mutant, bool) {
 	return all[i], true
 }
 
-// Edits returns the edits of some mutants by ID, for [build.Options.Mutants] or [patch.Sources.Variants].
+// Edits returns the edits of the given mutants, keyed by ID, for [build.Options.Mutants] or [patch.Sources.Variants].
 func Edits(list []Mutant) map[string][]patch.Edit {
 	edits := map[string][]patch.Edit{}
 	for _, m := range list {
@@ -57,8 +56,8 @@ func Edits(list []Mutant) map[string][]patch.Edit {
 	return edits
 }
 
-// Build builds a guest that contains some mutants, and writes it to the file out. [sim.Options.Mutant] selects one for a
-// run. The working directory must be inside the module.
+// Build writes a guest that contains the given mutants to the file out. [sim.Options.Mutant] selects one for a run. The
+// working directory must be inside the module.
 func Build(ctx context.Context, list []Mutant, out string) error {
 	return build.Guest(ctx, build.Options{Package: build.GuestPackage, Out: out, Mutants: Edits(list)})
 }

@@ -90,7 +90,7 @@ var reads = []Mutant{
 			File: "node/replica/serving.go",
 			Old:  "id == \"\" || !g.caughtUp() {\n",
 			New:  "id == \"\" {\n",
-		}, { // the linearizable read at the start would hide the fault
+		}, { // the linearizable read at startup would mask the bug
 			File: "node/replica/serving.go",
 			Old:  "g.proxied.count.Store(1)",
 			New:  "g.proxied.count.Store(0)",

@@ -17,7 +17,7 @@ var replication = []Mutant{
 				Old: "	if quorumMatchIndex > c.commitIndex && quorumMatchIndex >= c.startIndex {\n",
 				New: "	if quorumMatchIndex > c.commitIndex {\n",
 			},
-			// One message has up to sixteen entries, nearly always with the first one of the leader's own term. Now each is sent alone.
+			// Send one entry per message, because a batch nearly always includes an entry of the leader's own term.
 			{
 				File: "node/replica/raft.go",
 				Old:  "	c.MaxAppendEntries = 16\n",
@@ -35,7 +35,7 @@ var replication = []Mutant{
 				Old: "			if entry.Term != storeEntry.Term {\n				r.logger.Warn(\"clearing log suffix\"",
 				New: "			if entry.Index <= lastLogIdx {\n				r.logger.Warn(\"clearing log suffix\"",
 			},
-			// This transport sends nothing twice. Now it does, like one that repeats a message after a lost answer: the same bytes, late.
+			// Make the transport send delayed duplicates, as if it retried after a lost response.
 			{
 				File: "transport/raftrpc/instance_transport.go",
 				Old:  "	took, err := it.call(req)\n	if req.class == ClassAppend {\n",
@@ -75,7 +75,7 @@ var replication = []Mutant{
 		Edits: []patch.Edit{{
 			File: "node/replica/forwarder.go",
 			Old:  "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrUnknown)\n",
-			// After ErrNoLeader the caller tries again, because it means that nothing was done.
+			// The caller retries on ErrNoLeader, which means that the write was not applied.
 			New: "			return frame{}, fmt.Errorf(\"%w (lost the connection to the leader)\", ErrNoLeader)\n",
 		}},
 	},

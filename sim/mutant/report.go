@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Apart is the distance between the first seeds of two campaigns. No campaign runs as many seeds.
+// Apart is the distance between the first seeds of consecutive campaigns. It exceeds the length of any campaign.
 const Apart = 1 << 20
 
 // Row is a mutant with the results of all campaigns against it.
@@ -19,11 +19,11 @@ type Row struct {
 
 // Report is the table that "holdfast-sim mutants" writes.
 type Report struct {
-	// Rows is in the order of the page.
+	// Rows holds one row per mutant, in display order.
 	Rows []Row
 	// Campaigns is the number of campaigns against each mutant.
 	Campaigns int
-	// Clean is the total for the build without a fault, on the seeds of all campaigns.
+	// Clean is the result of running the seeds of all campaigns without a mutant.
 	Clean Score
 	// Budget is the maximum CPU time of each campaign.
 	Budget time.Duration
@@ -50,10 +50,9 @@ func (r *Row) first() *Score {
 	return nil
 }
 
-// fired lists the checkers that caught the mutant, the most frequent first. If there was more than
-// one campaign it includes how often.
+// fired lists the checkers that caught the mutant, most frequent first, with counts if there were several campaigns.
 func (r *Row) fired() string {
-	times := map[string]int{} // read by key only
+	times := map[string]int{} // never iterated
 	var names []string
 	for i := range r.Scores {
 		if s := &r.Scores[i]; s.Caught {
@@ -71,14 +70,13 @@ func (r *Row) fired() string {
 	return strings.Join(names, ", ")
 }
 
-// measured is a measured value. If open is set the measurement ended there, and the real value is
-// greater.
+// measured is a measurement. If open is set, value is only a lower bound.
 type measured struct {
 	value float64
 	open  bool
 }
 
-// text formats the value.
+// text formats the value, with a ">" prefix for a lower bound.
 func (m measured) text(format string) string {
 	text := fmt.Sprintf(format, m.value)
 	if m.open {
@@ -87,7 +85,7 @@ func (m measured) text(format string) string {
 	return text
 }
 
-// median returns the middle value. Open values are greater than all others.
+// median returns the median of list. Lower bounds sort after all exact values.
 func median(list []measured) measured {
 	if len(list) == 0 {
 		return measured{}
@@ -106,8 +104,7 @@ func median(list []measured) measured {
 	return measured{(lo.value + hi.value) / 2, hi.open}
 }
 
-// seeds and cpu return the median over the campaigns of the runs and the seconds until the first
-// failed run.
+// seeds and cpu return the median number of runs and CPU seconds needed to catch the mutant.
 func (r *Row) seeds() measured {
 	return r.median(func(s *Score) float64 { return float64(s.Seeds) })
 }
@@ -124,7 +121,7 @@ func (r *Row) median(of func(*Score) float64) measured {
 	return median(list)
 }
 
-// cpu returns the median over the mutants of their CPU times.
+// cpu returns the median CPU time per mutant.
 func (r *Report) cpu() measured {
 	list := make([]measured, 0, len(r.Rows))
 	for i := range r.Rows {
@@ -133,7 +130,7 @@ func (r *Report) cpu() measured {
 	return median(list)
 }
 
-// Caught counts the mutants that at least half of the campaigns caught: one of one, two of three.
+// Caught returns the number of mutants that were caught in at least half of their campaigns.
 func (r *Report) Caught() int {
 	n := 0
 	for i := range r.Rows {
@@ -144,10 +141,10 @@ func (r *Report) Caught() int {
 	return n
 }
 
-// Missed counts the other mutants.
+// Missed returns the number of mutants that [Report.Caught] does not count.
 func (r *Report) Missed() int { return len(r.Rows) - r.Caught() }
 
-// missedSomewhere lists the mutants that not every campaign caught.
+// missedSomewhere returns the mutants that survived at least one campaign.
 func (r *Report) missedSomewhere() (list []*Row) {
 	for i := range r.Rows {
 		if row := &r.Rows[i]; row.Caught() < len(row.Scores) {

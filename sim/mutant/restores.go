@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// restores are faults that show only if clients restore snapshots.
+// restores lists mutants that only snapshot restores expose.
 var restores = []Mutant{
 	{
 		ID:    "M89",

@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// rights are faults that show only if the rights of clients change.
+// rights lists mutants that only permission changes expose.
 var rights = []Mutant{
 	{
 		ID:    "M98",

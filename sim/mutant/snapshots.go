@@ -23,7 +23,7 @@ var snapshots = []Mutant{
 				Old:  "	if req.LastLogIndex > it.t.cfg.AppliedIndex() {\n",
 				New:  "	if req.LastLogIndex > 0 {\n",
 			},
-			// This transport sends nothing twice. Now it does, like one that repeats a message after a lost answer: the same bytes, late.
+			// Make the transport send delayed duplicates, as if it retried after a lost response.
 			{
 				File: "transport/raftrpc/install.go",
 				Old:  "	err := it.closeCause(it.sendInstall(id, target, args, resp, data))\n",
@@ -68,7 +68,8 @@ var snapshots = []Mutant{
 				Old:  "emptied: func() { wait.Signal(r.logEmptied) },",
 				New:  "emptied: func() { wait.Signal(nil) },",
 			},
-			// With two entries inflight a deposed leader has so few uncommitted ones that an installed snapshot hardly ever ends among them.
+			// Raise the in-flight limit. Otherwise a deposed leader rarely has uncommitted entries beyond an installed
+			// snapshot.
 			{File: "node/replica/batcher.go", Old: "*inflightEntry, maxInflight)", New: "*inflightEntry, 64)"},
 			{File: "node/replica/batcher_run.go", Old: "len(b.inflight) < maxInflight", New: "len(b.inflight) < 64"},
 		},

@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// stops are faults that show only if a member stops in order.
+// stops lists mutants that only a graceful shutdown exposes.
 var stops = []Mutant{
 	{
 		ID:    "M71",

@@ -9,7 +9,7 @@ import (
 	"holdfast/jepsen/bench"
 )
 
-// WriteTable writes the page in Markdown. The same report gives the same bytes.
+// WriteTable writes the report as Markdown. The output is deterministic.
 func WriteTable(w io.Writer, r *Report) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Mutation testing results\n\n")
@@ -61,7 +61,7 @@ func campaigns(n int) string {
 	return fmt.Sprintf("In each of %d campaigns, new seeds were", n)
 }
 
-// writeSurvivors explains for each missed mutant why it was missed, as far as that is known.
+// writeSurvivors lists the missed mutants and the likely reasons.
 func (r *Report) writeSurvivors(b *strings.Builder) {
 	list := r.missedSomewhere()
 	if len(list) == 0 {

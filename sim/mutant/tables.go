@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// tables are faults that show only if clients back up tables and restore them.
+// tables lists mutants that only table backups and restores expose.
 var tables = []Mutant{
 	{
 		ID:    "M93",
@@ -25,7 +25,7 @@ var tables = []Mutant{
 				Old:  "	if err := w.write(tables, func() { b.update(func(p *Progress) { p.TablesDone++ }) }); err != nil {\n",
 				New:  "	if err := w.write(tables, func() {\n		if later, err := view(ctx); err == nil {\n			w.view = later\n		}\n	}); err != nil {\n",
 			},
-			{ // a restore refuses nodes that are newer than their backup
+			{ // disable the check that rejects nodes newer than their backup
 				File: "node/backup/shard.go",
 				Old:  " || n.Modified > r.want.Index {",
 				New:  " {",

@@ -4,8 +4,8 @@ import (
 	"holdfast/sim/patch"
 )
 
-// unseen are faults that no run showed before goroutines could be interrupted between two statements, clients sent every
-// request, every field and promise of an answer was checked, excuses had an end, and goroutines went on during an fsync.
+// unseen lists mutants that earlier versions of the simulator missed. They require preemption between statements, full
+// request coverage, strict response checks, or concurrency during an fsync.
 var unseen = []Mutant{
 	{
 		ID:    "M100",

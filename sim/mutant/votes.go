@@ -15,7 +15,7 @@ var votes = []Mutant{
 		return fmt.Errorf("write stable record: %w", err)
 	}
 `,
-			// The first records are synced. A member without any refuses to start, which would hide the fault.
+			// Sync the first records. A member with none fails to start, which would mask the bug.
 			New: `	err := durable.WriteFile(s.path+durable.TempSuffix, rec.encode())
 	if err == nil {
 		err = durable.Rename(s.path+durable.TempSuffix, s.path)

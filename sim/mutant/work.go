@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// work are faults that show only if long work takes time, so that something happens meanwhile.
+// work lists mutants that are exposed only when long operations consume virtual time.
 var work = []Mutant{
 	{
 		ID:    "M69",
