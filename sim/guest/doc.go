@@ -1,12 +1,12 @@
 //go:build wasip1
 
-// Command guest is what the simulator runs as WebAssembly. As a member it is the production replica
-// behind its production HTTP server. As a client it is package sim/client, and as an operator package sim/operator. It builds for
-// GOOS=wasip1 GOARCH=wasm only, and works only in package sim's host, which passes these arguments
-// (see newScenario in package sim):
+// Command guest is the WebAssembly program that the simulator runs. Depending on its role, it runs the production
+// server, the clients (package sim/client), an operator (package sim/operator) or a recovery drill. It builds only for
+// GOOS=wasip1 GOARCH=wasm and runs only inside the simulator, which invokes it as:
 //
 //	guest member NAME IP INITIAL-CLUSTER KNOBS [existing]
 //	guest node FLAGS KNOBS
+//	guest recover NAME IP KNOBS APPLIED-LOG-INDEX
 //	guest client CONFIG
 //	guest operator TASK
 package main

@@ -29,10 +29,10 @@ type gossip struct {
 
 	mu    sync.Mutex
 	self  rumor
-	known map[string]rumor // the other nodes, by peer address
+	known map[string]rumor // other nodes, keyed by peer address
 }
 
-// rumor is what a node reported about itself at one of its heartbeats.
+// rumor is a node's self-reported state at one heartbeat.
 type rumor struct {
 	Node  cluster.Node
 	Beat  int64
@@ -41,7 +41,7 @@ type rumor struct {
 
 // table is the message in both directions of an exchange.
 type table struct {
-	Join   bool // the receiver rejects the whole table if it contains another cluster
+	Join   bool // if set, the receiver rejects the table if it includes nodes of another cluster
 	Rumors []rumor
 }
 
@@ -65,14 +65,14 @@ func (g *gossip) accept() {
 	for {
 		c, err := g.cfg.Streams.Accept()
 		if err != nil {
-			return // closed
+			return // the listener is closed
 		}
 		go func() {
 			defer c.Close()
 			var theirs table
 			if c.SetDeadline(time.Now().Add(exchangeTimeout)) == nil && json.NewDecoder(c).Decode(&theirs) == nil &&
 				json.NewEncoder(c).Encode(g.table(theirs.Join)) == nil {
-				_ = g.merge(theirs) // the other side reports it
+				_ = g.merge(theirs) // the dialing node reports the same error
 			}
 		}()
 	}
@@ -110,7 +110,7 @@ func (g *gossip) table(join bool) table {
 	return t
 }
 
-// merge applies the checks of the production gossip: one for a join, and one for each node.
+// merge merges a peer's table, applying the same join and per-node checks as production gossip.
 func (g *gossip) merge(theirs table) error {
 	var nodes []cluster.Node
 	for _, r := range theirs.Rumors {
@@ -136,7 +136,7 @@ func (g *gossip) learn(r rumor) bool {
 	old, known := g.known[r.Node.PeerAddr]
 	switch {
 	case r.Node.PeerAddr == g.self.Node.PeerAddr:
-		g.self.Beat = max(g.self.Beat, r.Beat) // to override an earlier node at this address
+		g.self.Beat = max(g.self.Beat, r.Beat) // supersede a previous node at this address
 		return false
 	case r.Beat <= old.Beat, !known && r.Node.Status == cluster.Left:
 		return false

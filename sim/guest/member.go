@@ -28,8 +28,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// member runs the same code as cmd/holdfast's agent on the simulator's network and disk, until the
-// process is killed or asked to stop.
+// member runs the production agent on the simulated network and disk until it is killed or signaled to stop.
 func member(args []string) error {
 	existing := len(args) == 5 && args[4] == "existing"
 	if len(args) != 4 && !existing {
@@ -50,7 +49,7 @@ func member(args []string) error {
 	return serve(args[1], *run, daemon.Config{})
 }
 
-// configure returns the settings that all nodes have.
+// configure returns the settings common to all nodes.
 func configure(name, ip, knobsArg string, network transport.Network) (*node.Config, error) {
 	knobs, err := note.ParseKnobs(knobsArg)
 	if err != nil {
@@ -74,7 +73,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 	return &node.Config{Config: cfg, Backups: backup.Locations{Dirs: []string{"/"}}}, nil // as with --backup-dirs
 }
 
-// serve runs a node until it exits by itself or is signaled to stop. run may have a node already.
+// serve runs a node until it exits or is signaled to stop. It creates the node unless run.Node is set.
 func serve(ip string, cfg node.Config, run daemon.Config) error {
 	ctx, err := onSignal(ip, note.SignalPort)
 	if err != nil {
@@ -83,7 +82,7 @@ func serve(ip string, cfg node.Config, run daemon.Config) error {
 	return serveUntil(ctx, ip, cfg, run)
 }
 
-// serveUntil runs a node until it exits by itself or ctx is done.
+// serveUntil runs a node until it exits or ctx is done.
 func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Config) error {
 	if run.Log = cfg.Log.Module("agent"); run.Node == nil {
 		run.Node = node.New(cfg)
@@ -114,7 +113,7 @@ func scrape(ctx context.Context, n *node.Node) {
 	}
 }
 
-// onSignal returns a context that ends with the first connection to a port.
+// onSignal returns a context that is canceled by the first connection to port.
 func onSignal(ip string, port int) (context.Context, error) {
 	signals, err := simnet.Host().Listen(fmt.Sprintf("%s:%d", ip, port))
 	if err != nil {
@@ -130,12 +129,11 @@ func onSignal(ip string, port int) (context.Context, error) {
 	return ctx, nil
 }
 
-// observer reports to the host what the replica does. A guest has one thread, and Applied is called
-// by one goroutine, so its buffer needs no lock.
+// observer reports replica events to the simulator. Only one goroutine calls Applied, so buffer needs no lock.
 type observer struct {
 	buffer []byte
-	table  []kernel.Member // the last one that was reported
-	access *kernel.Access  // the same; nil: there were no users
+	table  []kernel.Member // last reported member table
+	access *kernel.Access  // last reported users and roles, or nil if there have been none
 }
 
 // Applied implements replica.Observer.

@@ -61,7 +61,7 @@ func noteIdentity(cluster, member uint64) {
 	}
 }
 
-// noteServers reports when a client agent has found its first server.
+// noteServers sends a Connected note once the client agent has found a server.
 func noteServers(a node.Upstream) {
 	for len(a.ServerURLs()) == 0 {
 		time.Sleep(200 * time.Millisecond)
@@ -85,7 +85,7 @@ func lookupHost(_ context.Context, host string) ([]string, error) {
 	return strings.Fields(string(b[:n])), nil
 }
 
-// eachAddress calls try with the addresses behind "host:port" until it succeeds.
+// eachAddress resolves "host:port" and calls try with each address until a call succeeds.
 func eachAddress(ctx context.Context, addr string, try func(addr string) error) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -101,7 +101,7 @@ func eachAddress(ctx context.Context, addr string, try func(addr string) error) 
 	return errs
 }
 
-// resolving is a network that dials by name, like that of package net.
+// resolving wraps a network so that Dial resolves host names.
 type resolving struct{ transport.Network }
 
 // Dial implements transport.Network.

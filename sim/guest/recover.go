@@ -27,8 +27,8 @@ import (
 	"holdfast/transport"
 )
 
-// drill rehearses docs/disaster.md on a copy of a member's disk. The new clusters use a private network, so they never meet
-// the original one. The process may be killed at any point, and then starts over.
+// drill runs the procedure in docs/disaster.md on a copy of a member's disk. The new clusters use a private network,
+// isolated from the original cluster. If the process is killed, the drill starts over.
 type drill struct {
 	name, ip, knobs string
 	network         transport.Network
@@ -68,7 +68,7 @@ func recoverCopy(args []string) error {
 	return nil
 }
 
-// recover turns the member into a cluster of one, which must have every entry up to the log index applied.
+// recover converts the member into a single-member cluster and checks that it retains every entry up to index applied.
 func (d *drill) recover(dir string, applied kernel.LogIndex) error {
 	r, err := cluster.OpenRecovery(context.Background(), dir, d.network, io.Discard)
 	if err != nil {
@@ -101,7 +101,7 @@ func readState(dir string) (*kernel.State, error) {
 	return m.State, m.Close()
 }
 
-// checkSuccessor checks that dir holds a new cluster of one with the contents of another state.
+// checkSuccessor checks that dir holds a new single-member cluster with the same contents as old.
 func checkSuccessor(old *kernel.State, dir string) error {
 	if _, err := cluster.CheckDataDir(dir); err != nil {
 		return err
@@ -128,10 +128,11 @@ func checkSuccessor(old *kernel.State, dir string) error {
 	return nil
 }
 
-// drillQuota differs from the quota of every run, and is large enough for all of them.
+// drillQuota is large enough for any run, and differs from every quota that a run uses.
 const drillQuota = 100 << 20
 
-// restoreOnline changes secrets, which requires a cluster of one, and restores a snapshot from before. It returns that snapshot.
+// restoreOnline takes a snapshot, modifies secrets, and restores and returns the snapshot. Modifying secrets requires a
+// single-member cluster.
 func (d *drill) restoreOnline() *kernel.State {
 	d.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota), nil)
 	for _, name := range []string{"a", "b"} {
@@ -150,7 +151,7 @@ func (d *drill) restoreOnline() *kernel.State {
 	return saved
 }
 
-// save returns an archive and its state.
+// save downloads a snapshot and returns the archive and its decoded state.
 func (d *drill) save() (body []byte, state *kernel.State) {
 	if body = d.request("GET", "/v1/snapshot", nil); d.err == nil {
 		_, d.err = archive.Read(bytes.NewReader(body), func(_ archive.Meta, from io.Reader) (err error) {
@@ -164,7 +165,7 @@ func (d *drill) save() (body []byte, state *kernel.State) {
 // drillTimeout bounds the start of a member, and each request.
 const drillTimeout = 10 * time.Second
 
-// request sends a request as root. It must succeed.
+// request sends a request as root and returns the response body. It records a failure in d.err.
 func (d *drill) request(method, uri string, body []byte) []byte {
 	if d.err != nil {
 		return nil
@@ -178,7 +179,7 @@ func (d *drill) request(method, uri string, body []byte) []byte {
 	req.SetConnectionClose()
 	client := fasthttp.Client{Dial: func(addr string) (net.Conn, error) { return d.network.Dial(context.Background(), addr) }}
 	var err error
-	for until := time.Now().Add(drillTimeout); ; time.Sleep(drillTimeout / 20) { // the member may first finish a restore of tables
+	for until := time.Now().Add(drillTimeout); ; time.Sleep(drillTimeout / 20) { // retry, because a table restore may still be in progress
 		if err = client.DoDeadline(&req, &resp, until); err != nil || resp.StatusCode() != fasthttp.StatusServiceUnavailable {
 			break
 		}
@@ -191,7 +192,7 @@ func (d *drill) request(method, uri string, body []byte) []byte {
 	return resp.Body()
 }
 
-// serve runs the member in the data directory of name while use runs.
+// serve starts the named member, calls use once it is ready, and then stops it.
 func (d *drill) serve(name string, use func()) {
 	cfg, err := configure(name, d.ip, d.knobs, d.network)
 	if err != nil {
