@@ -8,70 +8,66 @@ import (
 	"holdfast/jepsen"
 )
 
-// Config describes the work of the clients.
+// Config configures the simulated clients.
 type Config struct {
-	// Endpoints has http://ip:port of every member.
+	// Endpoints lists the client URL of every member, as http://ip:port.
 	Endpoints []string `json:"endpoints"`
-	// Seed decides all random choices of the clients.
+	// Seed determines all random choices of the clients.
 	Seed uint64 `json:"seed"`
-	// Epoch is time 0 of the history by the clients' wall clock. After End clients begin nothing
-	// new, except for the final reads.
+	// Epoch is the wall-clock time that corresponds to time 0 in the history. After End, clients start no operations
+	// other than the final reads.
 	Epoch time.Time `json:"epoch"`
 	End   time.Time `json:"end"`
-	// Workloads run at the same time.
+	// Workloads run concurrently.
 	Workloads []Workload `json:"workloads"`
-	// Ring is the number of events that the members keep; 0: the kernel's default.
+	// Ring is the size of the members' event history. Zero means the kernel's default.
 	Ring int `json:"ring,omitempty"`
-	// Timeout is how long an operation waits for its answer, except for watches; 0:
-	// jepsen.DefaultTimeout.
+	// Timeout bounds each operation other than a watch. Zero means jepsen.DefaultTimeout.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Bulk is the length of some of the values in bytes; 0: all are short.
+	// Bulk is the size in bytes of occasional large values. If zero, all values are small.
 	Bulk int `json:"bulk,omitempty"`
-	// Round makes the clients begin their steps together, see jepsen.Env.
+	// Round synchronizes the start of the clients' steps; see jepsen.Env.
 	Round time.Duration `json:"round,omitempty"`
-	// Longest makes a few values as long as the store allows, or one byte longer.
+	// Longest enables occasional values of the maximum allowed size, or one byte more.
 	Longest bool `json:"longest,omitempty"`
 	// Restores makes clients restore snapshots that they have saved.
 	Restores bool `json:"restores,omitempty"`
-	// RestoreBoost multiplies the rate of restores; 0: 1.
+	// RestoreBoost multiplies the rate of restores. Zero means 1.
 	RestoreBoost int `json:"restore_boost,omitempty"`
-	// Backups is where clients back up tables; empty: nowhere.
+	// Backups is the location for table backups. If empty, backups are disabled.
 	Backups string `json:"backups,omitempty"`
-	// PatientUntil is the time until which reading back repeats failed reads, because members may
-	// still be starting.
+	// PatientUntil is the time until which failed final reads are retried, because members may still be starting.
 	PatientUntil time.Time `json:"patient_until,omitzero"`
 	// RecordCluster makes clients record which cluster has responded.
 	RecordCluster bool `json:"record_cluster,omitempty"`
-	// Skips lists operations to leave out.
+	// Skips lists the operations to skip.
 	Skips []Skip `json:"skips,omitempty"`
-	// FinalRead makes one client read everything back through every member when the others have
-	// finished.
+	// FinalRead enables a final read of all keys from every member after the workloads finish.
 	FinalRead bool `json:"final_read,omitempty"`
 }
 
-// Skip leaves out operations of one client: from number From, counted from 0, to before To.
+// Skip identifies the operations [From, To) of one client, numbered from 0.
 type Skip struct {
-	Client int `json:"client"` // its process number
+	Client int `json:"client"` // the client's process number
 	From   int `json:"from"`
 	To     int `json:"to"`
 }
 
-// Workload is a workload of package jepsen by its name.
+// Workload configures a named workload of package jepsen.
 type Workload struct {
 	Name    string `json:"name"`
 	Clients int    `json:"clients"`
-	// Keys is the number of keys that its clients share; 0: the default of the workload.
+	// Keys is the number of keys that the clients share. Zero means the workload's default.
 	Keys int `json:"keys,omitempty"`
-	// PauseNanos is the longest pause of a client before a step; 0: chosen so that all clients
-	// together make about Rate steps a second.
+	// PauseNanos is the maximum pause before each step. If zero, it is chosen to give a total of about Rate steps per
+	// second.
 	PauseNanos int64 `json:"pause_nanos,omitempty"`
 }
 
-// Rate is the default number of steps a second of all clients together. Most steps are one
-// operation.
+// Rate is the default number of steps per second across all clients. Most steps are a single operation.
 const Rate = 50
 
-// All returns every workload, with few clients each.
+// All returns every workload, each with a few clients.
 func All() []Workload {
 	return []Workload{
 		{Name: "register", Clients: 3}, {Name: "cas", Clients: 3}, {Name: "queue", Clients: 2}, {Name: "dirs", Clients: 2},
@@ -80,8 +76,7 @@ func All() []Workload {
 	}
 }
 
-// Clients returns the number of clients that work at the same time. They have the process numbers
-// below it. The client that reads back has this number.
+// Clients returns the number n of concurrent clients. Their process numbers are 0 to n-1, and the final reader's is n.
 func (cfg *Config) Clients() int {
 	n := 0
 	for _, w := range cfg.Workloads {
@@ -90,12 +85,12 @@ func (cfg *Config) Clients() int {
 	return n
 }
 
-// Args returns the configuration as arguments of a process: one JSON argument. ParseArgs reads it.
+// Args encodes the configuration as command-line arguments for [ParseArgs].
 func (cfg Config) Args() []string {
 	cfg.Epoch, cfg.End, cfg.PatientUntil = cfg.Epoch.UTC(), cfg.End.UTC(), cfg.PatientUntil.UTC() // independent of the host's time zone
 	b, err := json.Marshal(cfg)
 	if err != nil {
-		panic(fmt.Errorf("client arguments: %w", err)) // possible for years beyond 9999 only
+		panic(fmt.Errorf("client arguments: %w", err)) // fails only for years after 9999
 	}
 	return []string{string(b)}
 }

@@ -13,9 +13,9 @@ import (
 	"holdfast/transport"
 )
 
-// Run runs all workloads until cfg.End. Then, if requested, it reads everything back and neglects a
-// stream. It writes the history to history, one JSON line per operation. Failed operations are part of
-// the history. An error means that the history is incomplete.
+// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs jepsen.Neglect.
+// It writes one JSON line per operation to history, including failed operations. An error means that the history is
+// incomplete.
 func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if cfg.Clients() < 1 {
 		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))
@@ -35,7 +35,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	ctx, cancel := context.WithDeadline(context.Background(), cfg.End)
 	defer cancel()
 	unread := new(jepsen.Unread)
-	defer unread.Close() // after reading back: members must answer others in spite of these connections
+	defer unread.Close() // keep these connections open during the final reads, which they must not block
 	errs := make([]error, len(cfg.Workloads))
 	var wg sync.WaitGroup
 	for i, w := range cfg.Workloads {
@@ -52,7 +52,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	for _, w := range cfg.Workloads {
 		finished = append(finished, jepsen.Finished{Name: w.Name, Keys: w.Keys})
 	}
-	// The process numbers of these clients follow those of the others.
+	// env.Process is now the first unused process number.
 	if err := jepsen.ReadBack(context.Background(), finished, env); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
-// Package client has the clients of the simulator. They run the workloads of package jepsen over
-// HTTP against all members, including isolated and deposed ones. At the end they read everything
-// back through every member.
+// Package client implements the simulator's clients. They run the workloads of package jepsen over HTTP against all
+// members, including partitioned members and deposed leaders, and finally read back all keys from every member.
 //
-// It is plain blocking code that uses transport.Network and does not know that it is simulated. The
-// guest starts it with the simulator's network. It does not measure load.
+// The package is ordinary blocking code that depends only on transport.Network; the guest supplies the simulated
+// network. It is not a load generator.
 package client
