@@ -1,8 +1,7 @@
-// Package limits makes the limits of the store small in runs of the simulator.
+// Package limits lets the simulator reduce the store's limits.
 //
-// Production has room: a queue for 65,536 commands, a thousand events for a slow watcher. No run of
-// a minute fills that, so what a member does at a limit would never be tested. [All] lists every
-// constant that the store compares something with. Package rewrite changes the sources of the guest
-// so that they take the values from here, and report each limit that is reached. The store itself
-// does not know this package.
+// Production limits are generous, such as a queue of 65,536 commands. A one-minute run never reaches them, so the
+// behavior at a limit would go untested. [All] lists every constant that the store uses in a comparison. Package
+// rewrite instruments the guest to read the values from this package and to report each limit that is reached.
+// Production code does not import this package.
 package limits

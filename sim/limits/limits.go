@@ -8,44 +8,44 @@ import (
 	"strings"
 )
 
-// Limit is a constant with which a package of the store compares something.
+// Limit describes a constant that a package of the store uses in comparisons.
 type Limit struct {
-	// Package is the folder of the package, without the name of the module. Const is the constant
-	// as it is written there: "maxInflight", or "kernel.MaxValueBytes".
+	// Package is the package's directory, relative to the module root. Const is the constant as written in that
+	// package, such as "maxInflight" or "kernel.MaxValueBytes".
 	Package, Const string
-	// Compared lists expressions "function: expression" that have its value in comparisons.
+	// Compared lists other expressions that hold the constant's value, in the form "function: expression".
 	Compared []string
-	// Type is the type of the values that are compared with it; empty: int. OtherTypes lists functions
-	// in which it has another one: "function: type".
+	// Type is the type of the compared values; the default is int. OtherTypes lists exceptions, in the form "function:
+	// type".
 	Type       string
 	OtherTypes []string
-	// Low and High are the least and the greatest value that a run draws; both 0: it keeps its value.
+	// Low and High bound the value that a run may choose. If both are 0, the limit is never changed.
 	Low, High int64
-	// Large says that only runs with the longest values draw it, which draw no other.
+	// Large restricts the limit to runs with maximum-size values. Such runs reduce no other limits.
 	Large bool
-	// Unreached says why no run has to reach it; empty: sweeps must.
+	// Unreached is the reason that sweeps need not reach the limit. If it is empty, they must.
 	Unreached string
 }
 
-// Name identifies a limit: "node/replica.maxInflight".
+// Name returns the qualified name of the limit, such as "node/replica.maxInflight".
 func (l *Limit) Name() string { return l.Package + "." + l.Const }
 
-// Probe is the name of the probe that says that a member has reached it.
+// Probe returns the name of the probe that fires when a member reaches the limit.
 func (l *Limit) Probe() string { return "limit " + l.Name() }
 
-// Drawn reports whether runs draw a value for it.
+// Drawn reports whether runs randomize the limit.
 func (l *Limit) Drawn() bool { return l.High != 0 }
 
-// Value is a limit with the value that a run has drawn.
+// Value is the value that a run has chosen for a limit.
 type Value struct {
 	Limit string `json:"limit"` // see Limit.Name
 	Value int64  `json:"value"`
 }
 
-// Variable is the environment variable with the values of a process, see Encode.
+// Variable is the environment variable that holds a process's limits; see [Encode].
 const Variable = "HOLDFAST_LIMITS"
 
-// Encode writes values for Variable: "node/replica.maxInflight=1,...".
+// Encode formats values for [Variable], as in "node/replica.maxInflight=1,...".
 func Encode(values []Value) string {
 	parts := make([]string, len(values))
 	for i, v := range values {
@@ -54,12 +54,12 @@ func Encode(values []Value) string {
 	return strings.Join(parts, ",")
 }
 
-// ByName returns the position in All of the limit with a name, or -1.
+// ByName returns the index in All of the named limit, or -1.
 func ByName(name string) int {
 	return slices.IndexFunc(all, func(l Limit) bool { return l.Name() == name })
 }
 
-// values has what this process uses instead of the constants, by position in All; 0: the constant.
+// values holds this process's overrides, indexed like All. Zero means no override.
 var values = decode(os.Getenv(Variable))
 
 func decode(text string) []int64 {
@@ -67,13 +67,13 @@ func decode(text string) []int64 {
 	for one := range strings.SplitSeq(text, ",") {
 		name, number, _ := strings.Cut(one, "=")
 		if i := ByName(name); i >= 0 {
-			list[i], _ = strconv.ParseInt(number, 10, 64) // 0, the constant, if it is not a number
+			list[i], _ = strconv.ParseInt(number, 10, 64) // an invalid number yields 0, which means no override
 		}
 	}
 	return list
 }
 
-// reached has the limits that were reported already.
+// reached records which limits have been reported.
 var reached = make([]bool, len(all))
 
 func reach(limit int) {
@@ -83,12 +83,12 @@ func reach(limit int) {
 	}
 }
 
-// Number is a type of a limit.
+// Number is the set of types that a limit can have.
 type Number interface {
 	~int | ~int64 | ~uint64 | ~uint32
 }
 
-// Of returns the drawn value of a limit by its position in All, or the constant.
+// Of returns the override for the limit at the given index in All, or constant if there is none.
 func Of[T Number](limit int, constant T) T {
 	if v := values[limit]; v != 0 {
 		return T(v)
@@ -96,7 +96,7 @@ func Of[T Number](limit int, constant T) T {
 	return constant
 }
 
-// Over returns exceeded, which is true if something is over a limit, or at it.
+// Over returns exceeded. If it is true, Over records that the limit was reached.
 func Over(limit int, exceeded bool) bool {
 	if exceeded {
 		reach(limit)
@@ -104,7 +104,7 @@ func Over(limit int, exceeded bool) bool {
 	return exceeded
 }
 
-// Under returns within, which is false if something is over a limit, or at it.
+// Under returns within. If it is false, Under records that the limit was reached.
 func Under(limit int, within bool) bool {
 	if !within {
 		reach(limit)
@@ -112,7 +112,7 @@ func Under(limit int, within bool) bool {
 	return within
 }
 
-// Cut returns v, the result of min or max, which has reached the limit if they are equal.
+// Cut returns v, the result of a min or max call. If v equals value, Cut records that the limit was reached.
 func Cut[T Number](limit int, v, value T) T {
 	if v == value {
 		reach(limit)

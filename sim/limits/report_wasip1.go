@@ -1,7 +1,6 @@
 package limits
 
-// probe is the kind of the note for a state that a member has reached: see package sim/internal/note,
-// which the store cannot import.
+// probe duplicates note.Probe, because the store's packages cannot import sim/internal/note.
 const probe = 5
 
 //go:wasmimport sim note

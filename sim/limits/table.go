@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// Why no run has to reach a limit.
+// Reasons that sweeps need not reach a limit.
 const (
-	// A number is of one kind below it, and of another from it on.
+	// The constant is a boundary between categories, not a capacity.
 	kind = "divides numbers into kinds"
-	// Only damage exceeds it, or a peer that is no member. Tests and fuzzing do that.
+	// Only corrupt data or a misbehaving peer exceeds the limit. Unit tests and fuzzing cover it.
 	format = "part of a format"
-	// The answer names the limit. Tests of the packages ask for it.
+	// Exceeding the limit causes an error response, which unit tests cover.
 	answered = "a refusal that is tested without the simulator"
-	// The guest has no port for operators, and members are few and open few connections.
+	// Simulated clusters are too small to reach the limit, or do not use the feature.
 	absent = "nothing in a run does that"
-	// Nothing is compared with it, so nobody can tell.
+	// The constant is not used in a comparison, so reaching it cannot be detected.
 	uncompared = "the size of a buffer, of a group, or a time"
 )
 
-// fixed returns limits of a package that always have their own value.
+// fixed returns limits that are never randomized.
 func fixed(folder, unreached string, constants ...string) []Limit {
 	list := make([]Limit, len(constants))
 	for i, c := range constants {
@@ -84,7 +84,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofT
 	fixed("transport/raftrpc", uncompared, "suppressDivisor", "keepOpenDivisor", "acceptBackoffMax"),
 )
 
-// second is the unit of limits that are times.
+// second is the unit for limits that are durations.
 const second = int64(time.Second)
 
 var ofServer = []Limit{
@@ -104,13 +104,13 @@ var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultBodyTimeout", Type: "time.Duration", Low: second, High: 8 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultIdleTimeout", Type: "time.Duration", Low: second / 4, High: 8 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultWriteTimeout", Type: "time.Duration", Low: 2 * second, High: 8 * second, Unreached: uncompared},
-	// A slow member takes more than a second to send its whole state to a client that reads at once.
+	// A slow member can need more than a second to send its full state, even to a fast client.
 	{Package: "httpd", Const: "LargeResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "streamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd/proxy", Const: "idleTime", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
 }
 
-// The cost of passwords only decides how much processor time a run takes. Runs with users always have the least.
+// The password hashing cost affects only CPU time, so runs with users always use the minimum.
 var ofCredentials = []Limit{
 	{Package: "node/auth", Const: "memoryKiB", Type: "uint32", Low: 8, High: 64, Unreached: uncompared},
 }

@@ -1,3 +1,2 @@
-// Package rewrite changes the sources of the simulator's guest so that runs can draw the limits of
-// the store: see package limits.
+// Package rewrite instruments the guest's source code so that runs can override the store's limits. See package limits.
 package rewrite

@@ -17,7 +17,7 @@ import (
 // ErrSource is wrapped by errors about a source that cannot be parsed.
 var ErrSource = errors.New("rewrite limits")
 
-// Folders returns the folders of the packages with limits.
+// Folders returns the directories of the packages that have limits.
 func Folders() []string {
 	var list []string
 	for _, l := range limits.All() {
@@ -28,8 +28,8 @@ func Folders() []string {
 	return list
 }
 
-// File changes a source file of the package in a folder. It takes the drawn limits from package
-// limits, and each comparison with a limit reports when that is reached. Lines keep their numbers.
+// File instruments a source file of the package in folder, preserving line numbers. The result reads randomized limits
+// from package limits and reports when a comparison reaches a limit.
 func File(folder, source string) (string, error) {
 	files := token.NewFileSet()
 	parsed, err := parser.ParseFile(files, folder, source, parser.SkipObjectResolution)
@@ -50,13 +50,12 @@ func File(folder, source string) (string, error) {
 	return patch.Insert(source, w.insertions), nil
 }
 
-// reports reports whether a function fills in metrics, which show limits.
+// reports reports whether f collects metrics. Such functions only display limits and are not instrumented.
 func (w *rewriter) reports(f *ast.FuncDecl) bool {
 	return slices.ContainsFunc([]string{"Metrics", "Stats", "Gauge"}, func(t string) bool { return strings.Contains(w.text(f.Type), t) })
 }
 
-// ofPackage returns the positions in limits.All of the limits of a package, by what stands for them in
-// comparisons: the constant, or "function: expression".
+// ofPackage maps each limit of a package to its index in limits.All. Keys are constant names or "function: expression".
 func ofPackage(folder string) map[string]int {
 	known := map[string]int{}
 	for i, l := range limits.All() {
@@ -87,8 +86,8 @@ func (w *rewriter) insert(at token.Pos, order int, text string) {
 	w.insertions = append(w.insertions, patch.Insertion{Offset: w.offset(at), Order: order, Text: text})
 }
 
-// around puts text before and behind a node. Outer nodes are visited before inner ones. So their
-// text comes first before the node, and last behind it.
+// around wraps a node in a prefix and a suffix. Outer nodes are visited first, so their text encloses the text added
+// for inner nodes.
 func (w *rewriter) around(n ast.Node, before, behind string) {
 	w.visited++
 	w.insert(n.Pos(), w.visited, before)
@@ -97,11 +96,11 @@ func (w *rewriter) around(n ast.Node, before, behind string) {
 
 func (w *rewriter) visit(n ast.Node) bool {
 	switch n := n.(type) {
-	case *ast.ArrayType, *ast.GenDecl: // lengths and constants must be constant
+	case *ast.ArrayType, *ast.GenDecl: // array lengths and constant declarations must remain constant
 		return false
 	case *ast.BinaryExpr:
 		w.compare(n)
-	case *ast.RangeStmt: // one that ends by itself has reached its number
+	case *ast.RangeStmt: // a loop that runs to completion has reached the limit
 		if i, ok := w.limit(n.X); ok {
 			w.insert(n.End(), 0, fmt.Sprintf("; drawn.Over(%d, true)", i))
 		}
@@ -120,7 +119,7 @@ func (w *rewriter) visit(n ast.Node) bool {
 	return true
 }
 
-// limit returns the limit that an expression is.
+// limit returns the index of the limit that n denotes.
 func (w *rewriter) limit(n ast.Expr) (position int, ok bool) {
 	text := w.text(n)
 	if position, ok = w.known[text]; !ok {
@@ -129,7 +128,7 @@ func (w *rewriter) limit(n ast.Expr) (position int, ok bool) {
 	return position, ok
 }
 
-// limitIn returns the limit that an expression contains.
+// limitIn returns the index of a limit that occurs in n.
 func (w *rewriter) limitIn(n ast.Expr) (position int, ok bool) {
 	ast.Inspect(n, func(inner ast.Node) bool {
 		if call, is := inner.(*ast.CallExpr); ok || is && isCut(call) {
@@ -143,7 +142,7 @@ func (w *rewriter) limitIn(n ast.Expr) (position int, ok bool) {
 	return position, ok
 }
 
-// use replaces a constant by the value that the run has drawn.
+// use replaces a constant with a lookup of its override.
 func (w *rewriter) use(n ast.Expr) {
 	i, ok := w.limit(n)
 	if l := limits.All(); ok && l[i].Drawn() && l[i].Const == w.text(n) {
@@ -151,7 +150,7 @@ func (w *rewriter) use(n ast.Expr) {
 	}
 }
 
-// of returns the begin of the call for the drawn value of a limit.
+// of returns the opening of a call to limits.Of for limit i.
 func (w *rewriter) of(i int) string {
 	l := limits.All()[i]
 	kind := cmp.Or(l.Type, "int")
@@ -163,7 +162,7 @@ func (w *rewriter) of(i int) string {
 	return fmt.Sprintf("drawn.Of[%s](%d, ", kind, i)
 }
 
-// compare makes a comparison report that the limit is reached.
+// compare instruments a comparison to report when the limit is reached.
 func (w *rewriter) compare(n *ast.BinaryExpr) {
 	above := n.Op == token.GTR || n.Op == token.GEQ || n.Op == token.EQL
 	if !above && n.Op != token.LSS && n.Op != token.LEQ {
@@ -183,7 +182,7 @@ func (w *rewriter) compare(n *ast.BinaryExpr) {
 	}
 }
 
-// cut makes a call of min or max report that its result is the limit.
+// cut instruments a min or max call to report when the result equals the limit.
 func (w *rewriter) cut(n *ast.CallExpr) {
 	if !isCut(n) {
 		return
