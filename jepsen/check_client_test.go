@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// POSTs, locks, local reads and confirmed writes as clients saw them.
+// Tests for the checkers of in-order keys, locks, local reads and acknowledged writes.
 
 func posts(s *runBuilder) {
 	for i := range 3 {
@@ -135,7 +135,7 @@ func TestLinearizableTellsApart(t *testing.T) {
 	})
 }
 
-// The log decides about operations of a register without an answer.
+// The committed log resolves register operations that received no response.
 func TestLinearizableResolvesUnknown(t *testing.T) {
 	s := newRunBuilder(t)
 	for i := range 60 {
@@ -152,8 +152,7 @@ func TestLinearizableResolvesUnknown(t *testing.T) {
 	require.Equal(t, 180, res.Operations)
 }
 
-// A search that does not end in time is neither ok nor illegal. Histories that are too long are not
-// counted.
+// A search that times out is neither ok nor illegal. Histories that are too long are not counted.
 func TestLinearizableTimeoutAndLimits(t *testing.T) {
 	var h History
 	for p := range 40 {

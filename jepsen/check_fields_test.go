@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// unchecked are the fields of an operation that no answer decides, with what does.
+// unchecked maps each Operation field that does not come from the response to its source.
 var unchecked = map[string]string{
 	"Process": "the client", "Call": "the client", "Return": "the client", "Op": "the request", "User": "the request", "Key": "the request",
 	"Arg": "the request", "Prev": "the request", "PrevIndex": "the request", "TTL": "the request", "WaitIndex": "the request",
@@ -21,7 +21,7 @@ var unchecked = map[string]string{
 	"Saved":       "for backups of tables, see TestBackupsTellsApart", "Outcome": "what the client makes of the answer",
 }
 
-// everyField makes a run whose answers have each field that an answer can have.
+// everyField builds a run whose responses populate every field.
 func everyField(s *runBuilder) {
 	do := func(o Operation) { s.do(o) }
 	do(Operation{Op: Write, Key: "/f/a", Arg: "a0", TTL: 9})
@@ -46,7 +46,7 @@ func everyField(s *runBuilder) {
 	do(Operation{Op: Delete, Key: "/f/a"})
 }
 
-// other changes a value of an answer. It returns false if there is nothing to change.
+// other modifies a value of a response. It returns false if there is nothing to modify.
 func other(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -56,7 +56,7 @@ func other(v reflect.Value) bool {
 	case reflect.Int, reflect.Int64:
 		v.SetInt(v.Int() + 1)
 	case reflect.Uint64:
-		v.SetUint(v.Uint() + 1000) // one more may be an entry that changed nothing
+		v.SetUint(v.Uint() + 1000) // adding only 1 could select an entry that changed nothing
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 	default:
@@ -65,7 +65,7 @@ func other(v reflect.Value) bool {
 	return true
 }
 
-// eachValue calls f for each single value in v, with its path of names.
+// eachValue calls f for each scalar in v, with its field path.
 func eachValue(v reflect.Value, path string, f func(path string, v reflect.Value)) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -81,15 +81,15 @@ func eachValue(v reflect.Value, path string, f func(path string, v reflect.Value
 	}
 }
 
-// Whatever a member says otherwise than the store has it, some checker finds it. A field that is new in an operation fails
-// here until somebody looks at it.
+// Corrupting any response field must cause a finding. This test fails for a new Operation field until a checker covers
+// it.
 func TestEveryFieldIsChecked(t *testing.T) {
 	s := newRunBuilder(t)
 	everyField(s)
 	r := s.end()
-	r.Configurations = []Configuration{{Member: "n9", Life: 1, At: 1, Stage: Used}} // they are reported
+	r.Configurations = []Configuration{{Member: "n9", Life: 1, At: 1, Stage: Used}} // enable the checks that need configurations
 	requireGood(t, r)
-	// These say nothing more than another value does, or are not in such an answer.
+	// These fields are redundant, or absent from this kind of response.
 	same := map[string]string{
 		".Nodes.Deadline": "in saved snapshots only", ".Events.Deadline": "in the log only", ".Events.Offset": "in the log only",
 		".Events.Refresh": "in the log only", ".Events.Now": "in the log only", ".Events.Archive": "in the log only",

@@ -7,9 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Answers with missing parts. None of them has a wrong value.
+// Tests for responses that omit fields but contain no wrong values.
 
-func skipsNext(s *runBuilder) {
+func omitsFields(s *runBuilder) {
 	everything(s)
 	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-1"})
 	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-2"})
@@ -27,7 +27,7 @@ func skipsNext(s *runBuilder) {
 	s.do(Operation{Op: RemoveAll, Key: "/o"})
 }
 
-// last returns the last operation of a type on a key.
+// last returns the last operation of kind k on key.
 func last(s *runBuilder, k Kind, key string) *Operation {
 	for i := len(s.r.History) - 1; i >= 0; i-- {
 		if o := &s.r.History[i]; o.Op == k && o.Key == key {
@@ -40,7 +40,7 @@ func last(s *runBuilder, k Kind, key string) *Operation {
 
 func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 	shows := func(o *Operation, v string) { o.Shown = &v }
-	tellsApart(t, "order", skipsNext, []bend{
+	tellsApart(t, "order", omitsFields, []bend{
 		{"a write has no createdIndex", func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 }, "createdIndex 0"},
 		{"an in-order create has no createdIndex", func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 }, "createdIndex 0"},
 		{"a delete has no createdIndex", func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 }, "createdIndex 0"},
@@ -85,7 +85,7 @@ func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 }
 
 func TestTTLMissesWhatIsLeftOut(t *testing.T) {
-	tellsApart(t, "ttl", skipsNext, []bend{
+	tellsApart(t, "ttl", omitsFields, []bend{
 		{"a write shows no ttl", func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 }, "(0 if none)"},
 		{"a refresh shows no ttl", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 }, "(0 if none)"},
 		{"a refresh shows less than it was given", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 }, "a TTL of 89 s"},
@@ -98,7 +98,7 @@ func TestTTLMissesWhatIsLeftOut(t *testing.T) {
 			}
 		}, "of which at least"},
 	})
-	s := newRunBuilder(t) // a key that may have expired need not be shown
+	s := newRunBuilder(t) // a key that may have expired can be omitted
 	s.do(Operation{Op: Write, Key: "/t", Arg: "x", TTL: 1})
 	s.now += 500 * ms
 	s.r.History[s.do(Operation{Op: Read, Key: "/t"})].TTLLeft = 0
@@ -146,7 +146,7 @@ func TestWatchMissesWhatIsLeftOut(t *testing.T) {
 	})
 }
 
-// The search also uses what answers say about the previous node.
+// The search also checks the previous node reported in each response.
 func TestLinearizableReadsPrevNodes(t *testing.T) {
 	good := func(s *runBuilder) {
 		s.do(Operation{Op: Write, Key: "/r", Arg: "a"})
@@ -166,7 +166,7 @@ func TestLinearizableReadsPrevNodes(t *testing.T) {
 	})
 }
 
-// If the last read shows no index it does not show the confirmed write.
+// A final read without an index does not prove that the acknowledged write survived.
 func TestDurableMissesAnIndex(t *testing.T) {
 	tellsApart(t, "durable", confirmed, []bend{
 		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "still returned index 0"},

@@ -12,7 +12,7 @@ import (
 
 const selfRequest = "GET /v1/agent/self"
 
-// manage adds a management request to n1 that ended with a status.
+// manage adds a management request to n1 that returned the given status.
 func (s *runBuilder) manage(request, user string, status int) {
 	o := Operation{Process: 4, Op: Manage, Key: request, User: user, Member: at1, Call: s.now, Return: s.now + ms, Outcome: Fail, Status: status}
 	switch status {
@@ -25,12 +25,13 @@ func (s *runBuilder) manage(request, user string, status int) {
 	s.r.Management = append(s.r.Management, o)
 }
 
-// forgetCommits removes what n1 has applied from a log index on, as if it had been cut off.
+// forgetCommits removes n1's commits starting at a log index, as if n1 had been partitioned.
 func (s *runBuilder) forgetCommits(from uint64) {
 	s.r.Commits = slices.DeleteFunc(s.r.Commits, func(k Commit) bool { return k.Member == "n1" && k.LogIndex >= from })
 }
 
-// manages has management requests before and after authentication is enabled, and a token with the role root that is revoked.
+// manages builds a run with management requests before and after authentication is enabled, and with a root token that
+// is revoked.
 func manages(s *runBuilder) {
 	s.manage(selfRequest, "", http.StatusOK)
 	s.prepare()
@@ -85,7 +86,7 @@ func TestManagementTellsApart(t *testing.T) {
 	})
 }
 
-// A member without a leader may use its own permissions, which can be older or newer than the committed ones.
+// A member without a leader may use its local permissions, which can be older or newer than the committed permissions.
 func TestManagementWithoutLeader(t *testing.T) {
 	t.Run("it never got the revocation", func(t *testing.T) {
 		s := newRunBuilder(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Reports of members: the log, terms and votes; also watches and time.
+// Tests for the checkers of member reports (log, terms and votes), watches and TTLs.
 
 func leaderships(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
@@ -101,8 +101,7 @@ func TestInvariantsTellsApart(t *testing.T) {
 	})
 }
 
-// A Raft instance that is rebuilt in the same process restores an older snapshot. What it applies
-// again is the same.
+// A Raft instance that is rebuilt in the same process restores an older snapshot and reapplies the same entries.
 func TestInvariantsAllowARebuild(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
@@ -136,7 +135,7 @@ func watches1(s *runBuilder) {
 		}
 	}
 	see(s.poll(Operation{Key: "/w"}, write("/w")), uint64(s.k.Index()))                    // 0
-	s.poll(Operation{Key: "/w"}, write("/w/_hidden-or-not"))                               // nothing: refused
+	s.poll(Operation{Key: "/w"}, write("/w/_hidden-or-not"))                               // rejected, so there is no event
 	see(s.poll(Operation{Key: "/d", Recursive: true}, write("/d/x")), uint64(s.k.Index())) // 3
 	s.poll(Operation{Key: "/d", Recursive: true}, write("/d/_x"))
 	s.poll(Operation{Key: "/d"}, write("/d/x"))
@@ -168,7 +167,7 @@ func watchAt(s *runBuilder, n int) *Operation {
 }
 
 func TestWatchTellsApart(t *testing.T) {
-	// silence adds a watch that ends without its event, which was applied long before.
+	// silence adds a watch that misses an event applied long before the watch ended.
 	silence := func(s *runBuilder, o Operation) *Operation {
 		s.chat(o.Member, 50*time.Millisecond)
 		return &s.r.History[s.poll(o, func() {
@@ -176,8 +175,7 @@ func TestWatchTellsApart(t *testing.T) {
 			s.chat(o.Member, time.Second)
 		})]
 	}
-	// afterCut adds a watch that ends without its event, which was applied while there were no
-	// answers for a second and a half.
+	// afterCut adds a watch that misses an event applied during a 1.5 s gap in responses.
 	afterCut := func(s *runBuilder, chats time.Duration) {
 		s.chat("", 50*time.Millisecond)
 		s.poll(Operation{Key: "/w"}, func() {
@@ -208,7 +206,7 @@ func TestWatchTellsApart(t *testing.T) {
 		}, "was terminated without a reason"},
 		{"an event is shown before it happened", func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} }, "before any member had applied it"},
 		{"the removal of a directory above is kept quiet", func(s *runBuilder) {
-			s.chat("", 3*time.Second) // watch 6 had a lull
+			s.chat("", 3*time.Second) // watch 6 caused a gap in responses
 			o := watchAt(s, 5)
 			o.Events, o.Return = nil, s.now
 		}, "ended without event"},
@@ -279,7 +277,7 @@ func lives(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/t/d/x", Arg: "y", TTL: 9})
 	s.pass(5 * time.Second)
 	s.do(Operation{Op: Write, Key: "/t/b", Arg: "z", TTL: 2})
-	s.now += 7000 * ms // the leader is down, and cluster time stands still
+	s.now += 7000 * ms // cluster time stops while the leader is down
 	s.elect("n2", 3)
 	s.pass(3 * time.Second)
 	s.do(Operation{Op: Write, Key: "/t/last", Arg: "w", TTL: 100})
@@ -337,7 +335,7 @@ func TestTTLTellsApart(t *testing.T) {
 	})
 }
 
-// Ten thousand operations and thirty thousand commits take only a moment.
+// BenchmarkCheckers runs the checkers on 10,000 operations and 30,000 commits.
 func BenchmarkCheckers(b *testing.B) {
 	s := newRunBuilder(b)
 	for i := range 10_000 {

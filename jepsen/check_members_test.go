@@ -14,8 +14,7 @@ func servers(names ...string) (list []Server) {
 	return list
 }
 
-// threeVote makes three members report that they are the voters, and elects the second. Then nothing
-// happens for a while.
+// threeVote reports a configuration of three voters, elects the second, and lets the cluster idle.
 func threeVote(s *runBuilder) {
 	all := servers(memberNames...)
 	s.r.Tables = append(s.r.Tables, Table{Member: "n1", At: s.now, LogIndex: 4, Servers: all})
@@ -53,8 +52,7 @@ func TestMembersTellsApart(t *testing.T) {
 	})
 }
 
-// A machine that runs another member than before may have an earlier term, another vote, and an older
-// state.
+// A replacement member on the same machine may have an earlier term, a different vote and an older state.
 func TestJoinedMemberIsAnother(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
@@ -72,7 +70,7 @@ func TestJoinedMemberIsAnother(t *testing.T) {
 	}
 }
 
-// A member without a vote has to get one in the end, unless its machine was destroyed.
+// A learner must eventually be promoted, unless its machine was destroyed.
 func TestOnlyTheDestroyedNeedNoVote(t *testing.T) {
 	for _, destroyed := range []bool{false, true} {
 		s := newRunBuilder(t)
@@ -90,7 +88,7 @@ func TestOnlyTheDestroyedNeedNoVote(t *testing.T) {
 	}
 }
 
-// A member may lead as soon as it has stored the entry that gives it a vote, but not by one that was overwritten.
+// A member may become leader once it has stored the entry that promotes it, unless that entry was overwritten.
 func TestPromotedMemberMayLead(t *testing.T) {
 	for term, allowed := range map[uint64]bool{1: false, 2: true} {
 		s := newRunBuilder(t)

@@ -14,7 +14,7 @@ const (
 	at2 = "http://10.0.0.2:2379"
 )
 
-// everything adds each type of request, successful and refused.
+// everything adds a successful and a rejected request of each kind.
 func everything(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/a/k", Arg: "p1-1"})
 	s.do(Operation{Op: Read, Key: "/a/k"})
@@ -52,7 +52,7 @@ func everything(s *runBuilder) {
 	s.do(Operation{Op: Read, Key: "/a/_hidden/x"})
 }
 
-// find returns the first operation of a type with an outcome.
+// find returns the first operation with the given kind and outcome.
 func find(s *runBuilder, k Kind, outcome Outcome) *Operation {
 	for i := range s.r.History {
 		if o := &s.r.History[i]; o.Op == k && o.Outcome == outcome {
@@ -248,7 +248,7 @@ func TestOrderTellsApart(t *testing.T) {
 	})
 }
 
-// If a history was cut off an event without a cause is no finding.
+// An event without a cause is not a violation if the history is truncated.
 func TestOrderOfACutOffHistory(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
@@ -262,8 +262,7 @@ func TestEmptyRunPasses(t *testing.T) {
 	requireGood(t, &Run{})
 }
 
-// drawRun draws a random correct run: requests of all types on few keys, which take effect between
-// times around the moment of their effect, many at once, some answers lost.
+// drawRun generates a random valid run with concurrent requests of all kinds on a few keys. Some responses are lost.
 func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 	s := newRunBuilder(tt)
 	keys := []string{"/a", "/a/b", "/a/b/c", "/a/_h", "/a/_h/x", "/d", "/q", "/"}
@@ -337,7 +336,7 @@ func TestCheckersAcceptWhatTheKernelDoes(t *testing.T) {
 	})
 }
 
-// A read with another state than that of its index is always detected.
+// A read that returns the state of a different index is always detected.
 func TestOrderNoticesAnyShiftedRead(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := newRunBuilder(t)
@@ -356,7 +355,7 @@ func TestOrderNoticesAnyShiftedRead(t *testing.T) {
 	})
 }
 
-// The longer a run has lasted, the further the rate error of a clock may have taken its wall clock.
+// The tolerated wall-clock drift grows with the length of the run.
 func TestWallClockDrifts(t *testing.T) {
 	for ahead, found := range map[time.Duration]bool{4 * time.Second: false, 6 * time.Second: true} {
 		s := newRunBuilder(t)

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A returning member counts as useless from the time when its Raft runs in the quiet period with a
-// leader, until it has applied everything that had been applied by then.
+// The catch-up time of a restarted member starts when it runs Raft with a leader in the quiet period, and ends when it
+// has applied all earlier entries.
 func TestReturns(t *testing.T) {
 	run := func(bend func(*Run)) *Run {
 		r := &Run{

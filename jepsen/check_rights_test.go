@@ -14,7 +14,7 @@ import (
 	"holdfast/kernel"
 )
 
-// ask changes users and roles as a member does it, and returns the operation.
+// ask applies a change to users and roles, and returns the operation.
 func (s *runBuilder) ask(o Operation, next *kernel.Access) *Operation {
 	o.Process, o.User, o.Member, o.Call, o.Outcome = 2, Root, at1, s.now, OK
 	s.now += 10 * ms
@@ -26,7 +26,7 @@ func (s *runBuilder) ask(o Operation, next *kernel.Access) *Operation {
 	return &s.r.Management[len(s.r.Management)-1]
 }
 
-// prepare makes the users of the workload.
+// prepare creates the workload's users.
 func (s *runBuilder) prepare() {
 	for _, o := range preparations {
 		a := s.k.Access()
@@ -53,7 +53,7 @@ func hashOf(password string) string {
 	return "$argon2id$v=19$m=8,t=1,p=1$c2FsdA$" + base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), []byte("salt"), 1, 8, 1, 32))
 }
 
-// allow lets the visitor read and write /rights/a, or revokes that.
+// allow grants or revokes the visitor's read and write permission on /rights/a.
 func (s *runBuilder) allow(grant bool) {
 	role, both := kernel.Role{Name: visitor}, access.Keys(visitKeys[:1], visitKeys[:1])
 	request := access.RoleRequest{Role: visitor, Revoke: both}
@@ -69,7 +69,7 @@ func (s *runBuilder) refuse(o Operation) {
 	s.r.History = append(s.r.History, o)
 }
 
-// changesRights has users whose rights change while they read, write and watch.
+// changesRights builds a run in which permissions change while users read, write and watch.
 func changesRights(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/rights/a", Arg: "0"})
 	before := s.archive()
@@ -154,7 +154,8 @@ func TestRightsTellsApart(t *testing.T) {
 	})
 }
 
-// An archive without users leaves those that there are. A client may change them in the entry of its restore, and nobody else.
+// Restoring an archive without users keeps the current users. They may change in the same entry, but only at a client's
+// request.
 func TestChangeInTheEntryOfARestore(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
@@ -176,7 +177,7 @@ func TestChangeInTheEntryOfARestore(t *testing.T) {
 	assert.Len(t, findings(t, r, "rights"), 1, "the restore has changed them, too")
 }
 
-// Without any users nobody may be refused.
+// No request may be denied if no users exist.
 func TestRefusedWithoutUsers(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
@@ -184,7 +185,7 @@ func TestRefusedWithoutUsers(t *testing.T) {
 	assert.Len(t, findings(t, s.end(), "rights"), 1)
 }
 
-// While a member catches up, the state that answers can be older than what it had applied.
+// While a member catches up, a request may be served from a state older than the member had applied.
 func TestSpan(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
@@ -201,7 +202,8 @@ func TestSpan(t *testing.T) {
 	assert.Equal(t, r.Commits[0].LogIndex, from)
 }
 
-// A client that pauses learns late that its watch has ended with its right. One that still has the right misses no event.
+// A paused client may be slow to notice that a revoked permission terminated its watch. A client that keeps the
+// permission must not miss events.
 func TestLateReaderLosesItsRight(t *testing.T) {
 	for user, found := range map[string]int{visitor: 0, worker: 1} {
 		s := newRunBuilder(t)

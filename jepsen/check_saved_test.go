@@ -15,7 +15,7 @@ import (
 	"holdfast/node/archive"
 )
 
-// answerSave returns the answer to a Save of the present state.
+// answerSave returns the response to a Save of the current state.
 func (s *runBuilder) answerSave() *fasthttp.Response {
 	var answer fasthttp.Response
 	state := s.k.Snapshot()
@@ -24,7 +24,7 @@ func (s *runBuilder) answerSave() *fasthttp.Response {
 	return &answer
 }
 
-// savesStates makes changes and saves the states between them.
+// savesStates alternates between writes and snapshot saves.
 func savesStates(s *runBuilder) {
 	s.do(Operation{Op: Save, Key: "/"})
 	s.do(Operation{Op: Write, Key: "/a/k", Arg: values.Long("p1-1", 3000)})
@@ -39,7 +39,7 @@ func savesStates(s *runBuilder) {
 	s.do(Operation{Op: Save, Key: "/"})
 }
 
-// A saved snapshot has to be the whole state of one moment.
+// A saved snapshot must be a complete point-in-time copy of the state.
 func TestSavedTellsApart(t *testing.T) {
 	second := func(change func(o *Operation)) func(*runBuilder) {
 		return func(s *runBuilder) { change(&s.r.History[3]) }
@@ -63,7 +63,7 @@ func TestSavedTellsApart(t *testing.T) {
 	})
 }
 
-// An archive that is damaged, cut off, or that has another index than its header is not understood.
+// An archive is rejected if it is corrupt or truncated, or if its index differs from the response header.
 func TestDamagedArchive(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})

@@ -11,8 +11,7 @@ import (
 
 const at3 = "http://10.0.0.3:2379"
 
-// served adds a run whose quiet period starts after one second, and the time in which members must
-// serve: first failures that are allowed, then normal answers.
+// served builds a run whose quiet period starts after one second, with tolerated failures followed by normal responses.
 func served(s *runBuilder) {
 	everything(s)
 	s.r.QuietAt = 1000 * ms
@@ -22,11 +21,11 @@ func served(s *runBuilder) {
 	}
 	s.pass(10 * time.Second)
 	require.Greater(s.t, s.now, s.r.QuietAt+int64(settle))
-	// A connection that was dead for long, and a late answer; then normal answers.
+	// A long-dead connection and a late response, followed by normal responses.
 	s.fail(Operation{Op: Read, Key: "/s"}, 0, 0)
 	s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 0)
 	s.do(Operation{Op: Read, Key: "/s"})
-	// A client with a short time-out, and one that switches between members.
+	// A client with a short timeout, and a client that switches between members.
 	for range 6 {
 		s.fail(Operation{Op: Read, Key: "/s"}, 100*time.Millisecond, 0)
 	}
@@ -37,7 +36,7 @@ func served(s *runBuilder) {
 		s.do(Operation{Op: Read, Key: "/s", Member: at2})
 		s.do(Operation{Op: Read, Key: "/s", Member: at3})
 	}
-	// A new leader, for an unknown reason.
+	// An unexplained leader change.
 	for range 4 {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "over"}, 900*time.Millisecond, 300)
 	}
@@ -45,12 +44,12 @@ func served(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/s", Arg: "after"})
 	s.pass(10 * time.Second)
 	s.poll(Operation{Key: "/s"}, func() { s.now += 3000 * ms })
-	// Failures with long pauses without requests between them.
+	// Failures separated by long idle periods.
 	for range 4 {
 		s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 400*time.Millisecond, 300)
 		s.pass(2100 * time.Millisecond)
 	}
-	// The same, for one kind of request and then for another.
+	// Isolated failures of one kind of request, and then of another.
 	for range 3 {
 		s.fail(Operation{Op: List, Key: "/s", Member: at2}, 400*time.Millisecond, 300)
 		s.fail(Operation{Op: LocalRead, Key: "/s", Member: at2}, 400*time.Millisecond, 300)
@@ -58,7 +57,7 @@ func served(s *runBuilder) {
 		s.fail(Operation{Op: LocalRead, Key: "/s", Member: at2}, 400*time.Millisecond, 300)
 		s.do(Operation{Op: LocalRead, Key: "/s", Member: at2})
 	}
-	// An answer to one kind of request says nothing about another.
+	// Each kind of request is counted separately.
 	for range 4 {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "slow"}, 400*time.Millisecond, 300)
 		for range 10 {
@@ -67,19 +66,19 @@ func served(s *runBuilder) {
 		}
 	}
 	s.do(Operation{Op: Write, Key: "/s", Arg: "swift"})
-	// A watch on a connection that was dead for long, and two that are far apart.
+	// A watch on a long-dead connection, and two failed watches that are far apart.
 	s.fail(Operation{Op: Watch, Key: "/s"}, 3*time.Second, 0)
 	s.poll(Operation{Process: 1, Key: "/s"}, func() { s.now += 3000 * ms })
 	s.fail(Operation{Op: Watch, Key: "/s"}, 3*time.Second, 0)
 	s.pass(2100 * time.Millisecond)
 	s.fail(Operation{Op: Stream, Key: "/s"}, 3*time.Second, 0)
 	s.pass(10 * time.Second)
-	// Connections that the member closes when they are idle, each just before a request.
+	// Idle connections that the member closes just before a request.
 	for range 4 {
 		s.fail(Operation{Op: Read, Key: "/s", KeptConn: true}, 0, 0)
 		s.pass(600 * time.Millisecond)
 	}
-	// Clients that do without the answer, and requests that waited for the answer to another.
+	// Clients that abandon the response, and requests pipelined behind another.
 	for _, how := range []Conduct{NeverReads, CutsRequest, CutsAnswer} {
 		for range 4 {
 			s.fail(Operation{Op: Read, Key: "/s", Conduct: how}, time.Second, 0)
@@ -88,18 +87,18 @@ func served(s *runBuilder) {
 	for range 4 {
 		s.fail(Operation{Op: Read, Key: "/s", Process: 1 + Places}, time.Second, 0)
 	}
-	// A short queue that others have filled.
+	// A short queue that other clients have filled.
 	for range 4 {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "late"}, time.Second, 300).Error = overloaded
 		s.do(Operation{Op: Write, Key: "/s", Arg: "early", Process: 2})
 	}
-	// A short queue of the leader, which clients of another member have filled.
+	// A short queue on the leader that clients of another member have filled.
 	for range 4 {
 		s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 600*time.Millisecond, 300).Error = overloaded
 		s.do(Operation{Op: Read, Key: "/s", Process: 2})
 	}
 	s.do(Operation{Op: Read, Key: "/s", Member: at2})
-	// Others watch, and there is no place for more.
+	// Other clients have exhausted the watch limit.
 	began := s.now
 	for range 4 {
 		s.fail(Operation{Op: Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
@@ -115,7 +114,7 @@ func served(s *runBuilder) {
 		s.fail(Operation{Op: Save, Key: "/", Member: at3}, time.Second, 0).Error = tooManySaves
 	}
 	s.pass(10 * time.Second)
-	// A destroyed member need not answer.
+	// A destroyed member is not required to respond.
 	s.r.Absent = map[string]bool{"n3": true}
 	for range 10 {
 		s.fail(Operation{Op: List, Key: "/", Member: at3}, time.Second, 0)
@@ -123,7 +122,7 @@ func served(s *runBuilder) {
 	s.fail(Operation{Op: Watch, Key: "/", Member: at3}, 3*time.Second, 0)
 }
 
-// fail adds an operation without an answer, or with an internal error.
+// fail adds an operation that receives no response or an internal error.
 func (s *runBuilder) fail(o Operation, took time.Duration, code int) *Operation {
 	if o.Process == 0 {
 		o.Process = 1
@@ -147,7 +146,7 @@ func TestServiceTellsApart(t *testing.T) {
 		return func(s *runBuilder) {
 			for range n {
 				s.fail(o, took, 300)
-				s.do(Operation{Op: Read, Key: "/a/k", Process: 2}) // others are served
+				s.do(Operation{Op: Read, Key: "/a/k", Process: 2}) // other clients are served
 			}
 		}
 	}
@@ -198,7 +197,7 @@ func TestServiceTellsApart(t *testing.T) {
 			}
 		}, "to 3 consecutive requests for quorum reads"},
 		{"a member that is silent to one thing after another", func(s *runBuilder) {
-			for range 3 { // much time between two requests of the same kind
+			for range 3 { // long gaps between requests of the same kind
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: LocalRead, Key: "/s"}, 1200*time.Millisecond, 0)
@@ -235,7 +234,7 @@ func TestServiceTellsApart(t *testing.T) {
 	})
 }
 
-// Answers that the API does not define for a request are findings.
+// Responses that the API does not define for a request are violations.
 func TestAnswersTellsApart(t *testing.T) {
 	refused := func(k Kind, code int) func(*runBuilder) {
 		return func(s *runBuilder) {
@@ -290,8 +289,7 @@ func TestAnswersTellsApart(t *testing.T) {
 	})
 }
 
-// Answers of a member with internal errors, or that got a request too late, are allowed, and so is
-// each action of a read.
+// Internal errors, request timeouts, and reads without a recorded action are accepted.
 func TestAnswersGrants(t *testing.T) {
 	s := newRunBuilder(t)
 	for _, a := range []struct{ status, code int }{{500, 0}, {503, 0}, {503, 300}, {500, 301}, {408, 0}, {0, 300}, {0, 301}} {
@@ -307,7 +305,7 @@ func TestAnswersGrants(t *testing.T) {
 	require.Empty(t, findings(t, s.end(), "answers"))
 }
 
-// The result counts exactly the operations that should have been answered.
+// The result counts exactly the operations that should have been served.
 func TestServiceCountsOperations(t *testing.T) {
 	count := func(bend func(*Run)) int {
 		s := newRunBuilder(t)
@@ -316,7 +314,7 @@ func TestServiceCountsOperations(t *testing.T) {
 		s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 300)
 		s.pass(12 * time.Second)
 		s.do(Operation{Op: Write, Key: "/s", Arg: "x"})
-		s.do(Operation{Op: Create, Key: "/s", Arg: "x"}) // refused
+		s.do(Operation{Op: Create, Key: "/s", Arg: "x"}) // rejected
 		s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 300)
 		s.do(Operation{Op: Read, Key: "/s", Member: at2})
 		s.fail(Operation{Op: Read, Key: "/s", Member: at3}, time.Second, 0)
@@ -341,14 +339,14 @@ func TestServiceCountsOperations(t *testing.T) {
 	}
 }
 
-// A member that answers nothing for long in the quiet period is found, whatever the clients do,
-// even if only the read-back is left.
+// A member that is unresponsive for a long time in the quiet period is detected with any client behavior, even during
+// the final read-back.
 func TestServiceFindsLastingSilence(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kind []Kind
-		took time.Duration // time-out of the client
-		wait int64         // its pause
+		took time.Duration // client timeout
+		wait int64         // pause between requests
 	}{
 		{"read back", []Kind{List}, finalTimeout, int64(finalPause)},
 		{"read back, refused at once", []Kind{List}, 0, int64(finalPause)},
@@ -369,7 +367,7 @@ func TestServiceFindsLastingSilence(t *testing.T) {
 	}
 }
 
-// Operations in progress when a run was stopped may have been answered.
+// Operations that were in progress when a run was stopped do not count as failures.
 func TestServiceOfABrokenRun(t *testing.T) {
 	s := newRunBuilder(t)
 	s.r.QuietAt = 1
@@ -382,8 +380,7 @@ func TestServiceOfABrokenRun(t *testing.T) {
 	require.Empty(t, findings(t, s.r, "service"))
 }
 
-// If it is unknown when the faults ended there is no quiet period, and members may answer with
-// internal errors.
+// Without a quiet period, members may return internal errors at any time.
 func TestServiceWithoutQuietPeriod(t *testing.T) {
 	s := newRunBuilder(t)
 	s.pass(12 * time.Second)

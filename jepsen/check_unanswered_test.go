@@ -7,9 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// brokenOff makes changes whose connections end without an answer. The store has carried out the
-// first three. Each of these has an excuse: its client gave up, there was an outage meanwhile, or
-// the answer says that the outcome is unknown.
+// brokenOff adds writes whose connections close without a response. The first three were applied, but are exempt
+// because the client gave up, an outage occurred, or the response reported an unknown outcome.
 func brokenOff(s *runBuilder) {
 	write := func(value string) *Operation {
 		o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: value}))
@@ -43,7 +42,7 @@ func TestUnansweredTellsApart(t *testing.T) {
 	})
 }
 
-// Only operations without an answer and without an excuse are counted.
+// Only non-exempt operations without a response are counted.
 func TestUnansweredCounts(t *testing.T) {
 	s := newRunBuilder(t)
 	brokenOff(s)

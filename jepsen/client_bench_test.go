@@ -9,7 +9,7 @@ import (
 	"holdfast/jepsen"
 )
 
-// canned is a connection to a server that always gives the same answer at once.
+// canned is a fake connection that always returns the same response immediately.
 type canned struct {
 	net.Conn
 	answer, left string
@@ -29,8 +29,8 @@ func (c *canned) Write(p []byte) (int, error) {
 func (c *canned) SetDeadline(time.Time) error { return nil }
 func (c *canned) Close() error                { return nil }
 
-// BenchmarkClient measures the client's own part of an operation, without network and server. The
-// simulator has this cost, in WebAssembly, for every operation.
+// BenchmarkClient measures the client's overhead per operation, excluding the network and server. The simulator incurs
+// this cost, in WebAssembly, for every operation.
 func BenchmarkClient(b *testing.B) {
 	now := int64(0)
 	c := &jepsen.Client{Endpoint: "http://10.0.0.1:2379", Timeout: time.Second, Now: func() int64 { now++; return now },

@@ -23,11 +23,11 @@ import (
 	"holdfast/transport"
 )
 
-// answering is a server that answers each whole request. The n-th answer, from 0, is answer(n), and
-// the server closes the connection behind an empty one.
+// answering is a test server that responds to the n-th complete request, counting from 0, with answer(n). It closes the
+// connection after an empty response.
 type answering struct {
-	requests atomic.Int32 // whole ones
-	open     atomic.Int32 // connections
+	requests atomic.Int32 // complete requests received
+	open     atomic.Int32 // open connections
 	answer   func(n int) string
 }
 
@@ -49,8 +49,8 @@ func (s *answering) serve(c net.Conn) {
 	}
 }
 
-// newCareless returns a client of the server on an in-memory network, to be used in a bubble of
-// synctest. Its time-out is shorter than its pauses.
+// newCareless returns a client connected to s over an in-memory network, for use in a synctest bubble. Its timeout is
+// shorter than its pauses.
 func newCareless(t *testing.T, s *answering, seed uint64) *jepsen.Client {
 	start := time.Now()
 	cl := &jepsen.Client{
@@ -64,7 +64,7 @@ func newCareless(t *testing.T, s *answering, seed uint64) *jepsen.Client {
 	return cl
 }
 
-// listen starts the server and returns how to connect to it.
+// listen starts the server and returns its dial function.
 func (s *answering) listen(t *testing.T) func(context.Context, string) (net.Conn, error) {
 	network := transport.NewMemory()
 	ln, err := network.Host("m").Listen("m:1")
@@ -82,13 +82,12 @@ func (s *answering) listen(t *testing.T) func(context.Context, string) (net.Conn
 	return network.Host("c").Dial
 }
 
-// However a client treats its connection, it knows whether a change was carried out, may have been,
-// or was not. The next operation is not affected.
+// With every Conduct, the client classifies the outcome of a write correctly, and the next operation is unaffected.
 func TestConduct(t *testing.T) {
 	const seeds = 200
 	for _, c := range []struct {
 		conduct jepsen.Conduct
-		want    []jepsen.Outcome // each of them occurs
+		want    []jepsen.Outcome // each outcome must occur
 		carried int32            // requests that reach the server
 	}{
 		{"", []jepsen.Outcome{jepsen.OK}, 1},
@@ -119,7 +118,7 @@ func TestConduct(t *testing.T) {
 	}
 }
 
-// A client whose time ends during a pause has given up: the member need not have answered.
+// An operation whose context expires during a pause is marked as abandoned.
 func TestEndsDuringPause(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
@@ -132,7 +131,7 @@ func TestEndsDuringPause(t *testing.T) {
 	}
 }
 
-// A connection that is never read stays open when the client closes the others.
+// An unread connection stays open after the client is closed.
 func TestNeverReadsKeepsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &answering{answer: func(int) string { return whole }}
@@ -151,8 +150,8 @@ func TestNeverReadsKeepsConnection(t *testing.T) {
 	})
 }
 
-// A client that reads a stream slowly, or pauses, gets each event once. Its time is long enough to
-// read what came during its pause.
+// A client that reads a stream slowly or pauses receives each event exactly once, including events sent during the
+// pause.
 func TestSlowStreams(t *testing.T) {
 	const events = 400
 	for _, how := range []jepsen.Conduct{jepsen.ReadsSlowly, jepsen.Pauses} {
@@ -174,7 +173,7 @@ func TestSlowStreams(t *testing.T) {
 	}
 }
 
-// Several requests on one connection get their answers in order, each with its own process number.
+// Pipelined requests receive their responses in order, each with its own process number.
 func TestPipeline(t *testing.T) {
 	closing := strings.Replace(whole, "\r\n", "\r\nConnection: close\r\n", 1)
 	event := head + chunk(found) + "0\r\n\r\n"
@@ -202,8 +201,7 @@ func TestPipeline(t *testing.T) {
 	}
 }
 
-// If the client cuts off several requests, those that were not sent as a whole have failed, and the
-// others may have been carried out.
+// If the client truncates a pipeline, incomplete requests fail, and complete requests have an unknown outcome.
 func TestCutPipeline(t *testing.T) {
 	seen := map[int32]bool{}
 	for seed := range uint64(100) {
@@ -226,7 +224,7 @@ func TestCutPipeline(t *testing.T) {
 	assert.Len(t, seen, 3)
 }
 
-// Some clients of a workload do everything that is bad for a connection, and others nothing.
+// Some clients of a workload use every Conduct, and others use none.
 func TestConductsAreDrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

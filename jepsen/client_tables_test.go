@@ -18,7 +18,7 @@ import (
 	"holdfast/transport"
 )
 
-// A client learns what its backup has, and what has become of each table that it restores.
+// The client records the tables in a backup and the outcome of each table restore.
 func TestClientRestoresTables(t *testing.T) {
 	network, dir := transport.NewMemory(), t.TempDir()
 	host := network.Host("m1")
@@ -64,7 +64,7 @@ func TestClientRestoresTables(t *testing.T) {
 		}
 		return all
 	}
-	require.Eventually(t, func() bool { // the member raises the feature level of its cluster first
+	require.Eventually(t, func() bool { // retry until the member is ready
 		return outcomes([]string{"a"}, overwrite)[0] == OK
 	}, 20*time.Second, 10*time.Millisecond)
 	assert.Equal(t, []Outcome{Fail, Fail}, outcomes([]string{"a", "b"}, skipIfExists))

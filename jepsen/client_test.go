@@ -18,7 +18,7 @@ import (
 	"holdfast/jepsen"
 )
 
-// newClient returns a client of one endpoint that is closed with the test.
+// newClient returns a client for endpoint, and closes the client when the test ends.
 func newClient(t *testing.T, endpoint string) *jepsen.Client {
 	now := int64(0)
 	c := &jepsen.Client{
@@ -28,7 +28,7 @@ func newClient(t *testing.T, endpoint string) *jepsen.Client {
 	return c
 }
 
-// Each type of operation sends the request in its comment, for any key and value.
+// Each kind of operation sends its documented request, for any key and value.
 func TestRequests(t *testing.T) {
 	const get, put, del = "GET /v2/keys/k", "PUT /v2/keys/k", "DELETE /v2/keys/k"
 	for _, c := range []struct {
@@ -108,7 +108,7 @@ func TestRefusesToAsk(t *testing.T) {
 
 func text(s string) *string { return &s }
 
-// Everything in an answer is recorded, also for refusals.
+// All response fields are recorded, including for rejections.
 func TestAnswers(t *testing.T) {
 	type op = jepsen.Operation
 	const node = `"node":{"key":"/k","value":"v","modifiedIndex":7,"createdIndex":5,"ttl":3,"expiration":"1970-01-01T00:00:01.000000002Z"}`
@@ -223,7 +223,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// An operation only fails if it certainly had no effect.
+// An operation fails only if it definitely had no effect.
 func TestOutcomes(t *testing.T) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -280,7 +280,7 @@ func TestOutcomes(t *testing.T) {
 				endpoint = srv.URL
 			}
 			cl := newClient(t, endpoint)
-			if cl.Timeout = 300 * time.Millisecond; c.name == "too long" { // it takes a while to read
+			if cl.Timeout = 300 * time.Millisecond; c.name == "too long" { // reading the large response is slow
 				cl.Timeout = time.Minute
 			}
 			var h jepsen.History
@@ -290,7 +290,7 @@ func TestOutcomes(t *testing.T) {
 				jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
 			} {
 				if c.name == "no answer" && k != jepsen.Write && k != jepsen.Read && k != jepsen.Watch {
-					continue // these last until their time is up
+					continue // watches run until they time out
 				}
 				o := cl.Do(context.Background(), jepsen.Operation{Op: k, Key: "/k", Prev: "u", Arg: "v"})
 				want := c.read
@@ -302,18 +302,18 @@ func TestOutcomes(t *testing.T) {
 				assert.Equal(t, want, o.Outcome, "%s: %s", k, o.Error)
 				assert.Equal(t, c.code, o.ErrorCode)
 				assert.Equal(t, c.name == "no answer", o.GaveUp)
-				if k != jepsen.Watch && k != jepsen.Stream || c.name != "half an answer" { // this is a normal end
+				if k != jepsen.Watch && k != jepsen.Stream || c.name != "half an answer" { // a watch may end this way normally
 					assert.Equal(t, c.status, o.Status, k)
 				}
 				h = append(h, o)
 			}
-			cl.Close() // before the server, which waits for its clients
+			cl.Close() // close first, because the server waits for its clients
 			assert.NoError(t, h.Validate())
 		})
 	}
 }
 
-// script is a server with hand-written answers.
+// script is a server with handwritten responses.
 type script struct {
 	url      string
 	accepted atomic.Int32
@@ -362,7 +362,7 @@ const (
 	whole = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nContent-Length: 83\r\n\r\n" + found
 )
 
-// One connection is used for all operations, and a second endpoint has its own.
+// The client reuses one connection per endpoint.
 func TestKeepsConnections(t *testing.T) {
 	serve := func(c net.Conn, _ int) {
 		for readRequest(c) != "" {
@@ -385,8 +385,7 @@ func TestKeepsConnections(t *testing.T) {
 	assert.EqualValues(t, 1, b.accepted.Load())
 }
 
-// If a connection was closed meanwhile one operation fails and is not sent again. The next one uses
-// a new connection.
+// An operation on a stale connection fails and is not retried. The next operation uses a new connection.
 func TestStaleConnection(t *testing.T) {
 	for _, c := range []struct {
 		kind jepsen.Kind
@@ -421,7 +420,7 @@ func TestStaleConnection(t *testing.T) {
 	}
 }
 
-// If a server announces that it will close the connection it is not used again.
+// A connection is not reused after "Connection: close".
 func TestConnectionClose(t *testing.T) {
 	s := newScript(t, func(c net.Conn, _ int) {
 		readRequest(c)
@@ -439,8 +438,8 @@ const head = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nCont
 
 func chunk(body string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(body), body) }
 
-// A watch ends successfully when its time is up, by its context, and by the last chunk of the
-// server. The events of a stream count however it ended.
+// A watch ends successfully on a timeout, on cancellation, or after the final chunk. The events of a stream are kept
+// regardless of how it ended.
 func TestWatchEnds(t *testing.T) {
 	event := func(i int) string {
 		return fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`+"\n", i, i)
@@ -507,7 +506,7 @@ func TestWatchEnds(t *testing.T) {
 	}
 }
 
-// The end of the context, or of the time for a connection, ends any operation at once.
+// Cancellation or a connection timeout aborts any operation immediately.
 func TestBrokenOff(t *testing.T) {
 	s := newScript(t, func(c net.Conn, _ int) {
 		readRequest(c)

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sent returns the names of the parameters and headers that clients can send, as requests of all kinds have them.
+// sent returns the names of all parameters and headers that clients can send.
 func sent(t *testing.T) (parameters, headers map[string]bool) {
 	parameters, headers = map[string]bool{}, map[string]bool{}
 	c := &Client{Endpoint: "http://h", User: "u", Token: Token{Text: "t", ID: "i"}}
@@ -53,7 +53,7 @@ func sent(t *testing.T) (parameters, headers map[string]bool) {
 	return parameters, headers
 }
 
-// Clients send every parameter that the API knows. A new one fails here until workloads use it.
+// Clients send every parameter that the API supports. This test fails for a new parameter until a workload uses it.
 func TestEveryParameterIsSent(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../httpd/params.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
@@ -77,7 +77,7 @@ func TestEveryParameterIsSent(t *testing.T) {
 	require.Greater(t, known, 10)
 }
 
-// notSent are the headers that httpd reads and clients of the simulator do not send, each with a reason.
+// notSent lists the headers that httpd reads but the simulator's clients never send, with the reason.
 var notSent = map[string]string{
 	"X-Holdfast-Upload": "members set it themselves; a client's is removed",
 	"Origin":            "only browsers send it; package httpd tests that",
@@ -86,7 +86,7 @@ var notSent = map[string]string{
 
 var peeked = regexp.MustCompile(`\.Peek(?:Canonical)?\((header\w+|"[^"]+")\)`)
 
-// The same for headers.
+// Clients send every header that httpd reads, except for those in notSent.
 func TestEveryHeaderIsSent(t *testing.T) {
 	files, err := filepath.Glob("../httpd/*.go")
 	require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestEveryHeaderIsSent(t *testing.T) {
 	for _, m := range peeked.FindAllStringSubmatch(source, -1) {
 		name := strings.Trim(m[1], `"`)
 		if name == strings.ToLower(name) {
-			continue // a parameter
+			continue // a parameter, not a header
 		}
 		if value := regexp.MustCompile(m[1] + `\s+= (?:\[\]byte\()?"([^"]+)"`).FindStringSubmatch(source); value != nil {
 			name = value[1]

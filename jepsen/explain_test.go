@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// explained returns the explanation for a history without a valid order.
+// explained returns the explanation for a history that is not linearizable.
 func explained(t *testing.T, key string, h History) *Explanation {
 	t.Helper()
 	e := Explain(&Run{History: h}, key, 10*time.Second)
@@ -16,7 +16,7 @@ func explained(t *testing.T, key string, h History) *Explanation {
 	return e
 }
 
-// The explanation names each reason for which an operation cannot follow, with the state.
+// The explanation states why each operation cannot come next, and includes the state.
 func TestExplain(t *testing.T) {
 	wrote := Operation{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}
 	for why, o := range map[string]Operation{
@@ -40,8 +40,7 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// Only the first operation that cannot follow is named, not later ones. Open operations may or may
-// not be placed.
+// Only the first invalid operation is reported. Operations with an unknown outcome may or may not be linearized.
 func TestExplainBlamesTheFirst(t *testing.T) {
 	e := explained(t, "/k", History{
 		{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5},
@@ -54,7 +53,7 @@ func TestExplainBlamesTheFirst(t *testing.T) {
 	assert.Equal(t, 3, e.Ops[e.Next[1].Op].Process)
 }
 
-// The whole tree is explained in the same way.
+// Violations in the whole-tree model are explained too.
 func TestExplainTree(t *testing.T) {
 	e := explained(t, "", History{
 		{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/d/a", Arg: "a", Outcome: OK, ModifiedIndex: 1, Action: "set"},
@@ -65,14 +64,14 @@ func TestExplainTree(t *testing.T) {
 	assert.Equal(t, []string{"2 nodes (index = 1)"}, e.States)
 }
 
-// There is no explanation if an order exists.
+// A linearizable history has no explanation.
 func TestExplainNothing(t *testing.T) {
 	h := History{{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}}
 	assert.Nil(t, Explain(&Run{History: h}, "/k", time.Second))
 	assert.Nil(t, Explain(&Run{History: h}, "/other", time.Second))
 }
 
-// Mentioned returns exactly the operations in the text of a finding, in its order.
+// Mentioned returns exactly the operations in the text of a finding, in order of appearance.
 func TestMentioned(t *testing.T) {
 	r := &Run{History: History{
 		{Process: 1, Call: 10_000, Return: 20_000, Op: Write, Key: "/k", Arg: "a", Outcome: OK, Member: "m"},

@@ -114,7 +114,7 @@ type Operation struct {
 	// request.
 	User string `json:"user,omitempty"`
 	Key  string `json:"key"`
-	// Arg is the value to write. All long values are in a short form here.
+	// Arg is the value to write. Histories store long values in a short form.
 	Arg string `json:"arg,omitempty"`
 	// Prev and PrevIndex, if nonzero, are the value and modifiedIndex that a CAS or CAD expects.
 	Prev      string `json:"prev,omitempty"`

@@ -11,7 +11,7 @@ import (
 	"holdfast/jepsen"
 )
 
-// Malformed histories are refused with the place and what to do.
+// The error for a malformed history includes the location and a suggested fix.
 func TestReadHistoryRefuses(t *testing.T) {
 	const good = `{"process":1,"call":5,"return":9,"op":"read","key":"/a","outcome":"ok"}`
 	for _, c := range []struct{ name, in, want string }{
@@ -49,8 +49,7 @@ func (w *brokenWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// After a failed write the recorder refuses everything, because an incomplete history would be
-// misleading.
+// After a failed write, the recorder rejects all operations, because an incomplete history would be misleading.
 func TestRecorderKeepsItsError(t *testing.T) {
 	r := jepsen.NewRecorder(&brokenWriter{left: 2})
 	assert.NoError(t, r.Record(jepsen.Operation{}))
@@ -58,7 +57,7 @@ func TestRecorderKeepsItsError(t *testing.T) {
 	assert.ErrorContains(t, r.Record(jepsen.Operation{}), "disk full")
 }
 
-// Decoding any bytes gives a valid history or an error.
+// Decoding arbitrary bytes yields a valid history or an error.
 func FuzzReadHistory(f *testing.F) {
 	f.Add(`{"process":1,"call":5,"return":9,"op":"read","key":"/a","outcome":"ok"}`)
 	f.Add("# comment\n\n{}")

@@ -8,7 +8,8 @@ import (
 	"holdfast/kernel"
 )
 
-// The order checker accepts the kernel's rejections, and finds a store that enforces another quota than it reports.
+// The order checker accepts the kernel's rejections, and detects a store that enforces a different quota than it
+// reports.
 func TestQuotaModel(t *testing.T) {
 	for reported, want := range map[int64]string{2000: "", 1000: "beyond its quota of 1000", 9000: "returned code 1005"} {
 		s := newRunBuilder(t)

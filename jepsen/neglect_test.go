@@ -13,8 +13,8 @@ import (
 	"holdfast/jepsen"
 )
 
-// withMember returns the settings of careless clients of a real member, and a function that returns
-// their history, in which no checker finds anything.
+// withMember returns an Env for misbehaving clients of a real member, and a function that checks and returns their
+// history.
 func withMember(t *testing.T) (env jepsen.Env, history func() jepsen.History) {
 	network, endpoint := member(t)
 	start, out := time.Now(), new(bytes.Buffer)
@@ -35,7 +35,7 @@ func withMember(t *testing.T) (env jepsen.Env, history func() jepsen.History) {
 	}
 }
 
-// What careless clients see is still correct.
+// Misbehaving clients still observe correct results.
 func TestCarelessClients(t *testing.T) {
 	t.Parallel()
 	env, history := withMember(t)
@@ -47,7 +47,7 @@ func TestCarelessClients(t *testing.T) {
 	assert.True(t, slices.ContainsFunc(h, func(o jepsen.Operation) bool { return o.Process >= jepsen.Places }))
 }
 
-// Beside a stream that is never read another one shows all changes.
+// An unread stream does not prevent another stream from receiving all events.
 func TestNeglect(t *testing.T) {
 	t.Parallel()
 	env, history := withMember(t)

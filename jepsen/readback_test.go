@@ -21,8 +21,7 @@ import (
 	"holdfast/node/archive"
 )
 
-// pipes is a listener for connections that the test makes inside the process, so that the test can
-// control time.
+// pipes is a listener for in-process connections, which lets the test control time.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -34,8 +33,8 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { return nil }
 func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
-// Everything is read back from a member that answers late, slowly, or with long breaks. Requests to
-// a silent one are repeated for the documented time, and so is a snapshot that a busy one refuses.
+// ReadBack completes against a member that responds late, slowly or intermittently. It retries requests to an
+// unresponsive member, and snapshots rejected by a busy member, for the documented time.
 func TestReadBackIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -43,7 +42,7 @@ func TestReadBackIsPatient(t *testing.T) {
 		listener, polls := make(pipes), 0
 		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Get("wait") != "" {
-				if polls++; polls > 2 { // the first have no head
+				if polls++; polls > 2 { // the first two polls receive no headers
 					w.Header().Set("Content-Type", "application/json")
 					w.Header().Set("X-Etcd-Cluster-Id", "1")
 					w.Header().Set("X-Etcd-Index", "9")
@@ -70,7 +69,7 @@ func TestReadBackIsPatient(t *testing.T) {
 		go func() { served <- server.Serve(listener) }()
 
 		var out bytes.Buffer
-		gone, asked := now(), map[string]time.Duration{} // when first
+		gone, asked := now(), map[string]time.Duration{} // time of the first attempt of each request
 		env := jepsen.Env{
 			Process: 7, Clients: 7, Endpoints: []string{"http://slow:1", "http://gone:1", "http://late:1", "http://busy:1"}, Timeout: 100 * time.Millisecond,
 			Now: func() int64 { return int64(now()) }, Recorder: jepsen.NewRecorder(&out), PatientUntil: int64(30 * time.Second),
@@ -108,7 +107,7 @@ func TestReadBackIsPatient(t *testing.T) {
 			"list /register", "head /register", "read /register/0", "read /register/1", "list /dirs", "head /dirs",
 			"list /lock", "head /lock", "read /lock/0", "save /", "watch /",
 		}
-		first := append([]string{"write /final/0"}, all...) // once, through the first member that answers
+		first := append([]string{"write /final/0"}, all...) // only once, through the first member that responds
 		busy := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == "save /" })
 		assert.Equal(t, map[string][]string{"http://slow:1": first, "http://late:1": all, "http://busy:1": busy}, answered)
 		assert.GreaterOrEqual(t, asked["slow:1"], 30*time.Second, "too soon")

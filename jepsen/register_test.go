@@ -25,8 +25,8 @@ func loadHistory(t testing.TB, file string) jepsen.History {
 	return h
 }
 
-// The checker accepts correct hand-made histories and rejects the others. File names begin with the
-// expected verdict.
+// The checker accepts valid handwritten histories and rejects invalid ones. Each file name begins with the expected
+// verdict.
 func TestRegisterTellsGoodFromBad(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.jsonl")
 	require.NoError(t, err)
@@ -52,7 +52,7 @@ func TestRegisterTellsGoodFromBad(t *testing.T) {
 	assert.GreaterOrEqual(t, seen[jepsen.Illegal], 10)
 }
 
-// If a search does not end in time the verdict is neither ok nor illegal.
+// A search that times out is neither ok nor illegal.
 func TestRegisterTimeoutIsItsOwnVerdict(t *testing.T) {
 	var h jepsen.History
 	for p := range 40 {
@@ -65,8 +65,8 @@ func TestRegisterTimeoutIsItsOwnVerdict(t *testing.T) {
 	assert.Equal(t, []string{"/k"}, rep.TimedOut)
 }
 
-// drawHistory simulates a correct register. Every operation takes effect between its call and its
-// return, unknown ones perhaps later or never.
+// drawHistory simulates a correct register. Each operation takes effect between its call and return; an unknown
+// operation may take effect later or never.
 func drawHistory(t *rapid.T) jepsen.History {
 	type pending struct {
 		op jepsen.Operation
@@ -147,7 +147,7 @@ func TestRegisterAcceptsWhatACorrectOneDoes(t *testing.T) {
 	})
 }
 
-// A history is the same after writing and reading it.
+// A history survives a round trip through its encoding.
 func TestHistoryRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawHistory(t)

@@ -32,7 +32,7 @@ func TestClientRestores(t *testing.T) {
 	require.Equal(t, jepsen.OK, saved.Outcome, saved.Error)
 	require.Equal(t, jepsen.OK, do(jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "later"}).Outcome)
 	var done jepsen.Operation
-	require.Eventually(t, func() bool { // the member raises the feature level of its cluster first
+	require.Eventually(t, func() bool { // retry until the member is ready
 		done = do(restore)
 		return done.Outcome == jepsen.OK
 	}, 20*time.Second, 10*time.Millisecond)

@@ -12,7 +12,7 @@ import (
 	"holdfast/kernel"
 )
 
-// archive saves the present state.
+// archive saves the current state.
 func (s *runBuilder) archive() archived {
 	var b bytes.Buffer
 	_, err := s.k.Snapshot().WriteTo(&b)
@@ -20,7 +20,7 @@ func (s *runBuilder) archive() archived {
 	return archived{b.Bytes(), uint64(s.k.Index()), uint64(s.log)}
 }
 
-// restore puts an earlier state back, as a member does it, and returns the index of the operation.
+// restore applies a snapshot restore and returns the index of the operation.
 func (s *runBuilder) restore(from archived) int {
 	o := Operation{
 		Process: 1000 + len(s.r.History), Op: Restore, User: Root, Key: "/", Outcome: OK, Member: at1, Call: s.now, Archive: from.index, ArchiveEntry: from.entry,
@@ -44,7 +44,7 @@ func (s *runBuilder) restore(from archived) int {
 	return len(s.r.History) - 1
 }
 
-// restores1 changes keys after a snapshot was saved, and restores it. It returns the restore.
+// restores1 saves a snapshot, modifies keys, and restores the snapshot. It returns the restore operation.
 func restores1(s *runBuilder) *Operation {
 	s.do(Operation{Op: Write, Key: "/k", Arg: "saved"})
 	s.do(Operation{Op: Write, Key: "/t", Arg: "t", TTL: 4})
@@ -68,7 +68,7 @@ func restores1(s *runBuilder) *Operation {
 // restoreAt returns the restore of a run, and the operations after it.
 func restoreAt(s *runBuilder) (o *Operation, after History) {
 	at := slices.IndexFunc(s.r.History, func(o Operation) bool { return o.Op == Restore })
-	return &s.r.History[at], s.r.History[at+2:] // the stream has ended with it
+	return &s.r.History[at], s.r.History[at+2:] // skip the stream that the restore terminated
 }
 
 func TestRestoresTellApart(t *testing.T) {
@@ -136,7 +136,7 @@ func TestRestoresTellApart(t *testing.T) {
 	}
 }
 
-// A change stands if the restores up to an index lead back to a state that has it.
+// A write stands at an index if following the restores leads back to a state that includes the write.
 func TestChangeStands(t *testing.T) {
 	l := restores{{Index: 20, Archive: 10}, {Index: 30, Archive: 15, Table: "a"}, {Index: 40, Archive: 35, Table: "b"}}
 	for _, c := range []struct {
@@ -147,7 +147,7 @@ func TestChangeStands(t *testing.T) {
 		{"/a/k", 12, 19, true},
 		{"/a/k", 12, 20, false},
 		{"/a/k", 9, 20, true},
-		{"/a/k", 12, 30, true}, // brought back
+		{"/a/k", 12, 30, true}, // reinstated
 		{"/a/k", 16, 30, false},
 		{"/b/k", 12, 30, false},
 		{"/b/k", 25, 50, true},
@@ -160,7 +160,7 @@ func TestChangeStands(t *testing.T) {
 	}
 }
 
-// A restore changes the cluster time. Changes before it in the same entry keep theirs.
+// A restore changes the cluster time, but earlier events in the same entry keep their original time.
 func TestTimeBeforeARestore(t *testing.T) {
 	events := EventsOf([]*kernel.Event{
 		{Index: 5, Clock: kernel.Clock{Now: 100}}, {Index: 6, Clock: kernel.Clock{Now: 7}}, {Index: 7, Clock: kernel.Clock{Now: 7}},

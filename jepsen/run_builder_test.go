@@ -13,9 +13,8 @@ import (
 	"holdfast/kernel"
 )
 
-// runBuilder makes correct runs for the tests of the checkers. The kernel itself answers the
-// requests, and three members apply its entries one after another. Tests then change something to
-// make the run wrong.
+// runBuilder builds valid runs for checker tests. The real kernel serves the requests, and three members apply each
+// entry in turn. Tests then corrupt the run.
 type runBuilder struct {
 	t       testing.TB
 	k       *kernel.State
@@ -25,9 +24,9 @@ type runBuilder struct {
 	session kernel.ClockSession
 	opened  int64
 	life    map[string]int
-	last    []Event        // of the last entry
-	access  *kernel.Access // the last one that the members reported
-	watched []Event        // what a watch shows
+	last    []Event        // events of the last entry
+	access  *kernel.Access // last reported users and roles
+	watched []Event        // events as seen by a watch
 }
 
 const (
@@ -67,7 +66,7 @@ func (s *runBuilder) vote(member, candidate string, term uint64, readBack bool) 
 // epoch is the Unix time at the beginning of each run.
 const epoch = 1e18
 
-// elect makes a member the leader from a term on, and opens a clock session.
+// elect makes a member the leader of a term and opens a clock session.
 func (s *runBuilder) elect(leader string, term uint64) {
 	s.role(leader, "candidate", term-1)
 	for _, m := range memberNames {
@@ -117,7 +116,7 @@ func (s *runBuilder) pass(d time.Duration) {
 	}
 }
 
-// command returns the command that the HTTP server makes of an operation.
+// command returns the kernel command that the HTTP server builds for an operation.
 func command(o *Operation) *kernel.KeyCommand {
 	c := &kernel.KeyCommand{Path: o.Key, Value: values.Expand(o.Arg), PrevValue: values.Expand(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
 	c.TTLSeconds, c.HasTTL = uint64(o.TTL), o.TTL != 0
@@ -152,7 +151,7 @@ func command(o *Operation) *kernel.KeyCommand {
 	return c
 }
 
-// effect applies a change and fills in its answer.
+// effect applies a write and fills in its response.
 func (s *runBuilder) effect(o *Operation) {
 	c := command(o)
 	c.AccessRevision = s.k.Access().Revision
@@ -172,7 +171,7 @@ func (s *runBuilder) effect(o *Operation) {
 	}
 }
 
-// look answers a read.
+// look fills in the response to a read.
 func (s *runBuilder) look(o *Operation) {
 	if saves(o.Op) {
 		require.NoError(s.t, o.saved(s.answerSave()))
@@ -182,7 +181,7 @@ func (s *runBuilder) look(o *Operation) {
 	o.Outcome, o.EtcdIndex, o.RaftIndex, o.RaftTerm = OK, uint64(v.Index), uint64(v.AppliedIndex), s.session.Term
 	n, refused := v.Get(o.Key)
 	if refused != nil {
-		o.RaftIndex, o.RaftTerm = 0, 0 // such an answer does not have them
+		o.RaftIndex, o.RaftTerm = 0, 0 // error responses omit the Raft headers
 		o.ErrorCode = int(refused.Code)
 		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: refused.Cause})
 		return
@@ -247,7 +246,7 @@ func (s *runBuilder) do(o Operation) int {
 	return len(s.r.History) - 1
 }
 
-// forgetAnswer makes the outcome of an operation of the history unknown, because its client gave up.
+// forgetAnswer marks operation i as unknown, as if its client had given up.
 func (s *runBuilder) forgetAnswer(i int) *Operation { return forget(&s.r.History[i]) }
 
 func forget(o *Operation) *Operation {
@@ -266,7 +265,7 @@ func (s *runBuilder) end() *Run {
 	return s.r
 }
 
-// restart restarts a member, which begins with a snapshot of the present state.
+// restart restarts a member from a snapshot of the current state.
 func (s *runBuilder) restart(member string) {
 	s.now += 20 * ms
 	s.life[member]++
@@ -289,7 +288,7 @@ func (s *runBuilder) leaderOf() string {
 	return leader
 }
 
-// poll adds a watch that lasts while function while runs.
+// poll adds a watch that stays open for the duration of the while callback.
 func (s *runBuilder) poll(o Operation, while func()) int {
 	if o.Op == "" {
 		o.Op = Watch
@@ -309,7 +308,7 @@ func (s *runBuilder) poll(o Operation, while func()) int {
 	return len(s.r.History) - 1
 }
 
-// chat makes a member answer reads one after the other for a while.
+// chat sends consecutive reads to a member for the given duration.
 func (s *runBuilder) chat(member string, lasts time.Duration) {
 	for end := s.now + int64(lasts); s.now < end; s.now += 50 * ms {
 		s.do(Operation{Op: Read, Key: "/w", Member: member})
@@ -336,15 +335,14 @@ func requireGood(t require.TestingT, r *Run) {
 	}
 }
 
-// bend is one way to make a correct run wrong.
+// bend is a mutation that makes a valid run invalid.
 type bend struct {
 	name     string
 	describe func(s *runBuilder)
-	want     string // a part of the finding
+	want     string // substring of the expected finding
 }
 
-// tellsApart checks that a checker accepts a correct run, and finds each of the ways to make it
-// wrong.
+// tellsApart checks that a checker accepts a valid run and detects each mutation of the run.
 func tellsApart(t *testing.T, checker string, good func(s *runBuilder), bends []bend) {
 	t.Run("good", func(t *testing.T) {
 		s := newRunBuilder(t)

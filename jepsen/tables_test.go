@@ -12,7 +12,7 @@ import (
 	"holdfast/kernel"
 )
 
-// backUp adds the operation that has saved all tables, and returns their state.
+// backUp adds a backup of all tables and returns the saved state.
 func (s *runBuilder) backUp() *kernel.View {
 	v, t := s.k.View(), newTree()
 	v.Children("/", func(n *kernel.Node) bool {
@@ -27,7 +27,7 @@ func (s *runBuilder) backUp() *kernel.View {
 	return v
 }
 
-// restoreTable puts a table back, as a member does it.
+// restoreTable applies the restore of one table.
 func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 	o := Operation{
 		Process: 1000 + len(s.r.History), Op: RestoreTable, Key: "/", BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: overwrite, Outcome: OK,
@@ -77,7 +77,7 @@ func restoresTables(s *runBuilder) {
 	s.do(Operation{Op: Read, Key: "/b/k"})
 }
 
-// first returns the first operation of a type, and those after it.
+// first returns the first operation of kind k and the operations that follow it.
 func (s *runBuilder) first(k Kind) (o *Operation, after History) {
 	at := slices.IndexFunc(s.r.History, func(o Operation) bool { return o.Op == k })
 	return &s.r.History[at], s.r.History[at+1:]
@@ -139,8 +139,8 @@ func TestTableRestoresTellApart(t *testing.T) {
 	}
 }
 
-// A restored key has the rest of its time to live from the restore on, also if it was set in one entry with an earlier
-// restore, whose event has the time of its own.
+// A restored key keeps its remaining TTL, even if it was set in the same entry as an earlier restore and therefore has
+// its own event time.
 func TestTableRestoreOfAnEventWithItsOwnTime(t *testing.T) {
 	s := newRunBuilder(t)
 	restoresTables(s)
@@ -155,7 +155,7 @@ func TestTableRestoreOfAnEventWithItsOwnTime(t *testing.T) {
 	require.Empty(t, findings(t, s.end(), "ttl"))
 }
 
-// A client that does not know the index of its backup leaves an event to another client, if only it can explain the next one.
+// A restore with an unknown backup index is rematched if it is the only possible cause of a later event.
 func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
 	r := &Run{History: History{
 		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},

@@ -11,7 +11,7 @@ import (
 	"holdfast/kernel"
 )
 
-// A short form stands for exactly one value, and damage of that value shows.
+// A short form identifies exactly one value, so corruption of the value is detected.
 func TestShortFormIsExact(t *testing.T) {
 	for _, length := range []int{20, 2000, kernel.MaxValueBytes, values.MaxBytes} {
 		short := values.Long("p3-17", length)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A burst does not fill the history with requests to a member that is down or silent. It goes on with one that comes back.
+// A burst stops early if the member is down or unresponsive, but continues if the member restarts.
 func TestBurstEndsWithoutAnswers(t *testing.T) {
 	for name, c := range map[string]struct {
 		down       time.Duration

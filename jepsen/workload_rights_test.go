@@ -13,8 +13,8 @@ import (
 	"holdfast/jepsen"
 )
 
-// With a real member the visitor is allowed some things and refused others, who does not exist may do nothing, and the clients
-// of another workload are never refused. What is left can be read back.
+// Against a real member, the visitor is both allowed and denied, an unknown user is always denied, and the clients of
+// other workloads are never denied. The final state can be read back.
 func TestRightsWorkload(t *testing.T) {
 	network, endpoint := member(t)
 	start := time.Now()
@@ -25,7 +25,7 @@ func TestRightsWorkload(t *testing.T) {
 		Dial: network.Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(&out),
 	}
 	first := env
-	first.Clients, first.Process, first.Operations = 1, 7, 1 // the others begin when there are users
+	first.Clients, first.Process, first.Operations = 1, 7, 1 // create the users before the other clients start
 	require.NoError(t, jepsen.RunWorkload(t.Context(), jepsen.RightsWorkload, first))
 	other := env
 	other.Process = 3

@@ -13,7 +13,7 @@ import (
 	"holdfast/transport"
 )
 
-// With a round all clients begin their steps at the same moments.
+// With Env.Round, all clients start their steps at the same times.
 func TestWorkloadRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

@@ -98,7 +98,7 @@ func (s *session) next() bool {
 	return s.sleep(pause)
 }
 
-// sleep waits. It returns false if the context ends before.
+// sleep waits for d. It returns false if the session's context is done.
 func (s *session) sleep(d time.Duration) bool { return sleep(s.ctx, d) }
 
 func (s *session) oneIn(n int) bool { return s.rng.IntN(n) == 0 }

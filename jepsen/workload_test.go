@@ -27,13 +27,13 @@ import (
 	"holdfast/transport"
 )
 
-// fakeStore is a correct register store with indices, with what the client needs.
+// fakeStore is a minimal, correct register store with indexes.
 type fakeStore struct {
 	mu     sync.Mutex
 	values map[string]string
 	at     map[string]int
 	index  int
-	// forget makes every n-th write answer without effect: a planted fault.
+	// forget injects a bug: every n-th write is acknowledged but dropped.
 	forget, writes int
 }
 
@@ -54,7 +54,7 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Index", fmt.Sprint(s.index))
 	}
 	switch {
-	case r.FormValue("prevValue") == "" && r.Form.Has("prevValue"): // else a compare-and-swap would be taken for a write
+	case r.FormValue("prevValue") == "" && r.Form.Has("prevValue"): // otherwise a compare-and-swap would be treated as a write
 		refuse(400, 201, "prevValue")
 	case r.Method == "GET" && exists:
 		fmt.Fprintf(w, `{"action":"get","node":{"value":%q,"modifiedIndex":%d}}`, value, s.at[key])
@@ -96,8 +96,7 @@ func run(t *testing.T, store http.Handler, operations int) jepsen.History {
 	return h
 }
 
-// The history of a correct store is legal. That of a store that forgets confirmed writes is
-// illegal.
+// The history of a correct store is legal, and the history of a store that loses acknowledged writes is illegal.
 func TestWorkloadAndCheckerMeet(t *testing.T) {
 	newStore := func(forget int) *fakeStore {
 		return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
@@ -112,7 +111,7 @@ func TestWorkloadAndCheckerMeet(t *testing.T) {
 	assert.Equal(t, jepsen.Illegal, rep.Verdict)
 }
 
-// ring is the number of events that the member keeps. It is small, so that watches reach its end.
+// ring is the number of events that the member retains. It is small so that watches reach evicted events.
 const ring = 60
 
 // member starts a real single member.
@@ -141,7 +140,7 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 	return network, "http://m1:2379"
 }
 
-// ends has the types of confirmed operations and the error codes that a workload must cause.
+// ends lists the successful operation kinds and the error codes that a workload must produce.
 type ends struct {
 	workload string
 	kinds    []jepsen.Kind
@@ -149,7 +148,7 @@ type ends struct {
 	steps    int
 }
 
-// recording stores a history. Once it has what a workload must cause, and some seconds have passed, it calls enough.
+// recording stores a history. It calls enough once a few seconds have passed and all expected results have occurred.
 type recording struct {
 	bytes.Buffer
 	want   *ends
@@ -175,8 +174,8 @@ func (r *recording) Write(line []byte) (int, error) {
 	return r.Buffer.Write(line)
 }
 
-// Every workload confirms each of its operations and gets each refusal with a real member. Its
-// history is complete, and no checker has findings. What it leaves is read back.
+// Against a real member, every workload produces all of its expected successes and rejections, its history passes all
+// checkers, and its final state can be read back.
 func TestWorkloads(t *testing.T) {
 	for _, want := range []ends{
 		{"register", []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.Write, jepsen.CAS, jepsen.Delete}, []int{100, 101, 209}, 150},
@@ -194,7 +193,7 @@ func TestWorkloads(t *testing.T) {
 			t.Parallel()
 			network, endpoint := member(t)
 			start := time.Now()
-			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute) // on a busy machine
+			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute) // generous, for slow machines
 			defer cancel()
 			out := &recording{want: &want, seen: map[any]bool{}, until: start.Add(6 * time.Second), enough: cancel}
 			env := jepsen.Env{
@@ -221,7 +220,7 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 	for i := range h {
 		o := &h[i]
 		assert.True(t, o.Outcome != jepsen.Unknown || o.GaveUp, "%+v", o)
-		// A watch may end before its response header. And a client may have had no time left, or no place.
+		// A watch may end before its response headers arrive, and a request may time out or exceed a limit.
 		if o.Outcome == jepsen.Fail && o.Op != jepsen.Watch && o.Op != jepsen.Stream && !o.GaveUp && o.Status != http.StatusServiceUnavailable {
 			assert.NotZero(t, o.ErrorCode, "%+v: %s", o, o.Error)
 		}
@@ -278,7 +277,7 @@ func TestWorkloadIsItsSeed(t *testing.T) {
 func TestWorkloadSkips(t *testing.T) {
 	asked := 0
 	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		asked++ // one client
+		asked++ // safe, because there is only one client
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("X-Etcd-Cluster-Id", "1")
 		w.Header().Set("X-Etcd-Index", "1")
@@ -306,7 +305,7 @@ func TestWorkloadSkips(t *testing.T) {
 	assert.InDelta(t, 2*skipped, asked, 2)
 }
 
-// A client that cannot connect to a member switches to another one at once.
+// A client that cannot connect to a member switches members immediately.
 func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 	var out bytes.Buffer
 	now := int64(0)
@@ -317,7 +316,7 @@ func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
 	require.NotEmpty(t, h)
-	stayed := 0 // because of a random switch just before, which may lead back
+	stayed := 0 // a random switch may select the same member again
 	for i := 1; i < len(h); i++ {
 		if h[i].Member == h[i-1].Member {
 			stayed++
@@ -326,7 +325,7 @@ func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 	assert.Less(t, stayed, len(h)/20)
 }
 
-// A client uses the same member for long, and switches at some time.
+// A client stays with one member for a long time, but eventually switches.
 func TestWorkloadKeepsItsMember(t *testing.T) {
 	var out bytes.Buffer
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -354,7 +353,7 @@ func TestWorkloadKeepsItsMember(t *testing.T) {
 	assert.Greater(t, len(h)/moves, 5)
 }
 
-// Invalid settings are refused, and an error of the recorder ends the workload.
+// Invalid settings are rejected, and a recorder error stops the workload.
 func TestWorkloadErrors(t *testing.T) {
 	good := jepsen.Env{
 		Clients: 1, Endpoints: []string{"http://a:1"}, Now: func() int64 { return 0 }, Recorder: jepsen.NewRecorder(io.Discard),
@@ -378,7 +377,7 @@ func TestWorkloadErrors(t *testing.T) {
 	require.ErrorContains(t, jepsen.ReadBack(context.Background(), []jepsen.Finished{{Name: "leisure"}}, good), "leisure")
 }
 
-// No operation starts after the end of the context.
+// No operation starts after the context is done.
 func TestWorkloadEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
