@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The same sources in two directories give the same bytes.
+// The build is reproducible across directories.
 func TestGuestFromTwoDirectories(t *testing.T) {
 	sources := map[string]string{
 		"go.mod":  "module guest\n\ngo 1.26.0\n",

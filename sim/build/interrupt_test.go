@@ -39,7 +39,7 @@ func main() {
 }
 `
 
-// An update that is lost between two statements is lost only in a process with interrupts.
+// A race between two statements loses an update only if preemption points are enabled.
 func TestInterruptsLoseUpdates(t *testing.T) {
 	run := buildSaying(t, updates, false)
 	count := func(value string) (lost int) {

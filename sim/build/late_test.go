@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// overtaken prints, for a channel, a mutex and a select, whether a goroutine that was woken through
-// it ran later than another one whose timer had not expired at that moment.
+// overtakes prints, for a channel, a mutex and a select, whether a woken goroutine was overtaken by a timer that
+// expired later.
 const overtakes = `package main
 
 import (
@@ -53,8 +53,7 @@ func is(wait, wake func()) bool {
 }
 `
 
-// A woken goroutine may be later than an event from outside that came after it, if the host
-// requests delays, and never otherwise.
+// A later external event can overtake a woken goroutine if and only if delays are enabled.
 func TestTheWokenAreLate(t *testing.T) {
 	run := buildSaying(t, overtakes, false)
 	const seeds = 100
@@ -86,9 +85,8 @@ func TestTheWokenAreLate(t *testing.T) {
 	}
 }
 
-// collected delays many goroutines for the first time when the first garbage collection of the
-// process is due, which the next allocation starts. They wait in every way in which a goroutine
-// leaves something of its own with a channel.
+// collected delays many goroutines for the first time just when the next allocation would start the first garbage
+// collection. It covers every kind of channel wait.
 const collected = `package main
 
 import (
@@ -137,9 +135,8 @@ func main() {
 }
 `
 
-// A goroutine can be delayed that has never slept before. Its timer is allocated then, and this
-// must not start a garbage collection, which would wait on a channel in the middle of the
-// unfinished wait.
+// Delaying a goroutine for the first time allocates its timer. The allocation must not start a garbage collection,
+// which would corrupt the unfinished wait.
 func TestLateWhenACollectionIsDue(t *testing.T) {
 	run := buildSaying(t, collected, false)
 	for seed := range int64(5) {

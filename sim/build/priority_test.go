@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// orders prints whether two unlikely but possible orders occurred, and whether goroutines ended
-// that spin until one of lower rank runs.
+// orders prints whether two unlikely interleavings occurred, and whether goroutines that spin on a lower-ranked
+// goroutine terminated.
 const orders = `package main
 
 import (
@@ -103,10 +103,9 @@ func ended() bool {
 }
 `
 
-// Priorities find two orders with few seeds that uniform schedules do not find with many. In one a
-// goroutine is late again and again, so a low rank is enough. In the other the second of two
-// goroutines suddenly overtakes the first, so one must fall in rank and lose its turn where it does
-// not wait. No goroutine starves.
+// Priority scheduling quickly finds two interleavings that uniform scheduling misses. The first delays one goroutine
+// repeatedly, which needs only a low rank. The second preempts a running goroutine, which needs a rank change. No
+// goroutine starves.
 func TestPrioritiesFindDeepOrders(t *testing.T) {
 	run := buildSaying(t, orders, false)
 	const seeds = 100

@@ -22,8 +22,8 @@ import (
 	wasi "github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 )
 
-// turns prints in which order goroutines got a mutex. Then it prints how goroutines that never
-// block shared their time, which they use to read the clock or to sync a file.
+// turns prints the order in which goroutines acquired a mutex, and then how nonblocking goroutines interleaved while
+// reading the clock or syncing a file.
 const turns = `package main
 
 import (
@@ -126,8 +126,8 @@ func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
 	return compiled
 }
 
-// buildSaying builds one of the programs, each of which prints three words. It returns a function that runs it with a
-// seed, and with an environment variable if its value is not empty.
+// buildSaying builds a program that prints three words. The returned function runs it with a seed and an optional
+// environment variable.
 func buildSaying(t *testing.T, program string, plain bool) func(seed int64, variable, value string) []string {
 	if guests[plain] == nil {
 		guests[plain] = compileGuest(t, plain)
@@ -150,8 +150,7 @@ func buildSaying(t *testing.T, program string, plain bool) func(seed int64, vari
 	}
 }
 
-// The seed decides the order of ready goroutines. They also yield where a thread could lose the
-// processor.
+// The seed determines the order of runnable goroutines, which also yield where a thread could be descheduled.
 func TestSchedulerFollowsTheSeed(t *testing.T) {
 	run := buildTurns(t, false)
 	seen := [3]map[string]bool{{}, {}, {}}
@@ -180,7 +179,7 @@ func TestPlainScheduler(t *testing.T) {
 	}
 }
 
-// The build fails if the changes do not fit the runtime of another Go version.
+// The build fails if the patches do not apply to the Go runtime.
 func TestSchedulerFitsThisGo(t *testing.T) {
 	require.NoError(t, patch.Check(t.Context(), patch.Sources{}, scheduler))
 }

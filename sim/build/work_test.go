@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pays prints the microseconds that a hundred items and the writing of a kilobyte took, and whether another goroutine ran meanwhile.
+// pays prints the microseconds spent visiting 100 items and writing 1 KB, and whether another goroutine ran in the
+// meantime.
 const pays = `package main
 
 import (
@@ -45,14 +46,14 @@ func main() {
 }
 `
 
-// Work takes at least as long as its price says, and others run meanwhile. Without prices it is free,
-// except for a few readings of the clock, which take a millisecond each here.
+// Work takes at least its configured cost, and other goroutines run in the meantime. With no costs, only clock readings
+// take time, 1 ms each in this test.
 func TestWorkTakesTime(t *testing.T) {
 	run := buildSaying(t, pays, false)
 	const few = 5_000
 	for _, c := range []struct {
 		prices        string
-		walked, wrote int // at least, in microseconds
+		walked, wrote int // minimum, in microseconds
 		others        string
 	}{
 		{"", 0, 0, "false"},

@@ -35,8 +35,8 @@ func TestArgs(t *testing.T) {
 	}
 }
 
-// All workloads run at the same time with their own process numbers. Then another client reads
-// everything back, and the next one neglects a stream. This works even if no member ever answers.
+// All workloads run concurrently with distinct process numbers, followed by the final reader and the stalled stream
+// client. Run returns even if no member responds.
 func TestRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		epoch := time.Now()

@@ -93,7 +93,7 @@ func TestNothingToRot(t *testing.T) {
 	}
 }
 
-// Rot does not change zeros at the end of a file, but those before it.
+// Rot never damages trailing zeros, but can damage interior zeros.
 func TestZerosAheadDoNotRot(t *testing.T) {
 	zeros := string(make([]byte, 3*SectorBytes))
 	d, m := mounted()
@@ -109,7 +109,7 @@ func TestZerosAheadDoNotRot(t *testing.T) {
 	}
 }
 
-// Wipe removes a tree for good, and nothing else.
+// Wipe permanently removes a tree and nothing else.
 func TestWipe(t *testing.T) {
 	for seed := range uint64(20) {
 		d, m := mounted()

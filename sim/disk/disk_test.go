@@ -28,8 +28,8 @@ func write(t require.TestingT, f sys.FS, path, content string) sys.File {
 	return h
 }
 
-// Both halves of a file match a simple model: the volatile half a byte slice, the durable half a
-// copy made at the last sync.
+// A file matches a simple model: a byte slice for the volatile state, and a copy taken at the last sync for the durable
+// state.
 func TestFileAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()
@@ -76,7 +76,7 @@ func TestFileAgainstModel(t *testing.T) {
 	})
 }
 
-// Both halves of a directory match a simple model, and the names are always sorted.
+// A directory's volatile and durable states match a simple model, and its entries are always sorted.
 func TestDirectoryAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()
@@ -152,7 +152,7 @@ func TestUnsynced(t *testing.T) {
 	check(1, 2)
 }
 
-// A copy has what the process sees, all of it durable. Changes of one disk do not affect the other.
+// A copy contains the volatile state, fully synced, and is independent of the original.
 func TestCopy(t *testing.T) {
 	d, m := mounted()
 	require.Zero(t, m.Mkdir("data", 0o700))
@@ -167,7 +167,7 @@ func TestCopy(t *testing.T) {
 	assert.Equal(t, map[string]string{"data/f": "other", "g": "def"}, image(d))
 }
 
-// Operations that are not allowed fail like on a real file system.
+// Invalid operations fail as they do on a real file system.
 func TestErrors(t *testing.T) {
 	_, m := mounted()
 	require.Zero(t, m.Mkdir("d", 0o755))
@@ -202,7 +202,7 @@ func TestErrors(t *testing.T) {
 	assert.True(t, st.Mode&fs.ModeDir != 0)
 }
 
-// hookLog records the operations, and can end the process before one.
+// hookLog records operations and can kill the process before a chosen operation.
 type hookLog struct {
 	quiet
 	after []Op
@@ -219,8 +219,7 @@ func (h *hookLog) After(op Op, _ string, _, _ int64, _ []byte, _ sys.Errno) {
 	h.after = append(h.after, op)
 }
 
-// If a process dies when it starts an operation that operation has no effect. The next process
-// finds all earlier ones.
+// An operation has no effect if the process dies at its start. The next process sees all earlier operations.
 func TestDeathBeforeAnOperation(t *testing.T) {
 	d := New()
 	log := &hookLog{}
@@ -237,7 +236,7 @@ func TestDeathBeforeAnOperation(t *testing.T) {
 	assert.Equal(t, "abc", string(b[:n]))
 }
 
-// dataLog records the bytes that the hooks get.
+// dataLog records the data passed to the hooks.
 type dataLog struct {
 	quiet
 	of map[Op][]byte
@@ -247,7 +246,7 @@ func (l *dataLog) After(op Op, _ string, _, _ int64, data []byte, _ sys.Errno) {
 	l.of[op] = bytes.Clone(data)
 }
 
-// The hooks get the listing of a directory, so another order or other names are another step.
+// The hooks receive directory listings, so different names or a different order change the step's hash.
 func TestListingIsAnnounced(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)

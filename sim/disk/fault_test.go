@@ -10,14 +10,14 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// faulty makes one type of operation fail and records what the hooks get.
+// faulty fails one type of operation and records the hook calls.
 type faulty struct {
 	quiet
 	op    Op
 	fault Fault
 	asked []Op
 	told  []Op
-	errno sys.Errno // of the last one
+	errno sys.Errno // result of the last operation
 }
 
 func (f *faulty) Before(op Op, _ string) Fault {
@@ -32,7 +32,7 @@ func (f *faulty) After(op Op, _ string, _, _ int64, _ []byte, errno sys.Errno) {
 	f.told, f.errno = append(f.told, op), errno
 }
 
-// Each operation can be made to fail. Then it has no effect, and the hooks get the error.
+// Every operation can fail. A failed operation has no effect, and its error is reported to the hooks.
 func TestErrorInjection(t *testing.T) {
 	for name, c := range map[string]struct {
 		op Op
@@ -199,7 +199,7 @@ func TestFullDisk(t *testing.T) {
 	assert.Equal(t, int64(7), d.Used(), "what has no name is not on the books")
 }
 
-// The hooks get everything that a stat and an open return, so any change of it is another step.
+// The hooks receive the full results of stat and open, so any difference changes the step's hash.
 func TestStatIsAnnounced(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)

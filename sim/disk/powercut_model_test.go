@@ -34,7 +34,7 @@ func (m *fileModel) settle(b []byte) {
 	m.durable, m.volatile, m.lowest = b, slices.Clone(b), len(b)
 }
 
-// allows returns why a power cut cannot have left b; "" if it can.
+// allows returns the reason that b is not a valid result of a power cut, or "" if it is valid.
 func (m *fileModel) allows(b []byte) string {
 	why := ""
 	for _, base := range [][]byte{m.durable, m.durable[:min(m.lowest, len(m.durable))]} {
@@ -55,7 +55,7 @@ func (m *fileModel) allowsFrom(base, b []byte) string {
 	}
 	padded := func(x []byte) []byte { return append(slices.Clone(x), make([]byte, max(len(b)-len(x), 0))...)[:len(b)] }
 	old, now := padded(base), padded(m.volatile)
-	copy(now[min(len(m.volatile), len(b)):], old[min(len(m.volatile), len(b)):]) // a cut that did not persist
+	copy(now[min(len(m.volatile), len(b)):], old[min(len(m.volatile), len(b)):]) // a truncation that did not persist
 	for at := 0; at < len(b); at += SectorBytes {
 		end := min(at+SectorBytes, len(b))
 		if got := b[at:end]; !bytes.Equal(got, old[at:end]) && !bytes.Equal(got, now[at:end]) {
@@ -136,8 +136,8 @@ func TestPowerCutOfAFileAgainstModel(t *testing.T) {
 // names is a simple model of a disk: the inode of each path.
 type names map[string]uint64
 
-// with returns the names after an operation, or nil if it cannot persist on top of them, because
-// something that it needs is not as the process saw it.
+// with returns the names after an operation, or nil if an entry that the operation depends on differs from what the
+// process saw.
 func (n names) with(seen, op names) names {
 	out := maps.Clone(n)
 	for path, ino := range op {
@@ -151,7 +151,7 @@ func (n names) with(seen, op names) names {
 	return out
 }
 
-// nameModel has all sets of names that a power cut may leave.
+// nameModel tracks every set of names that a power cut may leave.
 type nameModel struct {
 	seen    names
 	allowed []names
@@ -187,9 +187,8 @@ func namesOf(t require.TestingT, d *Disk) names {
 	return out
 }
 
-// After any creations, renames (also across directories), removals and syncs a power cut leaves
-// names that the model allows. Each operation persists completely or not at all, none without the
-// ones that it needs, and synced ones always.
+// After any sequence of creates, renames, removes and syncs, a power cut leaves a state that the model allows:
+// operations are atomic, dependencies are respected, and synced operations persist.
 func TestPowerCutOfNamesAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()

@@ -31,7 +31,7 @@ func syncPath(t require.TestingT, f sys.FS, path string) {
 	require.Zero(t, open(t, f, path, sys.O_RDONLY).Sync())
 }
 
-// image returns everything that is on a disk.
+// image returns the contents of all files on a disk.
 func image(d *Disk) map[string]string {
 	out := map[string]string{}
 	for _, path := range d.Files("") {
@@ -142,9 +142,8 @@ func TestPowerCutReachesEveryOutcome(t *testing.T) {
 	assert.ElementsMatch(t, []string{"", "0", "x"}, slices.Collect(maps.Keys(unsynced)), "a durable name without its bytes")
 }
 
-// A synced file that was not removed still exists after the power cut. It is not lost to a new file
-// with its old name, nor with the directory from which it was moved, nor with one that never became
-// durable.
+// A synced file that was not removed survives a power cut, even if its old name is reused, its old directory is
+// removed, or its new directory is unsynced.
 func TestPowerCutLosesNoSyncedFile(t *testing.T) {
 	for seed := range uint64(1000) {
 		d, m := mounted()
@@ -173,8 +172,7 @@ func TestPowerCutLosesNoSyncedFile(t *testing.T) {
 	}
 }
 
-// The same steps and random numbers give the same disk and the same loss; other numbers give
-// another.
+// The result of a power cut depends only on the preceding operations and the random numbers.
 func TestPowerCutIsDeterministic(t *testing.T) {
 	run := func(seed uint64) string {
 		d, m := mounted()
@@ -203,7 +201,7 @@ func TestPowerCutIsDeterministic(t *testing.T) {
 	assert.Greater(t, len(seen), 15)
 }
 
-// Loss has the right numbers.
+// The counts in Loss are accurate.
 func TestLoss(t *testing.T) {
 	for seed := range uint64(200) {
 		d, m := mounted()
@@ -329,7 +327,7 @@ func TestKilledWriteIsNotTorn(t *testing.T) {
 	}
 }
 
-// Files that were open before a power cut, a wipe or the next mount answer EIO and change nothing.
+// Files opened before a power cut, wipe or remount return EIO and have no effect.
 func TestDeadHandles(t *testing.T) {
 	for what, end := range map[string]func(*Disk){
 		"power cut": func(d *Disk) { d.PowerCut(chance(1)) },

@@ -13,7 +13,7 @@ import (
 
 const second = int64(1e9)
 
-// The clock shows the right values during each type of fault.
+// The clock readings are correct under each type of fault.
 func TestClockCourse(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*clock)
@@ -44,8 +44,8 @@ func TestClockCourse(t *testing.T) {
 	}
 }
 
-// Whatever the faults, a monotonic clock never goes back, gains at most ρ over any interval of true
-// time, and loses at most ρ plus its stalls. The moment at which it shows a time is exact.
+// Under any faults, the monotonic clock never goes backward, gains at most ρ, and loses at most ρ plus its stalls.
+// Converting a reading back to virtual time is exact.
 func TestClockKeepsWithinRho(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := clock{bootNanos: rapid.Int64Range(0, 1e13).Draw(t, "boot")}
@@ -105,8 +105,7 @@ func TestClockFarFuture(t *testing.T) {
 	}
 }
 
-// waitFor makes a single process wait for one clock while something happens to its machine, and
-// returns when it woke.
+// waitFor blocks a process on one clock, applies a change to its machine, and returns the wakeup time.
 func waitFor(t *testing.T, s subscription, at int64, happens func(*Machine)) int64 {
 	t.Helper()
 	p := singleProcess()
@@ -118,7 +117,7 @@ func waitFor(t *testing.T, s subscription, at int64, happens func(*Machine)) int
 	return p.local
 }
 
-// A waiting process wakes when its clock shows the time, whatever happens to that clock meanwhile.
+// A sleeping process wakes when its clock reaches the deadline, even if the clock changes in the meantime.
 func TestPollFollowsTheClock(t *testing.T) {
 	sleep := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: uint64(10 * second)}
 	noon := subscription{user: 2, tag: pollClock, clock: clockRealtime, flags: clockAbsolute}

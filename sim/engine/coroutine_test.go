@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A coroutine continues where it yielded when it is resumed, and ends when it is stopped.
+// A coroutine resumes where it yielded, and exits when it is stopped.
 func TestCoroutine(t *testing.T) {
 	var did []string
 	var b *coroutine
@@ -32,8 +32,7 @@ func TestCoroutine(t *testing.T) {
 	assert.Equal(t, []string{"one", "two", "end"}, did)
 }
 
-// A turn that never ends, like a wasm loop without a host call, does not prevent the end of the run
-// at its real time limit.
+// A run stops at its wall-clock limit even if a process never yields, as in a wasm loop without host calls.
 func TestWallTimeInATurnThatDoesNotEnd(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	w := NewWorld(ctx, Config{Runtime: &Runtime{}})

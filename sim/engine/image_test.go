@@ -15,7 +15,7 @@ import (
 // Parts of the test modules.
 var (
 	header   = []byte("\x00asm\x01\x00\x00\x00")
-	memory1  = section(sectionMemory, 1, 0, 1) // one memory, of a page at least
+	memory1  = section(sectionMemory, 1, 0, 1) // one memory with a minimum size of one page
 	someCode = section(10, 0)
 	custom   = section(0, 4, 'n', 'a', 'm', 'e')
 )
@@ -24,7 +24,7 @@ func section(id byte, body ...byte) []byte {
 	return append(binary.AppendUvarint([]byte{id}, uint64(len(body))), body...)
 }
 
-// piece returns a piece of data with an encoded offset.
+// piece returns a data segment with the given encoded offset.
 func piece(text string, offset ...byte) []byte {
 	b := append([]byte{0, opI32Const}, offset...)
 	return append(binary.AppendUvarint(append(b, opEnd), uint64(len(text))), text...)
@@ -56,8 +56,8 @@ func TestSplitImage(t *testing.T) {
 	}
 }
 
-// A module with other data than Go's, with none, or with errors is returned unchanged. The compiler
-// reports what is wrong.
+// A module with an unexpected, missing or invalid data section is returned unchanged, so that the compiler reports any
+// error.
 func TestSplitImageLeavesOthers(t *testing.T) {
 	whole := slices.Concat(header, memory1, dataSection(piece("abc", 0)))
 	modules := map[string][]byte{

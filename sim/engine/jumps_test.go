@@ -29,7 +29,7 @@ var (
 		aCall, jumpBack, functionTail)
 )
 
-// Jumps forward become branches. The table keeps the start, the target of a jump back, and what follows a call.
+// Forward jumps become branches. The table keeps the entry point, backward jump targets and resume points.
 func TestDirectJumps(t *testing.T) {
 	assert.Equal(t, oneFunction(functionHead,
 		[]byte{opLocalGet, 0, opIf, noResult, opBlock, noResult, opLocalGet, 0, opBrTable, 4, 2, 3, 0, 5, 0, opEnd, opUnreachable, opEnd, opEnd},
@@ -46,7 +46,7 @@ func TestDirectJumps(t *testing.T) {
 	}
 }
 
-// A guest makes the same steps as with the code that Go wrote, also if it recovers from a panic.
+// The rewritten guest executes the same steps as the original, even when it recovers from a panic.
 func TestDirectJumpsChangeNoStep(t *testing.T) {
 	code, _ := splitImage(TestGuest)
 	require.Less(t, len(directJumps(code)), len(code), "Go writes functions in another form now")
@@ -59,7 +59,7 @@ func TestDirectJumpsChangeNoStep(t *testing.T) {
 	assert.Equal(t, got.Hash(), playMixed(t, 11, nil, nil, nil).Hash())
 }
 
-// No module makes it panic, or is changed in place.
+// directJumps never panics or modifies its input.
 func FuzzDirectJumps(f *testing.F) {
 	f.Add(withJumps)
 	f.Fuzz(func(t *testing.T, module []byte) {

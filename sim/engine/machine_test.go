@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A panic message of the runtime is remembered, however much is printed after it.
+// A panic is remembered regardless of how much output follows it.
 func TestPanicIsRemembered(t *testing.T) {
 	var l lines
 	l.add([]byte("2031 [ERR] panic: not at the beginning\n"), func([]byte) {})

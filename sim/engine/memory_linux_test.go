@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A process can write nothing behind its memory, even if the one before it could.
+// A process cannot write beyond its memory, even if the previous user of that memory had grown it.
 func TestGuardPages(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	var ms memories

@@ -17,7 +17,7 @@ func taken(t *testing.T, ms *memories) *memory {
 	return m
 }
 
-// The memory of a process has the image and zeros, even if it is reused. It keeps its data while it grows.
+// A reused memory contains only the image and zeros, and keeps its data when it grows.
 func TestMemoriesAreReused(t *testing.T) {
 	const size = 5 << 20
 	ms := memories{image: []byte("image")}
@@ -33,7 +33,7 @@ func TestMemoriesAreReused(t *testing.T) {
 	}
 }
 
-// The memory of ended and killed processes is reused by the next run.
+// The next run reuses the memory of exited and killed processes.
 func TestRunsGiveMemoriesBack(t *testing.T) {
 	r, err := sharedRuntime()
 	require.NoError(t, err)

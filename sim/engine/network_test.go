@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// wires is a network of machines whose processes only have sockets. The test makes their calls.
+// wires is a network of stub processes whose socket calls are made by the test.
 type wires struct {
 	*World
 	t *testing.T
@@ -28,7 +28,7 @@ func newWires(t *testing.T, machines int) *wires {
 	return w
 }
 
-// boot starts a process on a machine that does nothing in its turns.
+// boot starts an idle stub process on a machine.
 func (w *wires) boot(m *Machine) *Process {
 	p := &Process{hooks: NopHooks{}, m: m, local: w.now}
 	p.coroutine = newCoroutine(func() {
@@ -67,7 +67,7 @@ func (w *wires) listen(m int) *socket {
 	return l
 }
 
-// connect makes a connection to a listener and returns its ends at from and at to.
+// connect dials a listener and returns both endpoints.
 func (w *wires) connect(l *socket, from int) (near, far *socket) {
 	w.t.Helper()
 	near = w.dial(from, l.m.Index)
@@ -111,7 +111,7 @@ func TestErrnosAreWASIs(t *testing.T) {
 	assert.Equal(t, gotTimeout, fmt.Sprintf("errno %d", errTimedOut))
 }
 
-// A cut in one direction does not affect the other. Data that met the cut is sent again.
+// A one-way cut does not affect the other direction. Blocked data is retransmitted.
 func TestOneWayCut(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
@@ -128,8 +128,8 @@ func TestOneWayCut(t *testing.T) {
 	assert.Equal(t, 1, w.stats.HeldUp)
 }
 
-// If a connection is reset while its data is delayed by a cut neither the data nor the reset is
-// sent again. The other end notices when it sends, or by its keep-alive.
+// If a connection is reset during a cut, neither pending data nor the reset is retransmitted. The peer detects the
+// reset on its next write or keep-alive.
 func TestResetBehindACutIsNotSentAgain(t *testing.T) {
 	for _, sends := range []bool{true, false} {
 		w := newWires(t, 2)
@@ -138,10 +138,10 @@ func TestResetBehindACutIsNotSentAgain(t *testing.T) {
 		w.send(a, "held")
 		w.send(b, "unread")
 		w.pass(time.Second)
-		a.close(w.now) // over unread bytes: a reset
+		a.close(w.now) // closing with unread data sends a reset
 		w.pass(time.Second)
 		assert.Equal(t, 1, w.stats.HalfOpen)
-		w.pass(100 * time.Second) // keep-alives are sent; their answers are lost too
+		w.pass(100 * time.Second) // the responses to keep-alives are also lost
 		assert.Equal(t, "", w.read(b))
 		assert.Greater(t, w.stats.HalfOpen, 1)
 		w.net.SetCondition(0, 1, Condition{})
@@ -157,8 +157,7 @@ func TestResetBehindACutIsNotSentAgain(t *testing.T) {
 	}
 }
 
-// A connection attempt that was given up during a cut leaves nothing behind: no connection appears
-// after it, and no keep-alive is sent.
+// A dial abandoned during a cut produces neither a connection nor a keep-alive afterward.
 func TestDialGivenUpAcrossACut(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
@@ -198,13 +197,13 @@ func TestClogged(t *testing.T) {
 	assert.Equal(t, gotReset, w.read(b))
 }
 
-// Delayed connections stand still for their time and then continue. Later ones are not affected.
+// Delayed connections pause for the given time and then resume. New connections are not affected.
 func TestDelayConns(t *testing.T) {
 	w := newWires(t, 2)
 	assert.Zero(t, w.net.DelayConns(0, 1, 1e9))
 	l := w.listen(1)
 	a, b := w.connect(l, 0)
-	require.Equal(t, 1, w.net.DelayConns(0, 1, 6e9)) // connecting takes one second of it
+	require.Equal(t, 1, w.net.DelayConns(0, 1, 6e9)) // connecting consumes one second of the delay
 	c, d := w.connect(l, 0)
 	w.send(a, "one")
 	w.send(b, "two")
@@ -300,8 +299,7 @@ func TestFlaky(t *testing.T) {
 	assert.InDelta(t, (sent+50)/10, broken, float64(sent)/10)
 }
 
-// resetConns breaks the connections between two machines and no others. With half set the other end
-// is not informed.
+// ResetConns resets only the connections between the two machines. If half is set, the peer is not notified.
 func TestResetConns(t *testing.T) {
 	w := newWires(t, 3)
 	l := w.listen(1)
@@ -354,8 +352,8 @@ func TestKilledProcessClosesItsSockets(t *testing.T) {
 	assert.Equal(t, int32(errConnRefused), again.errno)
 }
 
-// A machine without power sends nothing. Peers are half open, and connection attempts wait. After
-// it is back senders get a reset; otherwise they time out.
+// A powered-off machine sends nothing, so connections stay half-open and dials block. Senders get a reset if it
+// restarts, and time out otherwise.
 func TestPowerOff(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
@@ -393,8 +391,7 @@ func TestPowerOff(t *testing.T) {
 	assert.Equal(t, 1, w.stats.GivenUp)
 }
 
-// Data on its way at a power cut is lost if it meets a cut link, because its sender cannot send it
-// again.
+// Data in flight during a power cut is lost if the link is cut, because the sender cannot retransmit it.
 func TestPowerOffWithInflightData(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
@@ -413,8 +410,7 @@ func TestPowerOffWithInflightData(t *testing.T) {
 	assert.Equal(t, gotReset, w.read(a))
 }
 
-// Links have different latencies, but the same in both directions. The zero condition is empty in
-// JSON.
+// Latencies vary by link but are symmetric. The zero Condition encodes as an empty JSON object.
 func TestLinks(t *testing.T) {
 	w := newWires(t, 5)
 	seen := map[int64]bool{}

@@ -86,8 +86,7 @@ func singleProcess() *Process {
 	return p
 }
 
-// Files that never block are ready at once, even if a clock is not due yet. The doorbell is only
-// ready after it was rung.
+// Nonblocking files are ready immediately, even with a pending timeout. The doorbell is ready only after it is rung.
 func TestPollFilesBesideClock(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: 1, timeout: 1e9}
@@ -126,7 +125,7 @@ func TestPollClocks(t *testing.T) {
 	assert.Equal(t, []uint64{5}, pollOnce(t, p, now, door))
 }
 
-// A ring of the doorbell ends the wait before the clock does.
+// Ringing the doorbell wakes the process before its timeout.
 func TestPollIsWokenByDoorbell(t *testing.T) {
 	p := singleProcess()
 	s := &socket{m: p.m, p: p, state: listening}
@@ -136,7 +135,7 @@ func TestPollIsWokenByDoorbell(t *testing.T) {
 	assert.Equal(t, int64(3e6), p.local)
 }
 
-// Invalid subscriptions are answered at once with an error, valid ones are not.
+// Invalid subscriptions immediately produce an error event; valid subscriptions do not.
 func TestPollUnknown(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: 1e9}
@@ -152,13 +151,13 @@ func TestPollUnknown(t *testing.T) {
 	assert.Equal(t, uint16(errInvalid), errno)
 }
 
-// The hash of the run includes the whole call: also subscriptions that are not due, and an error.
+// The run's hash covers the whole call, including pending subscriptions and errors.
 func TestPollIsHashed(t *testing.T) {
 	hash := func(timeout uint64, a []uint64) uint64 {
 		p := singleProcess()
 		mem := wazerotest.NewFixedMemory(65536)
 		in := make([]byte, 2*subscriptionBytes)
-		binary.LittleEndian.PutUint32(in[16:], clockMonotonic) // due at once
+		binary.LittleEndian.PutUint32(in[16:], clockMonotonic) // expires immediately
 		in[subscriptionBytes+8] = pollClock
 		binary.LittleEndian.PutUint32(in[subscriptionBytes+16:], clockMonotonic)
 		binary.LittleEndian.PutUint64(in[subscriptionBytes+24:], timeout)

@@ -61,7 +61,7 @@ type play struct {
 	crashes []string
 }
 
-// newPlay makes one machine per argument list. The i-th has the address 10.0.0.i+1.
+// newPlay creates one machine per argument list, with addresses starting at 10.0.0.1.
 func newPlay(t *testing.T, seed uint64, tr *Tracer, parts ...[]string) *play {
 	t.Helper()
 	runtime, err := sharedRuntime()
@@ -107,7 +107,7 @@ func (p *play) end() {
 
 func plain() *Tracer { return NewTracer(nil, nil, nil) }
 
-// Every part of the guest that ends must end successfully. Those in the background continue.
+// Every guest test that exits must succeed. Background servers keep running.
 func TestParts(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for name, parts := range map[string][][]string{
@@ -160,8 +160,7 @@ func TestKillAndRestart(t *testing.T) {
 	p.end()
 }
 
-// A cut link delivers nothing. After the cut everything arrives: no byte of an open connection is
-// lost or doubled.
+// A cut link delivers nothing. Once it is restored, all data arrives exactly once.
 func TestPartition(t *testing.T) {
 	p := newPlay(t, 3, plain(), []string{"echo", ":7"}, []string{"bulk", "10.0.0.1:7"})
 	p.start(0)
@@ -187,7 +186,7 @@ func TestCrashIsNoted(t *testing.T) {
 	p.end()
 }
 
-// playMixed is a run with all types of events, compared with an earlier one if given.
+// playMixed runs a simulation with every type of event, and compares it with against if that is not nil.
 func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, leak func(int, uint64) int64) *Tracer {
 	var tr *Tracer
 	if log != nil {
@@ -209,7 +208,7 @@ func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, lea
 	return tr
 }
 
-// The same seed gives the same steps, another seed does not.
+// The same seed produces the same steps, and a different seed does not.
 func TestSameSeedSameSteps(t *testing.T) {
 	var logs [2]bytes.Buffer
 	first := playMixed(t, 11, &logs[0], nil, nil)
@@ -222,7 +221,7 @@ func TestSameSeedSameSteps(t *testing.T) {
 	assert.NotEqual(t, first.hash, playMixed(t, 12, nil, nil, nil).hash)
 }
 
-// A single clock reading with an error of some real nanoseconds is detected, and the step is named.
+// A single clock reading that is off by a few nanoseconds is detected, and its step is reported.
 func TestLeakOfRealTimeIsCaught(t *testing.T) {
 	first := playMixed(t, 11, nil, nil, nil)
 	const victim, reading = 1, 300

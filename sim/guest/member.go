@@ -70,7 +70,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 			os.Exit(1)
 		},
 	}
-	return &node.Config{Config: cfg, Backups: backup.Locations{Dirs: []string{"/"}}}, nil // as with --backup-dirs
+	return &node.Config{Config: cfg, Backups: backup.Locations{Dirs: []string{"/"}}}, nil // equivalent to --backup-dirs=/
 }
 
 // serve runs a node until it exits or is signaled to stop. It creates the node unless run.Node is set.

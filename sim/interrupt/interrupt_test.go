@@ -64,7 +64,7 @@ func plain() {}
 
 var number = regexp.MustCompile(`Interrupt\((\d+)\)`)
 
-// The calls stand where a goroutine can be seen by others, each with a number of its own, and the lines stay.
+// File inserts a uniquely numbered call at each synchronization point and preserves line numbers.
 func TestFile(t *testing.T) {
 	got, err := File("x", before)
 	require.NoError(t, err)
@@ -81,7 +81,7 @@ func TestFile(t *testing.T) {
 	require.ErrorIs(t, err, ErrSource)
 }
 
-// A package of a member that gets its first lock or atomic fails here until it is listed.
+// Folders must list every server package that uses a lock or an atomic.
 func TestFoldersAreComplete(t *testing.T) {
 	packages, err := exec.Command("go", "list", "-deps", "holdfast/httpd/daemon").Output()
 	require.NoError(t, err)

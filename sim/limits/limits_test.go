@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A process uses the values of its environment variable, and the constants for all others.
+// Limits named in the environment variable are overridden; all others keep their constants.
 func TestValuesOfAProcess(t *testing.T) {
 	before := values
 	defer func() { values = before }()
@@ -25,7 +25,7 @@ func TestValuesOfAProcess(t *testing.T) {
 	assert.Equal(t, 2, Of(one, 2))
 }
 
-// A limit is reached if something is over it or at it, and results stay what they are.
+// Meeting or exceeding a limit is reported, and does not change the result of the comparison.
 func TestReached(t *testing.T) {
 	before := reached
 	defer func() { reached = before }()

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// redAt returns a Play with successful runs of ten CPU seconds, and one seed that fails.
+// redAt returns a Play in which one seed fails and each passing run takes ten CPU seconds.
 func redAt(red uint64, verdict sim.Verdict) Play {
 	return func(_ context.Context, _ string, seed uint64) (Outcome, error) {
 		o := Outcome{Verdict: sim.VerdictOK, CPU: 10 * time.Second}

@@ -42,14 +42,13 @@ func TestAll(t *testing.T) {
 func TestMutantsCompile(t *testing.T) {
 	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(All())}, nil)
 	require.NoError(t, err)
-	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/daemon") // not a program, because linking is slow
+	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/daemon") // a library package, because linking is slow
 	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(output))
 }
 
-// If an edit does not apply the build fails. Otherwise a mutant could be a build without a fault
-// unnoticed.
+// The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.
 func TestBuildFailsWhenTheSourceHasChanged(t *testing.T) {
 	m := Mutant{ID: "M99", Edits: []patch.Edit{{File: "wal/append.go", Old: "no such text", New: ""}}}
 	err := Build(t.Context(), []Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm"))

@@ -48,8 +48,7 @@ func TestWriteTable(t *testing.T) {
 	require.ErrorIs(t, WriteTable(full{}, r), errFull)
 }
 
-// With several campaigns the page has medians. A campaign that caught nothing counts as longer than
-// all that did.
+// With several campaigns, the report shows medians. A campaign that missed the mutant sorts after all that caught it.
 func TestWriteTableOfSeveralCampaigns(t *testing.T) {
 	r := &Report{
 		Budget: DefaultBudget, Campaigns: 3, Clean: Score{Seeds: 9},

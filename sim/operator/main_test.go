@@ -8,9 +8,9 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// When raft stops, it forgets some futures, and what waits for them never ends.
+		// Raft abandons some futures on shutdown, so their waiters never return.
 		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
-		// The member of these tests leaves two goroutines of fasthttp, see the tests of package jepsen.
+		// fasthttp leaks two goroutines; see the tests of package jepsen.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }

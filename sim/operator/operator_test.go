@@ -43,8 +43,8 @@ func startMember(t *testing.T) *transport.Memory {
 	return network
 }
 
-// An operator goes on until the change is made, asks another member if one does not answer, and stops at a
-// refusal unless it does not matter.
+// An operator retries until the change is applied, fails over if a member does not respond, and stops after a rejected
+// change unless Once is set.
 func TestRun(t *testing.T) {
 	network := startMember(t)
 	run := func(endpoints []string, changes ...Change) (list []Report) {

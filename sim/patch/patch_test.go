@@ -35,7 +35,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// tree writes a main module with a dependency that this module has too.
+// tree writes a main module that shares a dependency with this module.
 func tree(t *testing.T) string {
 	dir := t.TempDir()
 	for name, content := range map[string]string{
@@ -109,7 +109,7 @@ func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
 	assert.Equal(t, "8", string(said))
 }
 
-// A given overlay is kept, with its relative paths, unless it has a file that an edit changes.
+// A base overlay is preserved, including its relative paths, unless it conflicts with an edit.
 func TestWriteBesideAGivenOverlay(t *testing.T) {
 	dir := tree(t)
 	given := func(replace map[string]string) string {

@@ -20,7 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// ms is a moment in milliseconds.
+// ms is one millisecond in nanoseconds.
 const ms = 1_000_000
 
 // scene returns a small hand-made run with three members: m1 is the leader and is cut off, and m2
@@ -131,7 +131,7 @@ func TestSummaries(t *testing.T) {
 	}
 }
 
-// An operation that cannot follow is explained by the state and by what it would have needed.
+// The explanation for a rejected operation gives the actual and the required state.
 func TestExplanation(t *testing.T) {
 	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
 	f := focusOn(src)
@@ -158,7 +158,7 @@ func TestFindingOfProgress(t *testing.T) {
 	assert.Equal(t, []string{src.Report.Detail, promises["progress"]}, Summarize(src).Finding)
 }
 
-// If no order exists this is shown even if something more serious decided the verdict.
+// A linearizability violation is shown even if a more serious finding determined the verdict.
 func TestExplanationBesideAnotherFinding(t *testing.T) {
 	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms), "order", "/a", "p4's index is too old", 2704*ms)
 	r := Make(src)
@@ -168,8 +168,7 @@ func TestExplanationBesideAnotherFinding(t *testing.T) {
 	assert.Len(t, r.data().Order.Next, 1)
 }
 
-// The summary of a failed run is bounded. Lines long before the finding are left out and counted,
-// but it says who was the leader.
+// The summary of a failed run is bounded. Early lines are omitted and counted, but the leader is still identified.
 func TestLongSummaryIsCut(t *testing.T) {
 	src := red(scene(), "order", "", "wrong", 900_000*ms)
 	for i := range 500 {
@@ -181,7 +180,7 @@ func TestLongSummaryIsCut(t *testing.T) {
 	assert.Contains(t, s.Lines[1].Text, "omitted)")
 }
 
-// embedded returns the data of a page as a browser finds it: up to the first end of its element.
+// embedded extracts a page's data as a browser would, stopping at the first closing tag.
 func embedded(t *testing.T, page string) (d data) {
 	t.Helper()
 	_, rest, ok := strings.Cut(page, `<script type="application/json" id="data">`)
@@ -199,7 +198,7 @@ func pageOf(t *testing.T, src *Source) string {
 	return b.String()
 }
 
-// Keys and values with any content do not change the page, and can be read from its data.
+// Arbitrary keys and values do not affect the page's markup, and can be recovered from its data.
 func TestPageHoldsAnyValue(t *testing.T) {
 	nasty := []string{"</script><script>alert(1)</script>", "<!--<script>", "{{data}}{{script}}", "\u2028\u2029\x00\x1b[31m", "]]>\"'`${x}&lt;", "é 😀 \U0010ffff"}
 	src := red(scene(), "order", "/a", nasty[0], 2704*ms)
@@ -221,7 +220,7 @@ func TestPageHoldsAnyValue(t *testing.T) {
 	assert.NotContains(t, func() string { var b bytes.Buffer; _ = Summarize(src).WriteText(&b); return b.String() }(), "\x1b")
 }
 
-// A page loads nothing. Its only address is that of the SVG namespace.
+// A page loads no external resources. Its only URL is the SVG namespace.
 func TestPageStandsAlone(t *testing.T) {
 	page := pageOf(t, scene())
 	for _, address := range regexp.MustCompile(`https?://[^"'\s)]+`).FindAllString(page, -1) {
@@ -256,7 +255,7 @@ func TestPageIsBounded(t *testing.T) {
 	assert.Less(t, len(page), 8<<20)
 }
 
-// The same run gives the same page.
+// The page is deterministic.
 func TestPageIsTheSame(t *testing.T) {
 	assert.Equal(t, pageOf(t, scene()), pageOf(t, scene()))
 }

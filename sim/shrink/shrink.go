@@ -203,7 +203,7 @@ func (w *work) first(candidates []*sim.Decisions) int {
 	return -1
 }
 
-// tested is the result of a test.
+// tested pairs the outcome of a test with its error.
 type tested struct {
 	Outcome
 	err error

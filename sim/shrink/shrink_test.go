@@ -22,7 +22,7 @@ func drawn(seed uint64, nodes int) *sim.Decisions {
 	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Untouched: true}
 	d.Faults = sim.Schedule(o, &d.Plan)
 	for i := range d.Faults {
-		d.Faults[i].Leader = false // as a log has it
+		d.Faults[i].Leader = false // as in a recorded log
 	}
 	return d
 }
@@ -53,8 +53,7 @@ func needs(faults []int, workload string, clients int) Test {
 	}
 }
 
-// What a failure needs remains in the log, however many tests run at a time. Everything else is
-// reduced to the minimum of a plan.
+// Everything that the failure requires is kept, and everything else is minimized, at any level of concurrency.
 func TestLeavesWhatIsNeeded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), 3+2*rapid.IntRange(0, 2).Draw(t, "size"))
@@ -80,8 +79,7 @@ func TestLeavesWhatIsNeeded(t *testing.T) {
 	})
 }
 
-// Even if failures are random the result fails, and needs each of its faults. The number of jobs
-// does not matter.
+// Even with pseudorandom failures, the result fails and requires each of its faults, regardless of the number of jobs.
 func TestEachFaultIsNeeded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), 3)
@@ -109,8 +107,8 @@ func TestEachFaultIsNeeded(t *testing.T) {
 	})
 }
 
-// If the budget is spent the shrinking ends with the smallest log until then. If few faults are
-// left each of them is needed, even without the operations that were removed last.
+// When the budget is exhausted, Run returns the smallest log so far. If few faults remain, each is still verified to be
+// necessary.
 func TestBudget(t *testing.T) {
 	d, tests := drawn(7, 3), 0
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
@@ -127,7 +125,7 @@ func TestBudget(t *testing.T) {
 		}
 		return Outcome{Fails: len(c.Faults) >= need && !leftOut(c, 0, 39), Operations: []int{40, 9}}, nil
 	}
-	ends := map[bool]int{} // by Result.Needed
+	ends := map[bool]int{} // keyed by Result.Needed
 	for limit := 1; ; limit++ {
 		tests = 0
 		res, err := Shrinker{Test: test, Operations: []int{40, 9}, Spent: func() bool { return tests >= limit }}.Run(t.Context(), d)
@@ -163,8 +161,7 @@ func indexes(d *sim.Decisions) []int {
 	return out
 }
 
-// An error ends the shrinking with the smallest log until then and is returned. The error of a test
-// that fewer jobs would not run is ignored.
+// On error, Run returns the smallest log so far. Errors from speculative concurrent tests are ignored.
 func TestErrors(t *testing.T) {
 	d, tests, broken := drawn(7, 5), 0, errors.New("no more disk")
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
@@ -190,8 +187,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// If a log with fewer clients or operations does not fail they are drawn again: with the old total
-// rate and with their share of it, and with faults that strike the current leader.
+// If a log with fewer clients or operations passes, it is retried with other seeds, at both the original and the
+// proportional rate, with faults retargeted at the current leader.
 func TestDrawsAnew(t *testing.T) {
 	for name, fewer := range map[string]func(*sim.Decisions) []*sim.Decisions{"clients": fewerClientsRedrawn, "operations": fewerOperations} {
 		t.Run(name, func(t *testing.T) {
@@ -213,7 +210,7 @@ func TestDrawsAnew(t *testing.T) {
 	}
 }
 
-// Faults strike the same members as in the run that failed.
+// Faults keep the targets that they had in the failing run.
 func TestKeepsWhomFaultsStruck(t *testing.T) {
 	d := drawn(3, 3)
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
@@ -235,7 +232,7 @@ func TestKeepsWhomFaultsStruck(t *testing.T) {
 	assert.Equal(t, "m2", d.Faults[0].Member, "the log given stays as it is")
 }
 
-// Single operations are removed too. They keep their client when other clients are removed.
+// Individual operations are removed, and skips follow their client when other clients are removed.
 func TestLeavesOutOperations(t *testing.T) {
 	d := drawn(3, 3)
 	d.Faults, d.Plan.Workloads = nil, []sim.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
@@ -261,8 +258,8 @@ func TestLeavesOutOperations(t *testing.T) {
 	assert.NoError(t, readBack(res.Decisions))
 }
 
-// A log keeps only what the failure needs of late goroutines and priorities. If the failure needs
-// another seed without them, faults for the leader strike the current one.
+// Goroutine delays and priorities are kept only if the failure requires them. If the seed changes, faults are
+// retargeted at the current leader.
 func TestLeavesTheSchedule(t *testing.T) {
 	for name, c := range map[string]struct {
 		fails              func(d *sim.Decisions) bool
@@ -333,8 +330,7 @@ func TestLeavesUpgrades(t *testing.T) {
 	assert.Equal(t, []int64{5e9, sim.Never, 6e9, 0, 7e9}, d.Plan.Upgrades, "the log given stays as it is")
 }
 
-// Progress is reported. Single operations are removed when nothing else can be, and then everything
-// is tried again.
+// Progress is reported. Individual operations are removed last, and then all passes are repeated.
 func TestTells(t *testing.T) {
 	var told []string
 	need := needs(nil, "cas", 1)
@@ -348,7 +344,7 @@ func TestTells(t *testing.T) {
 			// The length of values and the rate of operations matter until the last operation is
 			// removed.
 			o.Fails = o.Fails && (leftOut(c, 0, 3) || c.Plan.BulkBytes == d.Plan.BulkBytes && !leftOut(c, 0, 1))
-			// So does one fault until the run is shorter.
+			// One fault is required until the run has been shortened.
 			o.Fails = o.Fails && (len(c.Faults) > 0 || c.Plan.EndNanos < d.Plan.EndNanos)
 			o.Operations = []int{4, 4, 9}
 			return o, err

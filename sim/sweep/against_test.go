@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two builds play the same seeds in turns. A ratio below the floor is a failure.
+// Two builds run the same seeds alternately. A ratio below the threshold fails.
 func TestCompareSpeed(t *testing.T) {
 	own, other := simulator{program: "own"}, simulator{program: "other"}
 	var order []string
@@ -49,7 +49,7 @@ func TestCompareSpeed(t *testing.T) {
 	require.ErrorContains(t, err, "killed")
 }
 
-// The speed is read even if a seed was red. Without it there is an error that names the command.
+// The speed is parsed even if a seed failed. If it is missing, the error includes the command.
 func TestCallSweep(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "holdfast-sim")
 	script := func(text string) {

@@ -50,9 +50,8 @@ func TestCorpusThatIsNone(t *testing.T) {
 	assert.Equal(t, []corpusSeed{{1, 3, 20 * time.Second, []string{"half-open connection"}}}, list)
 }
 
-// A sweep plays the corpus first, with its own members and durations. It prints the probes that are
-// no longer reached, and continues. A ledger keeps these seeds apart from those of the sweep's
-// range.
+// A sweep runs the corpus first, with the corpus's cluster sizes and durations, and reports probes that are no longer
+// reached. The ledger distinguishes corpus seeds from range seeds.
 func TestSweepPlaysCorpusFirst(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	names := sim.Probes()
@@ -80,7 +79,7 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 	assert.Equal(t, "sweep from=0x1 seeds=6 green=6 red=0 undecided=0 module=cafe verdict=ok", last())
 }
 
-// reaching returns a successful seed of so many virtual seconds that reached some probes.
+// reaching returns a passing entry with the given duration and probes.
 func reaching(seed uint64, seconds int, probes ...string) entry {
 	o := green(seed)
 	e := entry{Duration: 20 * time.Second, Report: o.report}
@@ -112,7 +111,7 @@ func TestChooseCorpus(t *testing.T) {
 	assert.Empty(t, missing)
 	assert.Equal(t, []corpusSeed{{4, 3, 20 * time.Second, p}}, chosen)
 
-	// The first of these is the cheapest, but not needed in the end.
+	// The first of these seeds is the cheapest, but turns out to be redundant.
 	left, right := append([]string{p[0]}, p[2:9]...), p[9:]
 	right = append([]string{p[1]}, right...)
 	pruned, missing := chooseCorpus([]entry{

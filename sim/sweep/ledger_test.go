@@ -13,8 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// playedWith returns a sweep of fake outcomes with a ledger. It records which seeds are really
-// played.
+// playedWith returns a sweep with fake outcomes and a ledger, and records which seeds actually run.
 func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]outcome) (*sweep, *[]uint64, func() string) {
 	t.Helper()
 	sw, out := played(t, seeds, special)
@@ -31,7 +30,7 @@ func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]outc
 	return sw, &really, func() string { return lastLine(out.String()) }
 }
 
-// Successful seeds are not played again, but count as before. All others are played again.
+// A resumed sweep counts passing seeds without rerunning them, and reruns all others.
 func TestSweepResumes(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	first, really, last := playedWith(t, name, 4, map[uint64]outcome{2: red(2, sim.VerdictSafety), 3: undecided(3)})

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// noGuest writes a WebAssembly module that does nothing: its processes end at once.
+// noGuest writes a WebAssembly module that exits immediately.
 func noGuest(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "empty.wasm")

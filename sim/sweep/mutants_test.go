@@ -19,8 +19,8 @@ import (
 
 var twoMutants = []mutant.Mutant{{ID: "M02", Fault: "two"}, {ID: "M01", Fault: "one"}}
 
-// hunting returns a hunt with fake runs. A run with a mutant, or with the clean module, fails from
-// the given seed on. Each run takes 5 s.
+// hunting returns a mutantTest with fake runs of 5 s each. redFrom gives the first failing seed for each mutant or
+// module.
 func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffer) {
 	t.Helper()
 	var out bytes.Buffer
@@ -30,7 +30,7 @@ func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffe
 		stdout: &out, bar: newProgress(&bytes.Buffer{}),
 		play: func(_ context.Context, s Scenario) outcome {
 			o := green(s.Seed)
-			from, spoilt := redFrom[cmp.Or(s.Mutant, s.Module)] // by key only
+			from, spoilt := redFrom[cmp.Or(s.Mutant, s.Module)]
 			if spoilt && s.Seed >= from && s.UntilStep == 0 {
 				o = red(s.Seed, sim.VerdictSafety)
 				o.log = []byte("a log\n")
@@ -61,7 +61,7 @@ func TestHuntCatchesAll(t *testing.T) {
 	assert.Equal(t, "a log\n", string(log))
 }
 
-// Each campaign has its own seeds, and the clean module plays those of all campaigns.
+// Each campaign has its own seeds, and the clean module runs the seeds of all campaigns.
 func TestHuntInCampaigns(t *testing.T) {
 	h, out := hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x10 + mutant.Apart + 2})
 	h.Campaigns = 3
@@ -103,8 +103,7 @@ func TestHuntAllows(t *testing.T) {
 	assert.False(t, ok, "one of one")
 }
 
-// The hunt fails if a mutant is missed, or if the clean module fails on a seed that was used for a
-// mutant.
+// The test fails if a mutant is missed, or if the clean module fails on a seed that was used for a mutant.
 func TestHuntFails(t *testing.T) {
 	h, out := hunting(t, map[string]uint64{"M01": 0x10})
 	var page mutant.Report
@@ -125,7 +124,7 @@ func TestHuntFails(t *testing.T) {
 	assert.Contains(t, out.String(), "clean module: seed=0x10 verdict=safety fired=order\n")
 }
 
-// An undecided run catches nothing. A run without a report ends the hunt.
+// An undecided run does not catch a mutant. A run without a report is an error.
 func TestOutcomeOf(t *testing.T) {
 	out, err := outcomeOf(&outcome{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
 	require.NoError(t, err)

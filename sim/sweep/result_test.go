@@ -79,7 +79,7 @@ func TestDeterminism(t *testing.T) {
 	}
 }
 
-// A seed with a late checker is compared and counted.
+// A seed whose checker timed out is still compared and counted.
 func TestDeterminismWithoutAChecker(t *testing.T) {
 	var out bytes.Buffer
 	code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe", func(_ context.Context, s Scenario) outcome {
@@ -96,8 +96,8 @@ func TestDeterminismWithoutAChecker(t *testing.T) {
 	assert.Equal(t, "determinism from=0x1 seeds=3 equal=3 undecided=1 module=cafe verdict=ok", lastLine(out.String()))
 }
 
-// Two runs are compared unless one of them failed. A late checker is not a failure, but remains the
-// verdict of equal runs.
+// Two runs are compared unless either failed. A checker timeout is not a failure, but remains the verdict if the runs
+// match.
 func TestSmokeWithoutAChecker(t *testing.T) {
 	ok := sim.Report{Verdict: sim.VerdictOK}
 	late := sim.Report{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit, CheckTimeouts: 1}
@@ -144,7 +144,7 @@ func TestSmokeWithoutAChecker(t *testing.T) {
 func TestBench(t *testing.T) {
 	fast := func(_ context.Context, s Scenario) outcome { return green(s.Seed) } // 12 virtual s per CPU s
 	var out bytes.Buffer
-	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than what is played
+	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than the simulated run
 	code, err := bench(t.Context(), fast, &out, []load{{"work", long, 8}})
 	require.NoError(t, err)
 	assert.Zero(t, code)
@@ -166,7 +166,7 @@ func TestBench(t *testing.T) {
 	require.ErrorContains(t, err, "killed")
 }
 
-// Hashes are compared for all complete runs, even if a checker was late.
+// Hashes are compared for all complete runs, even if a checker timed out.
 func TestWhole(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
 		true:  {{Verdict: sim.VerdictOK}, {Verdict: sim.VerdictSafety}, {Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit}},

@@ -14,7 +14,7 @@ import (
 	"holdfast/sim/engine"
 )
 
-// DefaultModule is the file to which make guest writes the module.
+// DefaultModule is the path of the module that "make guest" builds.
 const DefaultModule = "bin/guest.wasm"
 
 // None is the value of --workload and --faults for the empty list.

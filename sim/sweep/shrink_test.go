@@ -31,7 +31,7 @@ func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
 	return name, d
 }
 
-// otherGuest writes another module than noGuest.
+// otherGuest writes a module that differs from noGuest's.
 func otherGuest(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "other.wasm")
@@ -39,8 +39,8 @@ func otherGuest(t *testing.T) string {
 	return name
 }
 
-// shrinkingOf returns a shrinking with fake runs. Function fails returns their verdicts, and clean
-// those with the other module.
+// shrinkingOf returns a shrinking with fake runs. fails and clean supply the verdicts for the failing and the passing
+// module.
 func shrinkingOf(t *testing.T, log string, fails, clean func(d *sim.Decisions) sim.Verdict) *shrinking {
 	player := func(verdict func(*sim.Decisions) sim.Verdict) runner {
 		return func(_ context.Context, s Scenario) outcome {
@@ -75,8 +75,8 @@ func count(d *sim.Decisions, kinds ...string) int {
 	return n
 }
 
-// A log is rejected if another checker fails, or if the other build fails as well. The result is
-// checked, and each limit that it exceeds is named.
+// A candidate is rejected if a different checker fails or if the passing build also fails. Verification reports each
+// limit that the result exceeds.
 func TestShrinkKeepsToItsFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
@@ -89,7 +89,7 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 		case count(d, "kill") == 1 && count(d, "pause", "reset") > 0:
 			return sim.VerdictSafety
 		case count(d, "kill") == 1:
-			return sim.VerdictLiveness // it is not the same failure
+			return sim.VerdictLiveness // a different failure
 		}
 		return sim.VerdictOK
 	}

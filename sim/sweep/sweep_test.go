@@ -27,7 +27,7 @@ func played(t *testing.T, seeds uint64, special map[uint64]outcome) (*sweep, *by
 		},
 		module: "cafe", stdout: &out, bar: newProgress(&bytes.Buffer{}),
 		play: func(_ context.Context, s Scenario) outcome {
-			o, ok := special[s.Seed] // by key only
+			o, ok := special[s.Seed]
 			if !ok {
 				o = green(s.Seed)
 			}
@@ -84,8 +84,8 @@ func TestSweepVerdicts(t *testing.T) {
 	}
 }
 
-// Undecided seeds prove nothing, however few there are and whatever was requested. The message
-// names them with the command to play them again.
+// Undecided seeds fail a sweep regardless of its size and options. The output lists them with the command to rerun
+// them.
 func TestSweepWantsDecisions(t *testing.T) {
 	sw, out := played(t, 3, map[uint64]outcome{1: undecided(1), 2: undecided(2), 3: undecided(3)})
 	sw.Scenario.Faults = []string{"kill"}
@@ -172,7 +172,7 @@ func TestSweepEndsEarly(t *testing.T) {
 	assert.Contains(t, out.String(), "ran 2 of 9 seeds\n")
 
 	sw, out = played(t, 9, nil)
-	sw.TimeLimit = 1 // over before it begins
+	sw.TimeLimit = 1 // expires immediately
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code, "a sweep that played nothing is not green")

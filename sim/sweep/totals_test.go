@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// green returns the outcome of a seed in which everything rare happened.
+// green returns a passing outcome in which every rare event occurred.
 func green(seed uint64) outcome {
 	return outcome{
 		scenario: Scenario{Seed: seed, Nodes: 3, Duration: time.Minute, Module: "m.wasm"},
@@ -25,7 +25,7 @@ func green(seed uint64) outcome {
 	}
 }
 
-// undecided returns the outcome of a seed on which a checker did not end in time.
+// undecided returns an outcome in which a checker timed out.
 func undecided(seed uint64) outcome {
 	o := green(seed)
 	o.report.Verdict, o.report.Fired, o.report.CheckTimeouts = sim.VerdictTimeout, sim.FiredLimit, 1
@@ -33,7 +33,7 @@ func undecided(seed uint64) outcome {
 	return o
 }
 
-// red returns the outcome of a seed that a checker failed.
+// red returns an outcome in which a checker found a violation.
 func red(seed uint64, verdict sim.Verdict) outcome {
 	o := green(seed)
 	o.report.Verdict, o.report.Fired, o.report.Detail = verdict, "order", "checker order:\n  lost"
@@ -113,7 +113,7 @@ func TestProgressLine(t *testing.T) {
 		all.line(8, 10*time.Second, &first))
 }
 
-// On a terminal one line is redrawn. Otherwise new lines are printed, but not too many.
+// On a terminal, the status line is redrawn. Otherwise, new lines are printed at a limited rate.
 func TestProgressShown(t *testing.T) {
 	var b bytes.Buffer
 	p := newProgress(&b)

@@ -13,8 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// One process plays several scenarios, each with its own report and CPU time, until another module
-// is requested.
+// One worker runs several scenarios, each with its own report and CPU time, until a different module is requested.
 func TestWorkersPlayOneAfterTheOther(t *testing.T) {
 	ws := &workerPool{}
 	s := Scenario{Seed: 1, Nodes: 3, Duration: 8 * time.Second, Module: noGuest(t), CacheDir: t.TempDir(), Timeout: time.Minute}
@@ -65,7 +64,7 @@ func TestWorkerThatDies(t *testing.T) {
 	require.NoError(t, ws.run(t.Context(), s).err, "it had another module")
 	require.Len(t, ws.idle, 1)
 
-	ws.idle[0].stdin.Close() // it ends with its input, before the task arrives
+	ws.idle[0].stdin.Close() // the worker exits at EOF, before the task arrives
 	ws.idle[0].tasks = 0
 	o = ws.run(t.Context(), s)
 	require.ErrorContains(t, o.err, "the run did not write a report")
@@ -73,19 +72,19 @@ func TestWorkerThatDies(t *testing.T) {
 	assert.Empty(t, ws.idle)
 }
 
-// endlessGuest writes a WebAssembly module that computes for ever without a host call.
+// endlessGuest writes a WebAssembly module that loops forever without a host call.
 func endlessGuest(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "endless.wasm")
 	require.NoError(t, os.WriteFile(name, []byte("\x00asm\x01\x00\x00\x00"+
 		"\x01\x04\x01\x60\x00\x00"+ // one type: no parameters, no results
-		"\x03\x02\x01\x00"+ // one function of it
-		"\x07\x0a\x01\x06_start\x00\x00"+ // which is the start
+		"\x03\x02\x01\x00"+ // one function of that type
+		"\x07\x0a\x01\x06_start\x00\x00"+ // exported as _start
 		"\x0a\x09\x01\x07\x00\x03\x40\x0c\x00\x0b\x0b"), 0o600)) // loop br 0 end
 	return name
 }
 
-// A run with such a guest ends at its limit with a verdict.
+// A run whose guest never yields stops at its timeout with a verdict.
 func TestGuestThatNeverComesBack(t *testing.T) {
 	defer func(was time.Duration) { responseGrace = was }(responseGrace)
 	responseGrace = time.Second

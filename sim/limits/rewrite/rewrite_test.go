@@ -17,9 +17,8 @@ import (
 	"holdfast/sim/limits"
 )
 
-// Every constant with which a package of the guest compares something is a limit of the table, and
-// nothing else is. A new one needs a line there: what runs may draw for it, or why none has to reach
-// it.
+// The table lists exactly the constants that the guest's packages use in comparisons. A new constant needs an entry
+// with either a range of values or the reason that runs need not reach it.
 func TestEveryLimitIsInTheTable(t *testing.T) {
 	found := map[string]bool{}
 	for _, folder := range packagesOfTheGuest(t) {
@@ -41,7 +40,7 @@ func TestEveryLimitIsInTheTable(t *testing.T) {
 	assert.Greater(t, len(found), 100)
 }
 
-// packagesOfTheGuest returns the folders of the packages of the store that the guest consists of.
+// packagesOfTheGuest returns the directories of the production packages linked into the guest.
 func packagesOfTheGuest(t *testing.T) []string {
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "holdfast/httpd/daemon")
 	cmd.Env = append(cmd.Environ(), "GOOS=wasip1", "GOARCH=wasm")
@@ -56,8 +55,8 @@ func packagesOfTheGuest(t *testing.T) []string {
 	return list
 }
 
-// comparedIn returns the constants of the package and of package kernel that are in a comparison of
-// order, or in a call of min or max.
+// comparedIn returns the constants of the package and of package kernel that appear in ordered comparisons or in min
+// and max calls.
 func comparedIn(t *testing.T, folder string) (list []string) {
 	constants := map[string]bool{}
 	for _, f := range parse(t, "kernel") {
@@ -110,8 +109,7 @@ func addConstants(to map[string]bool, f *ast.File, prefix string) {
 	}
 }
 
-// constantsIn returns the constants that expressions contain, without those in calls of min and max,
-// which are looked at by themselves.
+// constantsIn returns the constants in the expressions, excluding min and max calls, which are handled separately.
 func constantsIn(constants map[string]bool, of ...ast.Expr) (list []string) {
 	for _, e := range of {
 		ast.Inspect(e, func(n ast.Node) bool {
@@ -136,8 +134,7 @@ func constantsIn(constants map[string]bool, of ...ast.Expr) (list []string) {
 	return list
 }
 
-// Drawn values take the place of constants, and comparisons report. Everything else stays, also the
-// numbers of the lines.
+// File replaces constants with overrides and instruments comparisons, preserving all other code and line numbers.
 func TestFile(t *testing.T) {
 	i := limits.ByName("node/replica.maxInflight")
 	at := strconv.Itoa(i)
