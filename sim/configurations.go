@@ -9,30 +9,30 @@ import (
 	"holdfast/jepsen"
 )
 
-// configurations is what the host knows about Raft's configurations. They come into force when they
-// are stored, and are undone when their entries are deleted.
+// configurations tracks the cluster's Raft configurations. A configuration takes effect when it is stored and is rolled
+// back if its entry is deleted.
 type configurations struct {
-	// perhaps has the last configuration that is known to be committed, and all later ones that any
-	// member has stored. One of them decides which members are a majority.
-	perhaps []jepsen.Configuration
-	last    uint64            // the index of the last one that is known to be committed
-	applied map[logEntry]bool // the committed ones; read by key only
-	terms   map[uint64]bool   // terms of which an entry is committed; read by key only
+	// candidates holds the last committed configuration and every later one that any member has stored. Any of them may
+	// define the current majority.
+	candidates []jepsen.Configuration
+	last       uint64            // index of the last committed configuration
+	applied    map[logEntry]bool // committed configuration entries; never iterated
+	terms      map[uint64]bool   // terms with a committed entry; never iterated
 }
 
-// ownConfigurations is what the host knows about the configurations of one member.
+// ownConfigurations tracks the Raft configurations of a single member.
 type ownConfigurations struct {
-	leads uint64 // the term that it leads; 0: none
-	life  int    // the process that has reported used
+	leads uint64 // term in which the member is leader, or 0
+	life  int    // incarnation that reported the used field
 	used  []jepsen.Server
-	// stored has those in its log, as far as they are known. The first may come from a snapshot. Then it
-	// has the index of that.
+	// stored holds the known configurations in the member's log. If the first one comes from a snapshot, it carries the
+	// snapshot's index.
 	stored   []jepsen.Configuration
-	snapshot uint64 // the last index of the last snapshot that it has restored
+	snapshot uint64 // last index of the most recently restored snapshot
 }
 
-// notedConfiguration checks a configuration that a member reports. Sections 4.1 and 4.3 of the Raft
-// dissertation say when there may be a new one.
+// notedConfiguration checks a configuration reported by a member against the rules in sections 4.1 and 4.3 of the Raft
+// dissertation.
 func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 	c := jepsen.Configuration{}
 	if err := json.Unmarshal(b, &c); err != nil {
@@ -44,14 +44,14 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 	switch c.Stage {
 	case jepsen.Used:
 		own.uses(&c)
-		if len(all.perhaps) == 0 {
-			all.perhaps = append(all.perhaps, c)
+		if len(all.candidates) == 0 {
+			all.candidates = append(all.candidates, c)
 		}
 	case jepsen.Stored:
 		lc.checkSingleChange(p, &c)
 		own.stored = append(own.stored, c)
-		if c.Index > all.last && !slices.ContainsFunc(all.perhaps, func(k jepsen.Configuration) bool { return k.Index == c.Index && k.Term == c.Term }) {
-			all.perhaps = append(all.perhaps, c)
+		if c.Index > all.last && !slices.ContainsFunc(all.candidates, func(k jepsen.Configuration) bool { return k.Index == c.Index && k.Term == c.Term }) {
+			all.candidates = append(all.candidates, c)
 		}
 		if own.leads == c.Term {
 			lc.w.membersStep(stepStored, &c)
@@ -63,21 +63,21 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 				all.applied = map[logEntry]bool{}
 			}
 			all.applied[e], all.last = true, c.Index
-			all.perhaps = slices.DeleteFunc(all.perhaps, func(k jepsen.Configuration) bool { return k.Index <= c.Index })
-			all.perhaps = append(all.perhaps, c)
+			all.candidates = slices.DeleteFunc(all.candidates, func(k jepsen.Configuration) bool { return k.Index <= c.Index })
+			all.candidates = append(all.candidates, c)
 			lc.w.membersStep(stepApplied, &c)
 		}
 	}
 	return nil
 }
 
-// uses notes which configuration a member uses. At the start of a process that is the last one in its log.
+// uses records the configuration that a member is using. At startup, this is the last configuration in its log.
 func (o *ownConfigurations) uses(c *jepsen.Configuration) {
 	o.used = c.Servers
 	if o.life == c.Life && len(o.stored) > 0 {
 		return
 	}
-	if o.life != c.Life { // a power cut may have taken some from the log
+	if o.life != c.Life { // a power cut may have truncated the log
 		for len(o.stored) > 0 && !slices.Equal(o.stored[len(o.stored)-1].Servers, c.Servers) {
 			o.stored = o.stored[:len(o.stored)-1]
 		}
@@ -90,23 +90,23 @@ func (o *ownConfigurations) uses(c *jepsen.Configuration) {
 	}
 }
 
-// identify notes the index of the first known configuration, when the member applies it.
+// identify fills in the index and term of the first known configuration when the member applies it.
 func (o *ownConfigurations) identify(c *jepsen.Configuration) {
 	if len(o.stored) > 0 && o.stored[0].Index == 0 && slices.Equal(o.stored[0].Servers, c.Servers) {
 		o.stored[0].Index, o.stored[0].Term = c.Index, c.Term
 	}
 }
 
-// restored notes that a process has taken its state, and its configuration, from a snapshot. At its start there
-// may be later configurations in its log.
+// restored records that a process restored its state and configuration from a snapshot. At startup, its log may contain
+// later configurations.
 func (o *ownConfigurations) restored(index uint64, life int) {
 	o.snapshot = index
 	o.stored = slices.DeleteFunc(o.stored, func(c jepsen.Configuration) bool { return o.life == life || c.Index <= index })
 }
 
-// checkSingleChange checks a configuration that a leader makes. Two changes at one time can lead to two
-// majorities without a common member. Before an entry of its own term is committed, a leader does not
-// know which configuration the last one is.
+// checkSingleChange checks that a leader makes one configuration change at a time, because concurrent changes can
+// produce disjoint majorities. A leader must also commit an entry of its own term first, since it cannot otherwise
+// determine the latest configuration.
 func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 	own := &p.m.configurations
 	if own.leads != c.Term {
@@ -120,8 +120,8 @@ func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 	}
 }
 
-// checkUndone checks a member that is about to store entries from an index on. It has deleted its own
-// entries from there on. If one of them had a configuration, it must use the one before again.
+// checkUndone is called before a member overwrites its log starting at index first. If that deletes a configuration
+// entry, the member must have reverted to the previous configuration.
 func (lc *logChecker) checkUndone(p *process, first uint64) {
 	own := &p.m.configurations
 	kept := len(own.stored)
@@ -140,7 +140,7 @@ func (lc *logChecker) checkUndone(p *process, first uint64) {
 	}
 }
 
-// commits notes that an entry of a term is committed.
+// commits records that an entry of the given term is committed.
 func (c *configurations) commits(term uint64) {
 	if c.terms == nil {
 		c.terms = map[uint64]bool{}
@@ -148,10 +148,10 @@ func (c *configurations) commits(term uint64) {
 	c.terms[term] = true
 }
 
-// stored reports whether a majority of the voters, by a configuration that may be in force, had to store
-// an entry. The text says how many had to by the last one.
+// stored reports whether holders form a majority of the voters in any candidate configuration. If not, text gives the
+// count for the last candidate.
 func (c *configurations) stored(w *world, holders uint64) (ok bool, text string) {
-	for _, k := range c.perhaps {
+	for _, k := range c.candidates {
 		have, voters := 0, 0
 		for _, s := range k.Servers {
 			if !s.Votes {
@@ -159,7 +159,7 @@ func (c *configurations) stored(w *world, holders uint64) (ok bool, text string)
 			}
 			voters++
 			switch m := w.machineOfPeer(s.Addr); {
-			case m == nil || m.isForeign(): // the copy of a member's disk, which does not report what it stores
+			case m == nil || m.isForeign(): // a clone, which does not report the entries it stores
 				return true, ""
 			case holders>>m.Index&1 == 1:
 				have++
@@ -170,14 +170,14 @@ func (c *configurations) stored(w *world, holders uint64) (ok bool, text string)
 		}
 		text = fmt.Sprintf("%d of %d voters", have, voters)
 	}
-	if len(c.perhaps) == 0 {
+	if len(c.candidates) == 0 {
 		have := bits.OnesCount64(holders)
 		return have > w.plan.Nodes/2, fmt.Sprintf("%d of %d members", have, w.plan.Nodes)
 	}
 	return false, text
 }
 
-// machineOfPeer returns the machine with a peer address; nil: none has it.
+// machineOfPeer returns the machine with the given peer address, or nil.
 func (lc *logChecker) machineOfPeer(addr string) *machine {
 	for _, m := range lc.w.machines {
 		if peerAddr(m) == addr {
@@ -187,7 +187,7 @@ func (lc *logChecker) machineOfPeer(addr string) *machine {
 	return nil
 }
 
-// serversText lists servers: "10.0.0.1:2380 10.0.0.4:2380 (no voter)".
+// serversText formats a server list, such as "10.0.0.1:2380 10.0.0.4:2380 (non-voter)".
 func serversText(list []jepsen.Server) string {
 	text := ""
 	for i, s := range list {

@@ -13,24 +13,22 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Decisions is a run as data: its plan and all its faults, with the members that they struck. The
-// same simulator with the same module repeats the run from it. An edited log is another run that
-// can be played as well.
+// Decisions is the decision log of a run: its plan, its faults and their targets. Given the same simulator and module,
+// the log reproduces the run exactly. An edited log can be replayed too.
 type Decisions struct {
 	Seed   uint64
 	Module string // ModuleHash of the guest that the run used
-	Before string // ModuleHash of the earlier version's guest; empty: the run had none
+	Before string // ModuleHash of the earlier version's guest, if any
 	Commit string // commit of the simulator; empty or "unknown" if not known
 	Plan   Plan
 	Faults []Fault
-	// Hash and Verdict are the results of the run. Untouched reports that the log was not edited
-	// after it was written.
+	// Hash and Verdict are the results of the run. Untouched is true if the log has not been edited.
 	Hash      uint64
 	Verdict   Verdict
 	Untouched bool
 }
 
-// ErrDecisions is wrapped by errors about a decision log that cannot be played.
+// ErrDecisions is wrapped by errors that report an invalid decision log.
 var ErrDecisions = errors.New("invalid decision log")
 
 const decisionsFormat = "holdfast-sim decisions 2"
@@ -38,7 +36,7 @@ const decisionsFormat = "holdfast-sim decisions 2"
 // Limits of a decision log.
 const (
 	maxDecisionLine = 1 << 20
-	maxFaults       = 250_000 // as many as a day at the highest pace has
+	maxFaults       = 250_000 // enough for a day at the highest fault rate
 )
 
 type decisionHead struct {
@@ -58,15 +56,14 @@ type decisionEnd struct {
 	} `json:"end"`
 }
 
-// sum returns the value for Sum: a checksum of all lines before, which are in the digest, and of
-// the other fields of the end.
+// sum computes the Sum field from before, the digest of all preceding lines, and the end record's other fields.
 func (e *decisionEnd) sum(before *xxhash.Digest) string {
 	_, _ = before.WriteString(e.End.Hash + " " + string(e.End.Verdict)) // never fails
 	return fmt.Sprintf("0x%016x", before.Sum64())
 }
 
-// Write writes the log as JSON lines: a head, one line per fault, and an end. Decisions without a
-// verdict have not been played yet and get no end, so ReadDecisions takes them for edited.
+// Write writes the log as JSON lines: a header, one line per fault, and an end record. The end record is omitted if
+// there is no verdict yet, in which case ReadDecisions treats the log as edited.
 func (d *Decisions) Write(w io.Writer) error {
 	var b bytes.Buffer
 	enc, sum := json.NewEncoder(&b), xxhash.New()
@@ -90,8 +87,8 @@ func (d *Decisions) Write(w io.Writer) error {
 	return nil
 }
 
-// ReadDecisions reads a log that Write wrote, edited or not. Errors wrap ErrDecisions and name the
-// line.
+// ReadDecisions reads a possibly edited log in the format of Write. Errors wrap ErrDecisions and include the line
+// number.
 func ReadDecisions(r io.Reader) (*Decisions, error) {
 	sc := bufio.NewScanner(r)
 	sc.Buffer(make([]byte, 0, 64<<10), maxDecisionLine)
@@ -174,12 +171,12 @@ func (d *Decisions) readEnd(text []byte, before *xxhash.Digest) error {
 	return nil
 }
 
-// check returns an error if the decisions cannot be played.
+// check returns an error if the decisions cannot be replayed.
 func (d *Decisions) check() error {
 	if err := d.Plan.check(); err != nil {
 		return err
 	}
-	seen := make(map[int]bool, len(d.Faults)) // read by key only
+	seen := make(map[int]bool, len(d.Faults)) // never iterated
 	for i := range d.Faults {
 		f := &d.Faults[i]
 		if seen[f.ID] {
@@ -193,14 +190,14 @@ func (d *Decisions) check() error {
 	return nil
 }
 
-// check returns an error if the fault could not have been drawn for the plan. How long it lasts is
-// not checked against its kind.
+// check returns an error if the fault is invalid for the plan. It does not check the duration against the bounds of the
+// fault's kind.
 func (f *Fault) check(p *Plan) error {
 	k := faultKind(f.Kind)
 	if k == nil {
 		return fmt.Errorf("%w: fault %d: unknown kind %q; see holdfast-sim run --help", ErrDecisions, f.ID, f.Kind)
 	}
-	last := max(k.lo, k.hi-1) // as draws.between has it
+	last := max(k.lo, k.hi-1) // matches the range of draws.between
 	switch {
 	case f.At < 0 || f.At >= p.QuietAtNanos || f.For < 0 || f.For > p.QuietAtNanos-f.At:
 		return fmt.Errorf("%w: fault %d: starts at %d ns and lasts %d ns, but must end by %d ns", ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
@@ -223,9 +220,8 @@ func knownMember(name string, nodes int) bool {
 	return false
 }
 
-// fromOtherSources reports whether the log may come from other sources of the simulator than those
-// of the given commit: from another commit, or from one with uncommitted changes. If one of the two
-// commits is unknown they count as the same.
+// fromOtherSources reports whether the log may have been written by a different simulator build: the commits differ, or
+// there are uncommitted changes. It returns false if either commit is unknown.
 func (d *Decisions) fromOtherSources(commit string) bool {
 	known := func(c string) bool { return c != "" && c != "unknown" }
 	changed := func(c string) bool { return strings.HasSuffix(c, "-dirty") }

@@ -8,29 +8,29 @@ import (
 	"holdfast/jepsen"
 )
 
-// logState writes the state of every machine to the timeline when a run is stopped at a step: what
-// the host sees, and what the member reported about itself and sent to others.
+// logState writes the state of every machine to the timeline when a run is stopped early. It includes the host's view,
+// the member's own reports and information from its messages.
 func (w *world) logState() {
 	for _, m := range w.machines {
 		w.log(m.Name, "state", m.status())
 		if text := m.problems(); text != "" {
 			w.log(m.Name, "condition", text)
 		}
-		if m.endsItself {
-			continue // the machine of the clients, not a member
+		if m.mayExit {
+			continue // not a member
 		}
 		if r := w.lastRole(m.Name); r != nil {
-			w.log(m.Name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.ofAnotherLife(r.Life)))
+			w.log(m.Name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.incarnationSuffix(r.Life)))
 		}
 		if c := w.lastCommit(m.Name); c != nil {
 			w.log(m.Name, "applied", fmt.Sprintf("log index %d in term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
-				c.LogIndex, c.Term, c.StoreIndex, c.Hash, moment(c.At), m.ofAnotherLife(c.Life)))
+				c.LogIndex, c.Term, c.StoreIndex, c.Hash, moment(c.At), m.incarnationSuffix(c.Life)))
 		}
 		if h := w.recording.logStatusOf(m.Index); h.At > 0 {
 			w.log(m.Name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
 		}
 		if v := w.lastVote(m.Name); v != nil {
-			w.log(m.Name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.ofAnotherLife(v.Life)))
+			w.log(m.Name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.incarnationSuffix(v.Life)))
 		}
 		for _, to := range w.machines {
 			if text := w.net.Condition(m.Index, to.Index).String(); text != "" {
@@ -54,15 +54,15 @@ func (m *machine) status() string {
 	return fmt.Sprintf("incarnation %d, %v", m.Incarnation, m.proc)
 }
 
-// ofAnotherLife marks a report that came from an earlier process of the machine.
-func (m *machine) ofAnotherLife(life int) string {
+// incarnationSuffix returns a suffix that marks a report from an earlier process, or "" for the current process.
+func (m *machine) incarnationSuffix(life int) string {
 	if m.proc != nil && life == m.Incarnation {
 		return ""
 	}
 	return fmt.Sprintf(", in incarnation %d", life)
 }
 
-// problems lists the faults on the machine that are in force; empty: none.
+// problems describes the machine's active faults. It returns "" if there are none.
 func (m *machine) problems() string {
 	c, now := &m.cond, m.w.Now()
 	var parts []string
@@ -86,7 +86,7 @@ func (m *machine) problems() string {
 	return strings.Join(parts, "; ")
 }
 
-// lastRole, lastCommit and lastVote return the last such report of a member; nil: none.
+// lastRole returns the last role that a member reported, or nil.
 func (w *world) lastRole(name string) *jepsen.Role {
 	for i := len(w.roles) - 1; i >= 0; i-- {
 		if w.roles[i].Member == name {
@@ -114,7 +114,7 @@ func (w *world) lastVote(name string) *jepsen.Vote {
 	return nil
 }
 
-// nameOf returns the name of the member with a peer address.
+// nameOf returns the name of the member with the given peer address, or addr if there is no such member.
 func (w *world) nameOf(addr string) string {
 	for _, m := range w.machines {
 		if peerAddr(m) == addr {
@@ -124,7 +124,7 @@ func (w *world) nameOf(addr string) string {
 	return addr
 }
 
-// logStatusOf returns what the recording knows about the log of a member.
+// logStatusOf returns the recorded status of a member's log.
 func (r *Recording) logStatusOf(member int) logStatus {
 	if r == nil || member >= len(r.logStatus) {
 		return logStatus{}

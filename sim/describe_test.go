@@ -22,7 +22,7 @@ func TestDescribe(t *testing.T) {
 	w.timeline.w, w.recording = &out, rec
 	m1, m2 := w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}}), w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}})
 	rec.begin(w.machines)
-	client := w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1"}, endsItself: true})
+	client := w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1"}, mayExit: true})
 	advance(t, w, 1_999_999_000)
 	m1.Incarnation, m2.Incarnation, client.Incarnation = 1, 1, 1
 	m1.start()

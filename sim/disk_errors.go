@@ -10,14 +10,14 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// isSegment reports whether a file is a segment of a log. Its name is its first index, in 20 digits.
+// isSegment reports whether file is a log segment. Segments are named after their first index, padded to 20 digits.
 func isSegment(file string) bool {
 	dir, name := path.Split(file)
 	return strings.HasSuffix(dir, "/raft/log/") && strings.Trim(name, "0123456789") == ""
 }
 
-// checkLogFailure checks that a failed write or sync is fatal to the log. Otherwise only a power cut would show what it has
-// lost, and few runs have one in time.
+// checkLogFailure checks that a member stops using its log after a failed write or sync. Without this check, the data
+// loss would be visible only after a well-timed power cut, which is rare.
 func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
@@ -34,7 +34,7 @@ func diskError(n *nemesis, f *Fault) (string, func()) {
 	return failOne(n, f, anyOp, "disk operation", f.N)
 }
 
-// writeError is diskError for the operations on which durability depends. They are few among all.
+// writeError is like diskError, but targets writes and syncs, which are a small fraction of all disk operations.
 func writeError(n *nemesis, f *Fault) (string, func()) {
 	if f.N%2 == 0 {
 		return failOne(n, f, disk.OpSync, "sync", f.N/2)
@@ -49,7 +49,7 @@ func failOne(n *nemesis, f *Fault, op disk.Op, name string, after int64) (string
 	}
 	m.cond.failing, m.cond.failOp, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, after, n.chance(f), f
 	return fmt.Sprintf("%s number %d from now fails", name, after), func() {
-		if m.cond.failure == f { // and not a later fault of either kind
+		if m.cond.failure == f { // unless a later fault has replaced this one
 			m.cond.failing = false
 		}
 	}
@@ -61,7 +61,7 @@ func fullDisk(n *nemesis, f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.cond.full = true
-	on := m.Disk // the machine may have another disk when this ends
+	on := m.Disk // the disk may be replaced before the fault ends
 	on.SetCapacity(on.Used() + f.N)
 	return fmt.Sprintf("%d bytes free", f.N), func() {
 		m.cond.full = false

@@ -9,71 +9,67 @@ import (
 	"holdfast/sim/engine"
 )
 
-// Fault is one decision of the nemesis: which member it strikes, how, when and for how long. A
-// schedule of faults is drawn before the run (see Schedule) and written to the decision log.
-// Removing one changes none of the others.
+// Fault describes an injected fault: its kind, target, start time and duration. Faults are generated before the run
+// (see Schedule) and written to the decision log. Removing a fault does not change the others.
 type Fault struct {
-	// ID identifies the fault within its run. Details that are drawn when it strikes, such as the
-	// sectors that a power cut loses, are drawn with this ID.
+	// ID identifies the fault within its run. It also seeds the random choices made at injection time, such as which
+	// sectors a power cut loses.
 	ID   int    `json:"id"`
 	Kind string `json:"kind"`
 	At   int64  `json:"at"`            // virtual nanoseconds
-	For  int64  `json:"for,omitempty"` // how long it lasts; of a kill or a power cut, how long the member stays down
-	// Member is the member that it strikes. If Leader is set it strikes the current leader instead,
-	// and Member only if there is none. A log has the member that was struck.
+	For  int64  `json:"for,omitempty"` // duration; for a kill or power cut, the member's downtime
+	// Member is the fault's target. If Leader is set, the fault targets the current leader instead, and Member is the
+	// fallback. A decision log records the actual target.
 	Leader bool   `json:"leader,omitempty"`
 	Member string `json:"member,omitempty"`
 	Other  string `json:"other,omitempty"` // the other end of a link
-	N      int64  `json:"n,omitempty"`     // a parameter of its kind
+	N      int64  `json:"n,omitempty"`     // kind-specific parameter
 }
 
-// GoesForLeader reports whether faults of this kind always strike the leader if there is one. In a
-// run with another plan the leader at that moment may be another member than the one named in the
-// log.
+// GoesForLeader reports whether faults of this kind always target the leader, if there is one. Under a different plan,
+// the leader may not be the member recorded in the log.
 func (f *Fault) GoesForLeader() bool {
 	k := faultKind(f.Kind)
 	return k != nil && k.leads
 }
 
-// kind describes one kind of fault.
+// A kind describes a type of fault and how to inject it.
 type kind struct {
 	name  string
 	about string // the meaning of N
-	// weight is how often it is drawn, relative to the other kinds in the mix of a run.
+	// weight is the kind's frequency relative to the other kinds in a run's mix.
 	weight int64
-	// shortest and longest are the bounds of For.
+	// shortest and longest bound Fault.For.
 	shortest, longest time.Duration
-	lo, hi            int64 // bounds of N
+	lo, hi            int64 // bounds of Fault.N
 	strike            func(n *nemesis, f *Fault) (detail string, undo func())
-	// destroys marks a fault after which its member does not come back.
+	// destroys marks a fault that permanently disables its target.
 	destroys bool
-	// share is the percentage of runs that have the kind in their mix; 0: usualShare.
+	// share is the percentage of runs whose mix includes the kind. Zero means usualShare.
 	share int64
-	// leads marks a fault that always strikes the leader, not only in six of ten cases.
+	// leads marks a fault that always targets the leader. Other faults do so 60% of the time.
 	leads bool
-	// downs marks a fault that ends processes, and thus causes elections.
+	// downs marks a fault that stops processes and can therefore cause elections.
 	downs bool
-	// armed marks a fault that waits for an event, which may never come. It counts when it takes
-	// effect.
+	// armed marks a fault that waits for a trigger event. It is counted only if the event occurs.
 	armed bool
-	// exclusive marks a fault that changes a setting of its member or link until it ends. If two
-	// faults of this kind overlap, the setting of the later one applies, and the end of the earlier
-	// one changes nothing.
+	// exclusive marks a fault that overrides a member or link setting for its duration. If two such faults overlap, the
+	// later one wins, and healing the earlier one has no effect.
 	exclusive scope
-	// changesMembers marks a fault that needs operators, and most a spare machine. fixedMembers marks one
-	// that strikes only in runs without them.
+	// changesMembers marks a fault that requires operators and usually a spare machine. fixedMembers marks a fault that
+	// requires a run without membership changes.
 	changesMembers, fixedMembers bool
-	// needsRestores marks a fault that strikes only in runs whose clients restore snapshots or tables.
+	// needsRestores marks a fault that requires clients to restore snapshots or tables.
 	needsRestores bool
-	// needsBackups marks a fault that strikes only in runs whose clients back up tables.
+	// needsBackups marks a fault that requires clients to back up tables.
 	needsBackups bool
-	// needsUsers marks a fault that strikes only in runs with the workload "rights".
+	// needsUsers marks a fault that requires the "rights" workload.
 	needsUsers bool
-	// formation marks a fault that strikes only in runs with a formation.
+	// formation is nonzero for a fault that requires a run with a formation.
 	formation formationUse
 }
 
-// scope is where a fault changes a setting.
+// scope specifies what an exclusive fault's setting applies to.
 type scope int
 
 const (
@@ -82,7 +78,7 @@ const (
 	perLink
 )
 
-// kinds lists all kinds of faults. Mixes are drawn in this order, so only append to it.
+// kinds lists all kinds of faults. The order affects what each seed generates, so only append to it.
 var kinds = []kind{
 	{name: "isolate", weight: 4, shortest: time.Second, longest: 3500 * time.Millisecond, strike: (*nemesis).isolate},
 	{name: "one-way", about: "0: incoming traffic is dropped, 1: outgoing traffic is dropped", weight: 3, shortest: time.Second, longest: 3500 * time.Millisecond, hi: 2, strike: (*nemesis).oneWay},
@@ -158,7 +154,7 @@ var kinds = []kind{
 	{name: "hung-followers", about: "0: one follower, otherwise all", weight: 3, shortest: 700 * time.Millisecond, longest: 2200 * time.Millisecond, hi: 2, strike: hungFollowers},
 }
 
-// FaultKinds lists the names of all kinds of faults.
+// FaultKinds returns the names of all kinds of faults.
 func FaultKinds() []string {
 	out := make([]string, 0, len(kinds))
 	for i := range kinds {
@@ -174,22 +170,20 @@ func faultKind(name string) *kind {
 	return nil
 }
 
-// Times of a schedule.
+// Timing of the fault schedule, in virtual nanoseconds.
 const (
-	// firstFault gives the members time to elect a leader and to publish themselves.
+	// firstFault leaves time for the members to elect a leader and publish their URLs.
 	firstFault = 2_500_000_000
-	// destroyFrom gives the members time to store something before a disk is destroyed.
+	// destroyFrom leaves time for the members to store data before a disk is destroyed.
 	destroyFrom = 4_000_000_000
-	// lastFault is the time before the quiet period in which no fault begins.
+	// lastFault is the interval before the quiet period during which no new fault starts.
 	lastFault = 500_000_000
-	// destroyLast is how long before the quiet period a destruction is forced that the cluster
-	// could not afford until then.
+	// destroyLast is how long before the quiet period a postponed disk destruction is forced.
 	destroyLast = 1_500_000_000
 )
 
-// Schedule draws the faults of a run by swarm testing. Each seed has a random mix of kinds with
-// random weights, and a random pace. So some runs have much of one kind, and others a little of
-// all.
+// Schedule generates the faults of a run using swarm testing. Each seed selects a random mix of kinds, weights and
+// pace, so some runs concentrate on a few kinds while others cover many.
 func Schedule(o Options, p *Plan) []Fault {
 	theme := o.applyTheme()
 	if p.Forms() {
@@ -204,7 +198,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	last := p.QuietAtNanos - lastFault
 	if o.Faults == nil || theme.closing != "" || p.Theme != "" && d.at(forFaults, closingID, 11)%3 == 0 {
 		out = withClosing(out, drawClosing(d, p, theme.closing), p)
-		last = min(last, out[len(out)-1].At) // the closing fault overlaps with no other
+		last = min(last, out[len(out)-1].At) // the closing fault must not overlap any other
 	}
 	mix = slices.DeleteFunc(mix, func(m mixed) bool { return m.destroys })
 	for _, m := range mix {
@@ -225,7 +219,7 @@ func Schedule(o Options, p *Plan) []Fault {
 			which -= m.weight
 		}
 		if n == 1 && p.Spares > 0 && o.Faults == nil && d.at(forFaults, n, 7)%4 == 0 {
-			k = faultKind("unsafe-removal") // it strikes only while nothing else is broken, which is rare later on
+			k = faultKind("unsafe-removal") // it requires a healthy cluster, which is rare later in the run
 		}
 		out = append(out, drawFault(d, k, n, at, p))
 	}
@@ -233,8 +227,8 @@ func Schedule(o Options, p *Plan) []Fault {
 	return out
 }
 
-// drawPace returns the mean time before the n-th fault. After fifty at the pace of the run come twenty at the slowest one.
-// A cluster that never recovers answers little, and only answers can be wrong.
+// drawPace returns the mean interval before the n-th fault. It alternates 50 faults at the run's pace with 20 at the
+// slowest pace, because a cluster that never recovers produces few responses to check.
 func drawPace(d draws, n uint64, p *Plan) int64 {
 	const fastest, slowestThemed, slowest = 450_000_000, 1_100_000_000, 2_100_000_000
 	switch {
@@ -248,30 +242,29 @@ func drawPace(d draws, n uint64, p *Plan) int64 {
 	return d.between(forFaults, 0, 0, fastest, slowest)
 }
 
-// withClosing adds the closing fault. It shows something only if the cluster can still afford to be
-// without another member. So the destruction that leaves just a quorum comes after it. If the
-// clients fall silent with the closing fault, that destruction is dropped.
+// withClosing appends the closing fault, which is useful only if the cluster can tolerate losing another member. A
+// destruction that would leave a bare quorum is therefore moved after it, or dropped if the clients stop with the
+// closing fault.
 func withClosing(destructions []Fault, closing Fault, p *Plan) []Fault {
 	if n := len(destructions); n > 0 && n == (p.Nodes-1)/2 {
 		last := int64(destroyLast)
 		if destructions[n-1].ofLast() {
-			last = lastGathers + lastAlone + 2*destroyAgain
+			last = lastGathers + lastAlone + 2*destroyRetry
 		}
 		if p.silent() {
 			destructions = destructions[:n-1]
 		} else if closing.At-last >= firstFault {
 			closing.At -= last
-			destructions[n-1].At = closing.At + closing.For + destroyAgain/2
+			destructions[n-1].At = closing.At + closing.For + destroyRetry/2
 			destructions[n-1].For = min(destructions[n-1].For, destroyLast/2)
 		}
 	}
 	return append(destructions, closing)
 }
 
-// drawClosing draws the last fault of a run. A deposed leader comes back, or in one run of eight a
-// member that was down for long, or in another one the disk of a leader hangs. If the clients fall
-// silent at that moment, the cluster has no new entries to send to who comes back. A theme may
-// specify "absence" or "stale-leader".
+// drawClosing generates the last fault of a run. Usually a deposed leader returns; a long absence and a hung leader
+// disk each occur in one of eight runs. If the clients stop at that point, the returning member must catch up without
+// new entries. A theme may specify "absence" or "stale-leader" as kind.
 func drawClosing(d draws, p *Plan, kind string) Fault {
 	pick := func(which uint64, of int64) int64 { return d.between(forFaults, closingID, which, 0, of) }
 	if which := pick(9, 8); kind == "" && (which == 0 || which == 1 && !p.silent()) {
@@ -284,14 +277,14 @@ func drawClosing(d draws, p *Plan, kind string) Fault {
 		f.At = p.QuietAtNanos - f.For
 		return f
 	}
-	name, form := "stale-leader", int64(lateAsked)
+	name, form := "stale-leader", int64(lateClients)
 	switch silent := p.silent(); {
 	case silent && pick(1, 10) == 0:
 		name = "isolate"
 	case silent && pick(7, 10) == 0:
-		form = pick(8, lateAsked)
+		form = pick(8, lateClients)
 	case silent:
-		form = aloneReached // its log grows, the others' logs do not
+		form = aloneReached // only the stale leader's log grows
 	case pick(1, 2) == 0:
 		form = metFresh
 	}
@@ -304,15 +297,14 @@ func drawClosing(d draws, p *Plan, kind string) Fault {
 	return f
 }
 
-// closingID is the ID of the closing fault. Its duration is enough for an election and a few
-// writes.
+// The ID and duration bounds of the closing fault. It lasts long enough for an election and a few writes.
 const (
 	closingID       = 2_000_000
 	closingShortest = 2_200_000_000
 	closingLongest  = 3_600_000_000
 )
 
-// drawFault draws the n-th fault, of a given kind and at a given time.
+// drawFault generates the n-th fault with the given kind and start time.
 func drawFault(d draws, k *kind, n uint64, at int64, p *Plan) Fault {
 	f := Fault{ID: int(n), Kind: k.name, At: at, N: d.between(forFaults, n, 2, k.lo, k.hi)}
 	f.For = min(d.between(forFaults, n, 3, int64(k.shortest), int64(k.longest)), p.QuietAtNanos-at)
@@ -323,8 +315,8 @@ func drawFault(d draws, k *kind, n uint64, at int64, p *Plan) Fault {
 	return f
 }
 
-// drawDestructions draws when members are destroyed: once for each such kind in the mix, while a
-// quorum of whole disks remains, and early enough to have consequences.
+// drawDestructions generates one fault for each destructive kind in the mix, as long as a quorum of disks stays intact.
+// The faults start early enough to affect the run.
 func drawDestructions(d draws, mix []mixed, p *Plan) []Fault {
 	var out []Fault
 	for i, m := range mix {
@@ -337,17 +329,16 @@ func drawDestructions(d draws, mix []mixed, p *Plan) []Fault {
 	return out
 }
 
-// destructionID is the ID of the first fault that destroys a member. It is greater than those of
-// all other faults.
+// destructionID is the first ID for destructive faults. It exceeds the IDs of regular faults.
 const destructionID = 1_000_000
 
-// The percentage of runs that have a kind in their mix. Some kinds rarely have an effect, so they
-// are drawn more often. Hardly any flipped bit matters.
+// The percentage of runs whose mix includes a kind. Kinds that rarely have an effect, such as bit rot, are included
+// more often.
 const (
 	usualShare = 45
 	oftenShare = 65
 	rotShare   = 65
-	// changeShare is of the runs with spare machines.
+	// changeShare applies only to runs that meet the kind's requirements, such as spare machines.
 	changeShare = 80
 )
 
@@ -356,8 +347,7 @@ type mixed struct {
 	weight int64
 }
 
-// drawMix chooses the kinds of a run. At least one of them stops processes or cuts links; without
-// that there would be no elections.
+// drawMix chooses the kinds of faults for a run. To ensure elections, at least one kind stops processes or cuts links.
 func drawMix(d draws, names []string, p *Plan) []mixed {
 	var out []mixed
 	if names != nil {
@@ -385,7 +375,7 @@ func drawMix(d draws, names []string, p *Plan) []mixed {
 	return out
 }
 
-// String returns the fault as a line of the timeline shows it.
+// String formats the fault's ID and duration for the timeline.
 func (f *Fault) String() string {
 	text := fmt.Sprintf("#%d", f.ID)
 	if f.For > 0 {

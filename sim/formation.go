@@ -13,50 +13,51 @@ import (
 	"holdfast/sim/operator"
 )
 
-// formation is the state of a run whose nodes find their cluster by gossip. It also acts as their operator.
+// formation holds the state of a run whose nodes discover their cluster by gossip. It also acts as their operator.
 type formation struct {
 	s     *scenario
 	w     *world
 	lives []*nodeLife
-	// busy is set while a procedure runs, and permanently after one that has cost a server.
+	// busy is set while a procedure is running, and stays set if the procedure lost a server permanently.
 	busy bool
-	// secured is set while the authentication that create_cluster enables may be on.
+	// secured is set while authentication, which create_cluster enables, may still be enabled.
 	secured bool
-	// dnsOutages counts the faults during which no name resolves.
+	// dnsOutages is the number of active DNS outages.
 	dnsOutages int
 	lookups    uint64
-	addresses  int           // how many new addresses have been assigned
-	then       [2]func(bool) // by operator: called with the result of its request
+	addresses  int           // number of new addresses assigned
+	then       [2]func(bool) // completion callback for each operator's request
 }
 
 // node is the configuration of a machine in a run with a formation.
 type node struct {
 	flags note.NodeFlags
 	meant string // see jepsen.NodeLife
-	// joins makes each start of it get the current join list.
+	// joins causes the node to receive the current join list on every start.
 	joins bool
-	// held keeps it from starting. lost means that it need not serve again.
+	// held prevents the node from starting. lost means that it is not expected to serve again.
 	held, lost bool
-	// listedAt is when its address appears in DNS; 0: it has never started.
+	// listedAt is when the node's address appears in DNS, or 0 if it has never started.
 	listedAt int64
-	life     *nodeLife // the latest
-	member   string    // the latest ID that it has had
-	// old is the content of a file that it had when it left its cluster, and applied the last log index that it had applied.
+	life     *nodeLife // most recent process
+	member   string    // most recent member ID
+	// old holds the contents of a data file at the time the node left its cluster, and applied is its applied index at
+	// that time.
 	old     []byte
 	applied uint64
 }
 
-// nodeLife is what the host knows about one process.
+// nodeLife tracks one process of a node.
 type nodeLife struct {
 	jepsen.NodeLife
 	number    int
-	addr      string // advertised
+	addr      string // advertised address
 	member    string
 	used      []jepsen.Server
-	connected bool // a client agent has found a server
+	connected bool // set once a client agent has found a server
 }
 
-// serviceName is the DNS name of all servers of the clients' cluster. Each machine also has its own name in the same domain.
+// serviceName resolves to all servers of the main cluster. Each machine also has its own name in the same domain.
 const (
 	domain      = ".test"
 	serviceName = "servers" + domain
@@ -97,7 +98,7 @@ func newFormation(s *scenario) *formation {
 	return f
 }
 
-// servers returns the servers of the clients' cluster.
+// servers returns the servers of the main cluster, which the clients use.
 func (f *formation) servers() []*machine {
 	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool { return m.node.flags.Client || m.node.meant != "" })
 }
@@ -119,7 +120,7 @@ func (f *formation) starting(m *machine) {
 		flags.RetryJoin = []string{fmt.Sprint(serviceName, ":", peerPort)}
 	default:
 		for _, one := range f.servers() {
-			// The first servers of a cluster that grows are not configured with the later ones.
+			// The initial servers of a growing cluster do not list the servers that are added later.
 			if plan.Mode != formGrow || one.Index < plan.Expect || one.Incarnation > 0 || m.Index >= plan.Expect {
 				flags.RetryJoin = append(flags.RetryJoin, peerAddr(one))
 			}
@@ -138,7 +139,7 @@ func (f *formation) starting(m *machine) {
 	f.lives = append(f.lives, n.life)
 }
 
-// ended restarts a node whose process has ended for a reason that only runs with a formation have, and reports whether it has.
+// ended restarts a node that exited because it was removed or failed to join, and reports whether it did so.
 func (f *formation) ended(m *machine, e engine.Exit) bool {
 	m.node.life.To = f.w.Now()
 	last := ""
@@ -153,7 +154,7 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 	return true
 }
 
-// lookupHost is the simulated DNS. It returns the addresses of a name in a new order each time.
+// lookupHost simulates DNS. It shuffles the addresses on each lookup.
 func (f *formation) lookupHost(name string) (ips []string) {
 	if f == nil || f.dnsOutages > 0 {
 		return nil
@@ -168,7 +169,8 @@ func (f *formation) lookupHost(name string) (ips []string) {
 	return ips
 }
 
-// request lets an operator repeat an HTTP request until it succeeds or its patience ends. Operator 0 runs the procedures.
+// request starts an operator that retries an HTTP request until it succeeds or patience elapses. Procedures use
+// operator 0.
 func (f *formation) request(who int, to []*machine, c operator.Change, patience time.Duration, then func(done bool)) {
 	c.Op = operator.Request
 	task := operator.Task{Changes: []operator.Change{c}, Patience: patience}
@@ -186,7 +188,7 @@ func (f *formation) request(who int, to []*machine, c operator.Change, patience 
 	})
 }
 
-// await calls then as soon as a condition holds.
+// await polls holds and calls then once it returns true.
 func (f *formation) await(holds func() bool, then func()) {
 	if holds() {
 		then()
@@ -197,7 +199,7 @@ func (f *formation) await(holds func() bool, then func()) {
 
 func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d), do) }
 
-// introduce sends the next request that servers without a join list need, until they have all been voters.
+// introduce sends requests that connect servers without a join list, until all of them are voters.
 func (f *formation) introduce() {
 	servers, again := f.servers(), func(bool) { f.after(300*time.Millisecond, f.introduce) }
 	first, viaHTTP := servers[0], f.w.plan.Formation.Mode == formHTTP
@@ -226,11 +228,12 @@ func (f *formation) introduce() {
 	}
 }
 
-// allVote reports whether all servers run and use a configuration in which exactly they vote.
+// allVote reports whether all servers are running and use a configuration in which they are the only members and all
+// vote.
 func (f *formation) allVote() bool {
 	servers := f.servers()
 	return !slices.ContainsFunc(servers, func(m *machine) bool {
-		if m.proc == nil || m.proc.KillPending() || m.cond.stopAsked > 0 {
+		if m.proc == nil || m.proc.KillPending() || m.cond.stopRequested > 0 {
 			return true
 		}
 		l := m.node.life
@@ -238,8 +241,8 @@ func (f *formation) allVote() bool {
 	})
 }
 
-// settled reports whether an operator would start a procedure: the cluster is complete and has the current addresses of its
-// servers, and the client agents have found it.
+// settled reports whether a procedure can start: all servers are voters with up-to-date addresses, and all client
+// agents are connected.
 func (f *formation) settled() bool {
 	moving := func(m *machine) bool {
 		l := m.node.life

@@ -12,8 +12,8 @@ import (
 	"holdfast/sim/operator"
 )
 
-// noted handles a note of a run with a formation, and reports whether it has. The host's own checks of majorities and
-// configurations assume a single cluster at fixed addresses, so they get no notes.
+// noted handles a note in a run with a formation and reports whether it consumed the note. Notes are withheld from the
+// majority and configuration checks, which assume a single cluster with fixed addresses.
 func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, err error) {
 	n := p.m.node
 	switch kind {
@@ -32,7 +32,7 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 		n.life.connected = true
 	case note.Configuration:
 		var c jepsen.Configuration
-		if err = json.Unmarshal(b, &c); c.Stage == jepsen.Applied { // a response may state the index of this entry
+		if err = json.Unmarshal(b, &c); c.Stage == jepsen.Applied { // a response may refer to this entry's index
 			c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
 			f.w.reported = append(f.w.reported, c)
 		} else if err == nil {
@@ -59,7 +59,7 @@ func (l *nodeLife) updateVotes() {
 	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return s.Votes && strings.TrimLeft(s.ID, "0") == l.member })
 }
 
-// rememberData records the largest file of a server that has just left its cluster.
+// rememberData saves the largest data file of a server that has just left its cluster.
 func (f *formation) rememberData(m *machine) {
 	n := m.node
 	n.old, n.applied = nil, f.lastApplied(m)
@@ -70,7 +70,7 @@ func (f *formation) rememberData(m *machine) {
 	}
 }
 
-// lastApplied returns the last log index that the latest process of a machine has applied.
+// lastApplied returns the last log index applied by the machine's most recent process.
 func (f *formation) lastApplied(m *machine) uint64 {
 	for _, c := range slices.Backward(f.w.commits) {
 		if c.Member == m.Name && c.Life == m.Incarnation {
@@ -80,7 +80,7 @@ func (f *formation) lastApplied(m *machine) uint64 {
 	return 0
 }
 
-// checkOldData checks that a server that rejoins still has its old data when its new member starts, which has none yet.
+// checkOldData checks that a rejoining server keeps its old data until it has received a new copy.
 func (f *formation) checkOldData(m *machine) {
 	n := m.node
 	old := n.old
@@ -95,10 +95,10 @@ func (f *formation) checkOldData(m *machine) {
 	}
 }
 
-// formationCheckers are the checkers of other runs that also apply to the clients' cluster in a run with a formation.
+// formationCheckers lists the standard checkers that also apply to the main cluster in a run with a formation.
 var formationCheckers = []string{"invariants", "order", "durable", "in-order", "watch", "ttl", "local-reads", "lock", "linearizable", "answers"}
 
-// check runs the checkers of formation on the whole run, and the others on the part of it that concerns the clients' cluster.
+// check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
 func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.plan.QuietAtNanos + formWithin}
 	for _, l := range f.lives {
@@ -125,7 +125,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 		n := run.NodeOf(&o)
 		return o.Denied() || n != nil && n.Meant != "" && o.Call >= n.From || o.Cluster != "" && o.Cluster != first.Cluster
 	})
-	// A client agent may switch servers between two requests, so the promises about one member's view do not apply to it.
+	// A client agent may switch servers between requests, so per-member read guarantees do not apply to it.
 	direct := own
 	direct.History = slices.DeleteFunc(slices.Clone(own.History), func(o jepsen.Operation) bool {
 		n := run.NodeOf(&o)

@@ -9,30 +9,31 @@ import (
 	"holdfast/sim/limits"
 )
 
-// The ways in which a cluster forms.
+// Formation modes.
 const (
 	formBootstrap = "bootstrap" // one server has --bootstrap, and the others join it
 	formExpect    = "expect"    // --bootstrap-expect with exactly that many servers
-	formSurplus   = "surplus"   // with more servers than expected
-	formShortfall = "shortfall" // with too few servers for a long time
+	formSurplus   = "surplus"   // --bootstrap-expect with more servers than expected
+	formShortfall = "shortfall" // --bootstrap-expect with too few servers for a long time
 	formGrow      = "grow"      // three more servers with --bootstrap-expect 3 start next to a running cluster
 	formJoin      = "join"      // --bootstrap-expect without a join list; an operator joins the servers
 	formHTTP      = "http"      // an operator calls create_cluster and join_cluster
 )
 
-// FormationModes lists the values of Options.Formation.
+// FormationModes returns the valid values of Options.Formation.
 func FormationModes() []string {
 	return []string{formBootstrap, formExpect, formSurplus, formShortfall, formGrow, formJoin, formHTTP}
 }
 
-// Formation is the plan of a run whose nodes find their cluster by gossip. The first machines are servers, the next ones client
-// agents. The rest are reserved for a second cluster.
+// Formation is the plan for a run whose nodes discover their cluster by gossip. Servers occupy the first machines,
+// followed by client agents. Any remaining machines are reserved for a second cluster.
 type Formation struct {
 	Mode    string `json:"mode"`
 	Servers int    `json:"servers"`
 	Agents  int    `json:"agents"`
 	Expect  int    `json:"expect,omitempty"`
-	// JoinByName makes the join lists one DNS name for all servers. AdvertiseNames puts DNS names in the peer URLs.
+	// JoinByName replaces the join lists with a single DNS name for all servers. AdvertiseNames uses DNS names in peer
+	// URLs.
 	JoinByName     bool `json:"join_by_name,omitempty"`
 	AdvertiseNames bool `json:"advertise_names,omitempty"`
 	// PreferAgents makes clients send most requests through client agents.
@@ -42,11 +43,11 @@ type Formation struct {
 	FailAfterNanos int64 `json:"fail_after"`
 }
 
-// formWithin is the time after the last fault in which procedures must end and clusters must form. It allows for two
-// of the pauses after which a node retries lost addresses.
+// formWithin is the time allowed after the last fault for procedures to finish and clusters to form. It covers two
+// retry intervals for unreachable addresses.
 const formWithin = 22_000_000_000
 
-// drawFormation turns a plan into one with a formation. It leaves out what does not concern formation and is costly.
+// drawFormation adds a formation to the plan and disables expensive features that are unrelated to it.
 func (p *Plan) drawFormation(d draws, o *Options) {
 	pick := func(which uint64, lo, hi int64) int64 { return d.between(forFormation, 0, which, lo, hi) }
 	f := Formation{
@@ -73,14 +74,14 @@ func (p *Plan) drawFormation(d draws, o *Options) {
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, 20)
 	p.QuietAtNanos, p.EndNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet), int64(o.Duration)
 	if f.Mode == formHTTP {
-		p.Limits = []limits.Value{{Limit: passwordMemory, Value: leastMemory}}
+		p.Limits = []limits.Value{{Limit: passwordMemory, Value: minPasswordMemory}}
 	}
 }
 
-// Forms reports whether the nodes of the run find their cluster by gossip.
+// Forms reports whether the nodes discover their cluster by gossip.
 func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 
-// formationBounds lists the numbers of the formation. They are all zero in a static cluster.
+// formationBounds returns the valid ranges of the formation's fields. In a static cluster, all must be zero.
 func (p *Plan) formationBounds() []bound {
 	f := &p.Formation
 	list := []bound{
@@ -111,18 +112,19 @@ func (f *Formation) String() string {
 		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos), time.Duration(f.FailAfterNanos))
 }
 
-// formationFaults are the kinds of faults that runs with a formation share with other runs.
+// formationFaults lists the general kinds of faults that also apply to runs with a formation.
 var formationFaults = []string{
 	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
 	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers",
 }
 
-// fits reports whether a kind of fault can strike in a run with or without a formation.
+// fits reports whether the kind can be used in a run with or without a formation.
 func (k *kind) fits(formation bool) bool {
 	return formation == (k.formation != notFormation) || formation && slices.Contains(formationFaults, k.name)
 }
 
-// scheduleFormation draws the faults of a run with a formation. They start with the first process. Up to two procedures follow.
+// scheduleFormation generates the faults for a run with a formation, including up to two procedures. Faults can begin
+// as soon as the first process starts.
 func scheduleFormation(o *Options, p *Plan) (out []Fault) {
 	d := draws(o.Seed)
 	var faults, procedures []*kind

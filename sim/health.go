@@ -10,59 +10,58 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// health is the effect of faults on a machine, except those on its network and clocks. The zero
-// value is a healthy machine.
+// health holds the effects of faults on a machine, excluding network and clock faults. The zero value is a healthy
+// machine.
 type health struct {
-	syncFactor int64   // factor for the duration of an fsync; 0: 1
-	hungUntil  int64   // an fsync that begins before this time ends then
-	failAfter  int64   // disk operations until one fails; meaningful if failing
-	failOp     disk.Op // only these count; anyOp: all
+	syncFactor int64   // fsync slowdown factor; 0 means 1
+	hungUntil  int64   // fsync blocks until this time
+	failAfter  int64   // disk operations remaining before the failure; valid if failing is set
+	failOp     disk.Op // operation type to count, or anyOp
 	failing    bool
-	chance     disk.Chance // decides which part of the failing operation is done
-	failure    *Fault      // the fault that caused it
-	full       bool        // writes that make files longer fail
-	// trigger, if set, kills the process once it works on a certain file.
+	chance     disk.Chance // determines how much of the failing operation completes
+	failure    *Fault      // fault that causes the disk error
+	full       bool        // writes that extend a file fail
+	// trigger, if set, kills the process when it accesses a matching file.
 	trigger *trigger
-	// excuse is the reason for which its process may exit by itself until excuseUntil; empty: none.
+	// excuse, if not empty, is the reason why the process is allowed to exit before excuseUntil.
 	excuse      string
 	excuseUntil int64
-	// destroyed is the reason if its disk was destroyed: it may refuse to start, and need not run
-	// in phase two.
-	destroyed string
-	// poweredOff reports that the machine has no power.
+	// destroyed, if not empty, describes how the disk was destroyed. The member is then allowed to fail at startup and
+	// to stay down in phase two.
+	destroyed  string
 	poweredOff bool
-	// stopAsked is when its process was asked to stop. It may then exit with status 0. 0: it was not.
-	stopAsked int64
-	// onChange, if set, is called when a client's change arrives.
+	// stopRequested is when a graceful shutdown was requested, or 0. It allows the process to exit with status 0.
+	stopRequested int64
+	// onChange, if set, is called when a client's write request arrives.
 	onChange func()
-	// onRevoke is called when the member applies a revocation, see revokeKill; nil: no fault waits for one.
+	// onRevoke, if set, is called when the member applies a revocation. See revokeKill.
 	onRevoke func()
-	// downUntil is the earliest time at which a stopped process may be started again.
+	// downUntil is the earliest time at which a stopped process can be restarted.
 	downUntil int64
 }
 
-// heal undoes all faults that can be undone.
+// heal clears all reversible faults.
 func (m *machine) heal() {
 	c := &m.cond
 	m.PausedUntil, m.LagNanos = 0, 0
-	*c = health{excuse: c.excuse, excuseUntil: c.excuseUntil, destroyed: c.destroyed, poweredOff: c.poweredOff, stopAsked: c.stopAsked, downUntil: c.downUntil}
+	*c = health{excuse: c.excuse, excuseUntil: c.excuseUntil, destroyed: c.destroyed, poweredOff: c.poweredOff, stopRequested: c.stopRequested, downUntil: c.downUntil}
 }
 
-// excuseNanos is how long after a disk fault a process may exit because of it. A process that runs
-// for longer has either handled the fault or not noticed it.
+// excuseNanos is how long after a disk fault an exit is attributed to that fault. A process that survives longer has
+// either handled the fault or not noticed it.
 const excuseNanos = 10_000_000_000
 
-// excuseFor allows the process to exit by itself because of a fault that it met at a moment.
+// excuseFor allows the process to exit because of a fault that occurred at the given time.
 func (m *machine) excuseFor(why string, at int64) {
 	m.cond.excuse, m.cond.excuseUntil = why, max(at, m.PausedUntil)+excuseNanos
 }
 
-// excuses reports whether the process was allowed to end like that.
+// excuses reports whether an injected fault explains the exit.
 func (c *health) excuses(e engine.Exit, at int64) bool {
 	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.excuse != "" && at <= c.excuseUntil)
 }
 
-// SyncNanos applies the faults of the disk to the duration of an fsync.
+// SyncNanos returns the duration of an fsync, adjusted for disk faults.
 func (p *process) SyncNanos(took int64) int64 {
 	c := &p.m.cond
 	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
@@ -100,40 +99,37 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	return disk.Fault{Errno: errno, Chance: c.chance}
 }
 
-// rootPath is what wazero itself opens when a process first asks for its directories. An error
-// there makes wazero panic, and no process ever sees it, so none is injected.
+// rootPath is opened by wazero itself when a process first queries its preopened directories. Errors are not injected
+// there, because wazero would panic before the process saw them.
 const rootPath = "."
 
-// trigger is a kill that waits for an operation on a certain file, and then for some more host
-// calls.
+// A trigger kills a process a given number of host calls after it accesses a matching file.
 type trigger struct {
-	path  string  // part of the file's path
-	op    disk.Op // only this operation counts; anyOp: each one
-	tears bool    // only a write that can be torn counts
-	skip  int64   // number of matching operations to ignore first
+	path  string  // substring of the file's path
+	op    disk.Op // operation to match, or anyOp
+	tears bool    // match only writes that can be torn
+	skip  int64   // number of matches to ignore before firing
 	calls int64
-	down  int64  // how long the member stays down
-	die   func() // called when the process dies; nil: nothing
-	// instead is called at once, and the process is not killed, unless it is nil.
+	down  int64  // downtime after the kill
+	die   func() // optional; called when the process is killed
+	// instead, if set, is called immediately in place of killing the process.
 	instead func()
-	fault   *Fault // the fault that caused it
+	fault   *Fault // fault that set the trigger
 }
 
 const anyOp = disk.Op(0)
 
-// target describes what a trigger may wait for: the file, the operation, how many matches to ignore
-// at most, and the maximum number of host calls from the match to the kill. Those calls cover
-// everything that belongs to a vote, or what lies between its two records. Of a log write they
-// cover hardly more than the write itself, which a power cut tears.
+// A target is a template for a trigger: the file, the operation, and upper bounds for the matches to skip and the host
+// calls before the kill. For a vote, the calls span either the whole update or the gap between its two records. For a
+// log write, they span little more than the write itself, so that a power cut tears it.
 type target struct {
 	path        string
 	op          disk.Op
 	skip, calls int64
-	tears       bool // only a write that crosses the end of a sector counts
+	tears       bool // match only writes that cross a sector boundary
 }
 
-// A kill keeps all data that was written. So it matters where two files are changed together, or
-// while a vote is recorded. A power cut also tears writes.
+// A kill preserves all written data, so its targets are multi-file updates and votes. A power cut can also tear writes.
 var (
 	killTriggers = []target{
 		{stableFiles, anyOp, 0, 48, false}, {stableFiles, disk.OpRename, 1, 12, false}, {stableFiles, disk.OpRename, 1, 12, false},
@@ -152,11 +148,11 @@ const (
 	stableFiles   = "/stable/"
 	logFiles      = "/log/"
 	snapshotFiles = "/snapshots/"
-	// hintFile says how far the log is durable. It must never claim more than that.
+	// hintFile records how much of the log is durable. It must never overstate that amount.
 	hintFile = logFiles + "hint"
 )
 
-// checkTrigger plans the kill if the operation is the one that the trigger waits for.
+// checkTrigger fires the machine's trigger if the operation matches it.
 func (m *machine) checkTrigger(op disk.Op, path string) {
 	a := m.cond.trigger
 	if a == nil || !strings.Contains(path, a.path) || a.op != anyOp && op != a.op || a.tears && !m.Disk.Tears() {
@@ -177,12 +173,12 @@ func (m *machine) checkTrigger(op disk.Op, path string) {
 	}
 }
 
-// replacedWithin is how long a cluster may keep a leader whose disk hangs while it stores entries. It is some election
-// timeouts long, of the longest that a run draws.
+// replacedWithin is the time allowed to replace a leader whose disk hangs while storing entries. It spans several of
+// the longest election timeouts.
 const replacedWithin = 3 * time.Second
 
-// watchHang looks, after a while, whether another member leads instead of this one, whose disk hangs. Other faults may
-// prevent an election.
+// watchHang schedules a check that a leader with a hung disk is replaced. The check is skipped if other faults could
+// have prevented an election.
 func (p *process) watchHang() {
 	m, w, since, storing := p.m, p.m.w, p.m.w.Now(), p.storing
 	w.At(since+int64(replacedWithin), func() {

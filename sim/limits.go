@@ -7,24 +7,25 @@ import (
 	"holdfast/sim/limits"
 )
 
-// Two runs of three draw some limits of the store small. Of each, one in so many limits.
+// Two in three runs reduce some of the store's limits. Such a run picks n from drawnLimitShares and reduces each limit
+// with probability 1/n.
 var drawnLimitShares = []int64{2, 4, 12}
 
-// Counters for the draws of limits. The value of a limit has the position of its name in the hash of
-// draws, so a new limit does not change the others.
+// Entities for random choices about limits. Each limit's value is keyed by its name, so adding a limit does not affect
+// the others.
 const (
 	drawLimitsAtAll = iota
 	drawLimitShare
 )
 
-// drawLimits draws the limits that differ from the store's own in a run. With the longest values there
-// must be room for them.
+// drawLimits chooses the store limits to override in a run. If longestValues is set, it overrides only limits that
+// leave room for maximum-size values.
 func drawLimits(d draws, longestValues bool) []limits.Value {
 	if !longestValues && d.at(forLimits, drawLimitsAtAll, 0)%3 == 0 {
 		return nil
 	}
 	share := drawnLimitShares[d.at(forLimits, drawLimitShare, 0)%uint64(len(drawnLimitShares))]
-	if longestValues { // they are few
+	if longestValues { // few limits qualify, so override all of them
 		share = 1
 	}
 	var out []limits.Value
@@ -37,8 +38,8 @@ func drawLimits(d draws, longestValues bool) []limits.Value {
 	return out
 }
 
-// scaled returns a number from lo to hi: lo in half of all cases, because the least room shows most.
-// Of the others small ones are as likely as large ones: it draws the number of bits first.
+// scaled returns a number in [lo, hi]. It returns lo half of the time, because tight limits expose the most bugs.
+// Otherwise the distribution is roughly log-uniform.
 func (d draws) scaled(p purpose, lo, hi int64) int64 {
 	if d.at(p, 0, 3)%2 == 0 {
 		return lo
@@ -49,7 +50,7 @@ func (d draws) scaled(p purpose, lo, hi int64) int64 {
 	return d.between(p, 0, 2, from, to+1)
 }
 
-// checkLimits returns an error for limits that no run can have.
+// checkLimits returns an error if a limit is unknown, out of range or duplicated.
 func (p *Plan) checkLimits() error {
 	for i, v := range p.Limits {
 		at := limits.ByName(v.Limit)
@@ -68,7 +69,7 @@ func (p *Plan) checkLimits() error {
 	return nil
 }
 
-// LimitProbes lists the names of the probes for limits of the store, see package limits.
+// LimitProbes returns the names of the probes for the store's limits. See package limits.
 func LimitProbes() []string {
 	var out []string
 	for _, l := range limits.All() {
@@ -79,10 +80,11 @@ func LimitProbes() []string {
 	return out
 }
 
-// chunkBytes is the limit on the size of one log entry of a restore.
+// chunkBytes names the limit on the size of each log entry of a restore.
 const chunkBytes = "kernel.ChunkBytes"
 
-// drawChunks splits restores into several log entries in three runs of four. No simulated store fills a real chunk.
+// drawChunks reduces the chunk size in three of four runs, so that restores span several log entries. A simulated store
+// is too small to fill a default chunk.
 func (p *Plan) drawChunks(d draws) {
 	which := forLimits + purpose(chunkBytes)
 	if (p.Restores || p.Backups) && !p.LongestValues && p.limit(chunkBytes) == 0 && d.at(which, 1, 0)%4 != 0 {

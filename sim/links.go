@@ -5,10 +5,10 @@ import "holdfast/sim/engine"
 // links applies network faults between machines. It counts the faults on each link, because they can overlap.
 type links struct {
 	s           *scenario
-	cuts, clogs map[[2]int]int // by sender and receiver
+	cuts, clogs map[[2]int]int // keyed by sender and receiver
 }
 
-// cut cuts one direction, or mends it if no other fault keeps it cut.
+// cut cuts or restores one direction of a link. The link stays cut while any other fault holds it.
 func (l *links) cut(from, to *machine, on bool) {
 	key, net := [2]int{from.Index, to.Index}, l.s.w.net
 	if on {
@@ -24,7 +24,7 @@ func (l *links) cut(from, to *machine, on bool) {
 	}
 }
 
-// cutAll cuts the directions for which want returns true, and returns a function that mends them.
+// cutAll cuts every link direction for which want returns true, and returns a function that restores them.
 func (l *links) cutAll(want func(from, to int) bool) func() {
 	var done [][2]*machine
 	for i, a := range l.s.members {
@@ -43,7 +43,7 @@ func (l *links) cutAll(want func(from, to int) bool) func() {
 	}
 }
 
-// change changes the condition of a link and returns a function that undoes it.
+// change applies set to a link's condition and returns a function that applies unset.
 func (l *links) change(from, to *machine, set, unset func(c *engine.Condition)) func() {
 	net := l.s.w.net
 	with := func(f func(*engine.Condition)) {
@@ -55,8 +55,8 @@ func (l *links) change(from, to *machine, set, unset func(c *engine.Condition)) 
 	return func() { with(unset) }
 }
 
-// clogged clogs one direction and returns a function that frees it, unless another fault keeps it
-// clogged.
+// clogged holds back traffic in one direction and returns a function that undoes this. Overlapping calls are
+// reference-counted.
 func (l *links) clogged(from, to *machine) func() {
 	key := [2]int{from.Index, to.Index}
 	set := func(by int) {
@@ -70,7 +70,7 @@ func (l *links) clogged(from, to *machine) func() {
 	return func() { set(-1) }
 }
 
-// cutFrom cuts a member off from others in both directions, or mends that.
+// cutFrom cuts or restores the links between m and others in both directions.
 func (l *links) cutFrom(others []*machine, m *machine, on bool) {
 	for _, one := range others {
 		l.cut(one, m, on)
@@ -78,7 +78,7 @@ func (l *links) cutFrom(others []*machine, m *machine, on bool) {
 	}
 }
 
-// delayConns delays all connections of the others with a member.
+// delayConns delays all existing connections between m and the other members.
 func (l *links) delayConns(m *machine, nanos int64) {
 	for _, other := range l.s.members {
 		if other != m {
@@ -87,7 +87,7 @@ func (l *links) delayConns(m *machine, nanos int64) {
 	}
 }
 
-// cutClients cuts members off from the clients.
+// cutClients cuts the selected members off from the clients and returns a function that reconnects them.
 func (l *links) cutClients(whom func(*machine) bool) func() {
 	var over []func()
 	set := func(on bool) {
@@ -112,7 +112,7 @@ func (l *links) cutClients(whom func(*machine) bool) func() {
 
 // partitioned reports whether any link between members is cut.
 func (l *links) partitioned() bool {
-	for _, by := range l.cuts { // any of them: no order matters
+	for _, by := range l.cuts { // iteration order does not matter
 		if by > 0 {
 			return true
 		}

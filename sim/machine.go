@@ -14,36 +14,35 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// machine is a simulated machine with its part in the scenario: a member, the clients or an operator.
+// A machine is a simulated host that runs a member, the clients or an operator.
 type machine struct {
 	engine.Machine
 	w    *world
-	proc *process // nil: no process runs
-	// endsItself is set for clients and operators, which may exit with status 0.
-	endsItself bool
-	// foreignProcess is set while the machine runs a process that does not belong to the cluster,
-	// see runForeign.
+	proc *process // nil if no process is running
+	// mayExit is set for clients and operators, which are expected to exit with status 0.
+	mayExit bool
+	// foreignProcess is set while the machine runs a process from another cluster. See runForeign.
 	foreignProcess *foreignProcess
 	configurations ownConfigurations
 	membership     membership
 	node           *node // nil in a run without a formation
-	// earlierLives is how many of the first processes were of the earlier version.
+	// earlierLives is the number of incarnations that ran the earlier version.
 	earlierLives int
-	// earlierOver ends the outage for which its process counts that is of the earlier version; nil: it has none.
+	// earlierOver, if set, ends the outage that is recorded while the earlier version runs.
 	earlierOver func()
-	basePPM     int64 // the rate error of its clock when no fault changes it
+	basePPM     int64 // clock drift in the absence of faults
 	cond        health
 }
 
-// process is a simulated process with what it has reported. It implements engine.Hooks.
+// process is a simulated process and its reported state. It implements engine.Hooks.
 type process struct {
 	*engine.Process
 	m          *machine
-	earlier    bool   // it runs the module of the earlier version
-	tookRole   bool   // it has reported a role; meaningful in a run of mixed versions
-	storing    int64  // when it last began to store entries of the log
-	term       uint64 // the Raft term that it has reported last
-	logFailure string // the write or sync of its log that has failed; empty: none
+	earlier    bool   // runs the earlier version
+	tookRole   bool   // has reported a role; set only in mixed-version runs
+	storing    int64  // when the process last began storing log entries
+	term       uint64 // last reported Raft term
+	logFailure string // describes the failed log write or sync, if any
 }
 
 // start starts a new process on the machine.
@@ -57,7 +56,7 @@ func (m *machine) start() {
 	p.mixedStart()
 }
 
-// environment returns the variables with which the next process enables the instrumentation of package build.
+// environment returns the environment variables that configure package build's instrumentation for the next process.
 func (m *machine) environment() (env []string) {
 	plan, d, who := &m.w.plan, m.w.draws, life(m.Index, m.Incarnation+1)
 	set := func(applies bool, key, value string) {
@@ -65,7 +64,7 @@ func (m *machine) environment() (env []string) {
 			env = append(env, key+"="+value)
 		}
 	}
-	member := !m.endsItself
+	member := !m.mayExit
 	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
 	set(member && !plan.Punctual, build.DelayEnv, d.lateness(who))
 	set(member && !plan.Punctual, build.InterruptsEnv, d.interrupts(who))
@@ -77,7 +76,7 @@ func (m *machine) environment() (env []string) {
 	return env
 }
 
-// powerCut cuts the power of the machine, and logs what its disk has lost.
+// powerCut cuts the machine's power and logs the resulting data loss.
 func (m *machine) powerCut(chance disk.Chance) {
 	m.cond.poweredOff = true
 	m.w.counts.PowerCuts++
@@ -110,7 +109,7 @@ func (p *process) Printed(line []byte) {
 	if w := p.m.w.logs; w != nil {
 		fmt.Fprintf(w, "%12.6f  %-4s %s\n", float64(p.Now())/1e9, p.m.Name, line)
 	}
-	if bytes.Contains(line, recoveredPanic) { // the member keeps running, and its client gets status 500
+	if bytes.Contains(line, recoveredPanic) { // the member recovered and responded with status 500
 		p.m.w.violate("%s: %s", p.m.Name, line)
 	}
 }

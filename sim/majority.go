@@ -8,10 +8,10 @@ import (
 	"holdfast/jepsen"
 )
 
-// logChecker follows the entries and configurations that members store, and checks Raft's rules for committing them.
+// logChecker tracks the entries and configurations that members store, and checks Raft's commit rules.
 type logChecker struct {
 	w              *world
-	holders        map[logEntry]uint64 // the members that were about to store an entry, as bits by machine
+	holders        map[logEntry]uint64 // bit mask of the machines that have begun storing each entry
 	matches        []termMatch         // ordered by term
 	configurations configurations
 	reported       []jepsen.Configuration
@@ -20,8 +20,8 @@ type logChecker struct {
 // logEntry identifies an entry of the Raft log.
 type logEntry struct{ index, term uint64 }
 
-// termMatch has, by the index of each machine, the last entry of a term that it had to store during that term.
-// The leader of the term cannot have known of more.
+// termMatch holds, for each machine, the last entry of a term that it stored during that term. This is an upper bound
+// on the leader's match index.
 type termMatch struct {
 	term uint64
 	last [64]uint64
@@ -54,9 +54,9 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	return nil
 }
 
-// checkMajority checks the first member that applies an entry: a majority of the voters must have stored
-// it before (section 5.3 of the Raft paper). If that is not so, a power cut or a new leader can take the
-// entry back. But this is so rare that checkers of the clients' history would hardly ever see it.
+// checkMajority is called when an entry is first applied. It checks that a majority of the voters have stored the entry
+// (section 5.3 of the Raft paper). Otherwise a power cut or a new leader could lose the entry, but too rarely for the
+// history checkers to catch.
 func (lc *logChecker) checkMajority(p *process, e logEntry) {
 	switch ok, had := lc.configurations.stored(lc.w, lc.holders[e]); {
 	case !ok:
@@ -67,8 +67,8 @@ func (lc *logChecker) checkMajority(p *process, e logEntry) {
 	delete(lc.holders, e)
 }
 
-// committedInSomeTerm reports whether some leader has brought an entry of its own term to a majority, e itself or a
-// later one. Only that commits e (section 5.4.2 and figure 8 of the Raft paper).
+// committedInSomeTerm reports whether a leader has replicated e or a later entry to a majority in that entry's own
+// term, which is required to commit e (section 5.4.2 and figure 8 of the Raft paper).
 func (lc *logChecker) committedInSomeTerm(e logEntry) bool {
 	from, _ := slices.BinarySearchFunc(lc.matches, e.term, termMatch.compare)
 	for _, m := range lc.matches[from:] {

@@ -9,14 +9,15 @@ import (
 	"holdfast/kernel"
 )
 
-// After a revoke-kill a member is down for revokeDown, and cut off for revokeAlone: long enough to give up waiting for a leader.
+// After a revoke-kill, the member is down for revokeDown and isolated for revokeAlone, which is long enough for its
+// wait for a leader to time out.
 const (
 	revokeDown  = 100_000_000
 	revokeAlone = 2_500_000_000
 )
 
-// revokeKill kills a member right after it has applied the next entry that takes management away from a client. The member
-// restarts without a leader, and has that entry in its log but not in its snapshot.
+// revokeKill kills a member right after it applies the next entry that revokes a client's management access. The member
+// restarts without a leader, with the entry in its log but not in its snapshot.
 func revokeKill(n *nemesis, f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil || m.cond.onRevoke != nil {
@@ -47,8 +48,8 @@ func revokes(before, after *kernel.Access) bool {
 	}))
 }
 
-// countManagementProbes finds the management requests of clients other than root that got a response while authentication was
-// on, from a member that did not have the current permissions or during a restore.
+// countManagementProbes counts non-root management requests that were handled, with authentication enabled, by a member
+// with stale permissions or during a restore.
 func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
 	restores := slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool { return o.Op != jepsen.Restore || o.Outcome != jepsen.OK })
 	for _, o := range slices.Concat(run.History, run.Management) {
@@ -70,7 +71,8 @@ func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
 	}
 }
 
-// authEnabledAt reports whether authentication is on in the latest users and roles that any member had at a time.
+// authEnabledAt reports whether authentication was enabled in the newest revision that any member had applied at the
+// given time.
 func authEnabledAt(run *jepsen.Run, at int64) bool {
 	latest := new(jepsen.Access)
 	for i := range run.Access {
@@ -81,7 +83,7 @@ func authEnabledAt(run *jepsen.Run, at int64) bool {
 	return latest.Is.Enabled
 }
 
-// startingProbe returns the probe for a request to a process that had not applied any entry yet, or "".
+// startingProbe returns the probe reached by a request to a process that had not yet applied any entry, or "".
 func startingProbe(run *jepsen.Run, o *jepsen.Operation) string {
 	member, life, joined := run.Addrs[o.Member], 0, int64(-1)
 	for _, r := range run.Roles {

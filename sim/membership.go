@@ -15,31 +15,31 @@ import (
 	"holdfast/sim/operator"
 )
 
-// membership is what a machine has to do with the cluster.
+// membership tracks a machine's relationship to the cluster.
 type membership struct {
-	id string // of its member in the table; empty: it is not, or not yet, in there
-	// outside reports that its member was removed, or that it is a spare machine without one.
+	id string // member ID; empty if the machine is not in the member table
+	// outside is set for removed members and unused spare machines.
 	outside bool
-	// waits reports that it was removed and has been added again, and that the new member has not started.
+	// waits is set from the time the machine is added until its new member starts.
 	waits bool
-	// ran reports that a member has run since the machine got an empty disk.
+	// ran is set if a member has run since the machine last received an empty disk.
 	ran bool
-	// left is when its member was removed, and formerID is the ID of that member; meaningful if outside.
+	// left and formerID are the removal time and ID of the removed member. They are valid only if outside is set.
 	left     int64
 	formerID string
-	// closed is when its process closed the client port, with which a stop begins; 0: the port is open.
+	// closed is when the process closed its client port to begin shutting down, or 0 if the port is open.
 	closed int64
-	// together reports, of the machine of an operator, that another one has been at work at the same time.
+	// together is set for an operator whose task overlapped with another operator's.
 	together bool
-	// joins counts the new members that it got while the cluster ran.
+	// joins is the number of times the machine was added to the running cluster.
 	joins int
-	// strays makes the next new member begin as a member of another cluster, for so long. endStray ends
-	// that; nil: it is over.
+	// strays is how long the machine runs a member of another cluster before its next new member starts. endStray, if
+	// set, ends that period.
 	strays   int64
 	endStray func()
 }
 
-// notedTable handles a table of members that a member has applied.
+// notedTable handles a report that a member has applied a new member table.
 func (w *world) notedTable(p *process, b []byte) error {
 	t := jepsen.Table{}
 	if err := json.Unmarshal(b, &t); err != nil {
@@ -55,20 +55,19 @@ func (w *world) notedTable(p *process, b []byte) error {
 	return nil
 }
 
-// followTable makes the machines follow the table of members, as operators do who look at the answers to
-// their changes. A new member gets a process with an empty disk. The process of a removed one ends by
-// itself.
+// followTable provisions the machines to match the member table, as an operator would. A new member is started with an
+// empty disk. A removed member exits on its own.
 func (s *scenario) followTable() {
 	for _, m := range s.members {
 		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort) })
 		own := &m.membership
 		switch {
 		case i < 0 && slices.ContainsFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.ID == own.id }):
-			// A copy of its disk runs at another address.
+			// The member's address now points to a clone of its disk.
 		case i < 0 && own.id != "":
 			s.removed(m)
 		case i < 0 || own.id == s.w.table.Servers[i].ID:
-		case own.id == "" && !own.outside: // a member of the first hour
+		case own.id == "" && !own.outside: // an initial member
 			own.id = s.w.table.Servers[i].ID
 		default:
 			s.added(m, s.w.table.Servers[i].ID)
@@ -76,7 +75,7 @@ func (s *scenario) followTable() {
 	}
 	for _, m := range s.members {
 		if own := m.membership; own.joins > 0 && !own.ran && !own.waits && !own.outside {
-			m.Args = s.joinArgs(m) // those that it was to ask for its cluster may be gone
+			m.Args = s.joinArgs(m) // the peers in its previous arguments may have been removed
 		}
 	}
 }
@@ -97,29 +96,29 @@ func (s *scenario) removed(m *machine) {
 
 // checkRemovedExit checks that a member that exits because it was removed is no longer needed as a voter.
 func (s *scenario) checkRemovedExit(m *machine) {
-	if m.printed(replica.ErrRemoved) && s.w.tookPart(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
+	if m.printed(replica.ErrRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
 		s.w.violate("%s: exited after its removal from the member table, but is still a voter in the committed configuration", m.Name)
 	}
 }
 
-// printed reports whether the last output of a machine's process contains an error.
+// printed reports whether the recent output of the machine's process contains err's message.
 func (m *machine) printed(err error) bool {
 	return slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, err.Error()) })
 }
 
-// silence records that from now on a member cannot respond to a peer, or to any peer if the name is empty.
+// silence records the start of a period in which member cannot respond to peer, or to any peer if peer is empty.
 func (w *world) silence(member, peer string) {
 	w.silences = append(w.silences, jepsen.Silence{Member: member, Peer: peer, From: w.Now(), To: math.MaxInt64})
 }
 
-// endSilence ends what silence began.
+// endSilence ends the period started by silence.
 func (w *world) endSilence(member, peer string) {
 	if i := slices.IndexFunc(w.silences, func(s jepsen.Silence) bool { return s.Member == member && s.Peer == peer && s.To == math.MaxInt64 }); i >= 0 {
 		w.silences[i].To = w.Now()
 	}
 }
 
-// The time from a change of the table to the start of the new member's process.
+// Bounds on the delay between adding a member to the table and starting its process.
 const (
 	joinShortest = 5_000_000
 	joinLongest  = 800_000_000
@@ -136,7 +135,7 @@ func (s *scenario) added(m *machine, id string) {
 		switch {
 		case own.id != id:
 		case waited && own.ran:
-			// Its process waited to be added since an earlier change, and has become the new member by itself.
+			// The process was already waiting to be added, and has joined on its own.
 			own.waits = false
 			s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.Name, At: at})
 		default:
@@ -145,7 +144,8 @@ func (s *scenario) added(m *machine, id string) {
 	})
 }
 
-// blank reports whether a machine can still become any member. One that died while it started may have stored its id.
+// blank reports whether the machine has no member identity yet. A process killed during startup may already have stored
+// its ID.
 func (m *machine) blank() bool {
 	return !m.membership.ran && len(m.Disk.Files(m.Name+".data/raft/id")) == 0
 }
@@ -156,7 +156,7 @@ func (s *scenario) join(m *machine) {
 	if end := m.membership.endStray; end != nil {
 		end()
 	}
-	if m.proc != nil { // that of the removed member
+	if m.proc != nil { // the removed member is still running
 		m.proc.Kill()
 	}
 	if m.cond.destroyed != "" {
@@ -164,7 +164,7 @@ func (s *scenario) join(m *machine) {
 	}
 	m.Disk, m.cond, m.configurations = disk.New(), health{poweredOff: m.cond.poweredOff}, ownConfigurations{}
 	m.LagNanos = 0
-	for e := range s.w.holders { // each on its own: no order matters
+	for e := range s.w.holders { // iteration order does not matter
 		s.w.holders[e] &^= 1 << m.Index
 	}
 	s.w.joined = append(s.w.joined, jepsen.Joined{Member: m.Name, At: s.w.Now()})
@@ -177,7 +177,7 @@ func (s *scenario) join(m *machine) {
 	s.startIfDown(m)
 }
 
-// stray starts a member of another cluster at the address of a new member, and the new member later.
+// stray runs a member of another cluster at a new member's address, and starts the new member after wait.
 func (s *scenario) stray(m *machine, wait int64) {
 	m.runForeign(disk.New(), s.memberArgs(m, []*machine{m}))
 	others := append([]*machine{s.client}, s.operators...)
@@ -201,17 +201,17 @@ func (s *scenario) stray(m *machine, wait int64) {
 	})
 }
 
-// clusterWith returns the machines of all members in the table, with m.
+// clusterWith returns m and the machines of all members in the table.
 func (s *scenario) clusterWith(m *machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(s.members), func(one *machine) bool { return one != m && one.membership.id == "" })
 }
 
-// absent reports whether a machine need not run a member that answers.
+// absent reports whether the machine is not expected to serve requests.
 func (m *machine) absent() bool {
 	return m.cond.destroyed != "" || m.membership.outside || m.node != nil && (m.node.lost || m.node.meant != "")
 }
 
-// notedOperator handles the report of an operator. What the cluster has confirmed must be in the table.
+// notedOperator handles an operator's report and checks that acknowledged changes are reflected in the member table.
 func (w *world) notedOperator(p *process, b []byte) error {
 	r := operator.Report{}
 	if err := json.Unmarshal(b, &r); err != nil {
@@ -223,9 +223,9 @@ func (w *world) notedOperator(p *process, b []byte) error {
 		w.memberRequests = append(w.memberRequests, q)
 	}
 	if r.Refusals > 0 {
-		w.reached(probeRefusedChange)
+		w.reached(probeRejectedChange)
 		if p.m.membership.together {
-			w.reached(probeRefusedOfTwo)
+			w.reached(probeRejectedOfTwo)
 		}
 	}
 	known := slices.ContainsFunc(w.table.Servers, func(s jepsen.Server) bool { return s.ID == r.ID })

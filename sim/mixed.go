@@ -8,27 +8,26 @@ import (
 	"holdfast/node/replica"
 )
 
-// A run of mixed versions has a guest of an earlier version beside the present one. Some members
-// start with the earlier version and are upgraded, each at its own time, and keep their disks. Each
-// version must understand what the other one writes to disk or sends.
+// In a mixed-version run, some members start on an earlier version of the guest and are upgraded in place at different
+// times. Each version must be able to read the other's files and messages.
 
-// Never in Plan.Upgrades keeps a member at the earlier version.
+// Never is the value in Plan.Upgrades for a member that stays on the earlier version.
 const Never = -1
 
-// The percentage of members that have the present version from the start, and of those that keep
-// the earlier one in a run in which some do.
+// newShare is the percentage of members that start on the current version. keepShare is the percentage that are never
+// upgraded, in runs that allow this.
 const (
 	newShare  = 15
 	keepShare = 35
 )
 
-// The time from the end of the old process to the start of the upgraded one.
+// Bounds on a member's downtime during an upgrade.
 const (
 	upgradeShortest = 20_000_000
 	upgradeLongest  = 1_000_000_000
 )
 
-// Counters for the draws of a member. Draws that concern all members use machine 0.
+// Counters for random choices about upgrades. Cluster-wide choices use machine 0.
 const (
 	drawUpgradeShare = iota
 	drawUpgradeAt
@@ -37,9 +36,8 @@ const (
 	drawUpgradeKeeps
 )
 
-// drawUpgrades draws when members are upgraded. All upgrades come before the closing fault, which
-// overlaps with nothing else. At least one member is upgraded. In every other run another member
-// never is, so that the two versions also have to work together in the quiet period.
+// drawUpgrades chooses the upgrade times, all of which precede the closing fault. At least one member is upgraded. In
+// half of the runs, at least one is not, so that both versions must also interoperate during the quiet period.
 func drawUpgrades(d draws, p *Plan) []int64 {
 	who := d.between(forUpgrades, 0, drawUpgradeWho, 0, int64(p.Nodes))
 	keeps := int64(Never)
@@ -61,7 +59,7 @@ func drawUpgrades(d draws, p *Plan) []int64 {
 	return out
 }
 
-// checkUpgrades returns an error for times that no run can have.
+// checkUpgrades returns an error if the upgrade times are invalid.
 func (p *Plan) checkUpgrades() error {
 	if n := len(p.Upgrades); n != 0 && n != p.Nodes {
 		return fmt.Errorf("%w: plan: got %d upgrades; expected none or one per member (%d)", ErrDecisions, n, p.Nodes)
@@ -74,7 +72,7 @@ func (p *Plan) checkUpgrades() error {
 	return nil
 }
 
-// Upgraded describes when members are upgraded; empty: there is only one version.
+// Upgraded describes when each member is upgraded. It returns "" for a single-version run.
 func (p *Plan) Upgraded() string {
 	parts := make([]string, 0, len(p.Upgrades))
 	for i, at := range p.Upgrades {
@@ -93,18 +91,18 @@ func (p *Plan) Upgraded() string {
 // Mixed reports whether the plan has members of an earlier version.
 func (d *Decisions) Mixed() bool { return len(d.Plan.Upgrades) > 0 }
 
-// earlier reports whether a process that starts now on the machine is of the earlier version.
+// earlier reports whether a process started now would run the earlier version.
 func (m *machine) earlier() bool {
 	all := m.w.plan.Upgrades
-	if m.Index >= len(all) { // there is no earlier version, or this is the machine of the clients
+	if m.Index >= len(all) { // a single-version run, or not a member
 		return false
 	}
 	at := all[m.Index]
 	return at == Never || m.w.Now() < at
 }
 
-// versionText describes the next process of the machine for the timeline: its version in a run that
-// has two, or that it does not belong to the cluster.
+// versionText returns a timeline suffix for the machine's next process, giving its version in a mixed-version run or
+// marking it as part of another cluster.
 func (m *machine) versionText() string {
 	switch all := m.w.plan.Upgrades; {
 	case m.isForeign():
@@ -119,13 +117,12 @@ func (m *machine) versionText() string {
 	return ", current version"
 }
 
-// upgraded reports whether a process is the first one of the present version on a disk of the
-// earlier one.
+// upgraded reports whether p is the machine's first process after an upgrade.
 func (p *process) upgraded() bool {
 	return !p.earlier && p.m.earlierLives > 0 && p.m.earlierLives == p.m.Incarnation-1
 }
 
-// planUpgrades plans when each member's last process of the earlier version ends.
+// planUpgrades schedules the upgrade of each member.
 func planUpgrades(n *nemesis) {
 	for i, at := range n.s.w.plan.Upgrades {
 		if at > 0 {
@@ -134,12 +131,12 @@ func planUpgrades(n *nemesis) {
 	}
 }
 
-// upgradeMember ends a member's process of the earlier version. If the member is down there is nothing to
-// do, because its next process is of the present version anyway.
+// upgradeMember kills a member that is running the earlier version. It does nothing if the member is down, because it
+// will restart on the current version anyway.
 func upgradeMember(n *nemesis, m *machine) {
 	w := n.s.w
 	switch {
-	case w.Now() >= w.plan.QuietAtNanos: // the quiet period has no restarts
+	case w.Now() >= w.plan.QuietAtNanos: // no restarts during the quiet period
 	case w.Now() < n.noFaultsUntil:
 		w.At(n.noFaultsUntil, func() { upgradeMember(n, m) })
 	case n.member(&Fault{Member: m.Name}) != nil && m.proc.earlier:
@@ -164,8 +161,8 @@ const (
 	probeInstallBackward = "cross-version snapshot install by the earlier version"
 )
 
-// MixedProbes lists the names of the probes that only runs with mixed versions can reach, in
-// addition to [Probes].
+// MixedProbes returns the names of the probes that only mixed-version runs can reach. They are not included in
+// [Probes].
 func MixedProbes() []string {
 	return []string{
 		probeEarlierStart, probeUpgrade, probeVoteAcross, probeSnapshotAcross, probeUpgradedLeader, probeEarlierLeads, probePresentLeads,
@@ -173,7 +170,7 @@ func MixedProbes() []string {
 	}
 }
 
-// mixedRole counts the probes that a reported role reaches.
+// mixedRole updates the mixed-version probes for a reported role.
 func (w *world) mixedRole(p *process, state string) {
 	if len(w.plan.Upgrades) == 0 {
 		return
@@ -200,16 +197,16 @@ func (w *world) mixedRole(p *process, state string) {
 	}
 }
 
-// mixedVote counts the probes that a vote reaches. A vote that the first process of the present
-// version reads back was written by the earlier version.
+// mixedVote updates the mixed-version probes for a vote. A vote read from disk by the first process after an upgrade
+// was written by the earlier version.
 func (w *world) mixedVote(p *process, readBack bool) {
 	if readBack && !p.tookRole && p.upgraded() {
 		w.reached(probeVoteAcross)
 	}
 }
 
-// mixedCommit counts the probes that a restored state reaches. Before a process has its first role
-// the state comes from its own disk, later from the leader.
+// mixedCommit updates the mixed-version probes for a restored snapshot. A snapshot restored before the process reports
+// its first role comes from its own disk; later ones come from the leader.
 func (w *world) mixedCommit(p *process, restored bool) {
 	switch {
 	case !restored || len(w.plan.Upgrades) == 0:
@@ -225,7 +222,8 @@ func (w *world) mixedCommit(p *process, restored bool) {
 	}
 }
 
-// mixedStart counts processes of the earlier version. An answer that one of them loses is no fault of the present one.
+// mixedStart counts starts of the earlier version. Its uptime is recorded as an outage, so that responses it drops are
+// not blamed on the current version.
 func (p *process) mixedStart() {
 	if over := p.m.earlierOver; over != nil {
 		over()

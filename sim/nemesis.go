@@ -12,36 +12,34 @@ import (
 	"holdfast/sim/disk"
 )
 
-// nemesis injects the faults of a schedule, each as an event of virtual time, and records which
-// member each one struck. The name is that of the fault injector of Jepsen.
+// nemesis injects the scheduled faults and records their targets. It is named after Jepsen's fault injector.
 type nemesis struct {
 	links
 	s      *scenario
-	struck []Fault // with the member that was struck, in the order in which they struck
-	// undo has the functions that end the faults in force, by fault ID.
+	struck []Fault // faults in injection order, with their actual targets
+	// undo maps the ID of each active fault to the function that heals it.
 	undo map[int]func()
-	// healedAt is when all faults were ended for a while, to see what one alone does.
+	// healedAt is when all faults were last healed in order to test one fault in isolation.
 	healedAt int64
-	// noFaultsUntil is a time before which no fault strikes, because a wiped member asks the others
-	// who it is.
+	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
 	noFaultsUntil int64
 	// lastSetter is the ID of the fault that last changed a setting (see kind.exclusive).
 	lastSetter map[setting]int
 	// destroyed counts the members whose disks were destroyed.
 	destroyed int
-	// strayed says that the configuration has a member at the address of a copy, see endBelievedClone.
+	// strayed is set while the configuration contains a clone's address. See endAcceptedClone.
 	strayed bool
-	changes []*memberChange // in progress, see nemesis_members.go
-	// restoreFault is the ID of the fault that waits for a restore; 0: none does.
+	changes []*memberChange // membership changes in progress
+	// restoreFault is the ID of the fault that is waiting for a restore, or 0.
 	restoreFault int
-	// inTable has the ids in the table of members. tableTerm is the term in which they changed last, until a
-	// configuration follows them. voters are those of the last committed configuration.
+	// inTable holds the IDs in the member table, and voters the voter IDs in the last committed configuration.
+	// tableTerm is the term of the last table change, or 0 once a configuration follows it.
 	inTable, voters []string
 	tableTerm       uint64
 }
 
-// newNemesis plans the faults. Those of one moment strike in the order of their IDs, because a
-// decision log may have them in another order: it has them as they struck.
+// newNemesis schedules the faults. Simultaneous faults are injected in ID order, so that a replay does not depend on
+// their order in the decision log.
 func newNemesis(s *scenario, faults []Fault) *nemesis {
 	n := &nemesis{s: s, undo: map[int]func(){}, links: links{s, map[[2]int]int{}, map[[2]int]int{}}, lastSetter: map[setting]int{}}
 	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
@@ -50,8 +48,8 @@ func newNemesis(s *scenario, faults []Fault) *nemesis {
 	return n
 }
 
-// onlyHung reports whether the hung disk of a member has been the only fault since a little before a moment, and all members
-// run.
+// onlyHung reports whether all members are running and m's hung disk has been the only fault since shortly before the
+// given time.
 func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	for _, c := range slices.Backward(n.s.w.reported) {
 		if c.Member != m.Name {
@@ -65,7 +63,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	since -= int64(time.Second)
 	return len(n.s.w.plan.Upgrades) == 0 && len(n.changes) == 0 &&
 		!slices.ContainsFunc(n.struck, func(f Fault) bool {
-			hangs := strings.HasPrefix(f.Kind, "hung-") // a hanging fsync outlasts the end of its fault
+			hangs := strings.HasPrefix(f.Kind, "hung-") // a blocked fsync outlasts its fault
 			switch {
 			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name, f.Kind == "hung-leader" && f.At == n.healedAt:
 				return false
@@ -76,16 +74,14 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		!slices.ContainsFunc(n.s.members, func(other *machine) bool { return other.proc == nil || other.absent() })
 }
 
-// setting identifies a setting that only one fault at a time can change: by kind of fault, member,
-// and other end of the link.
+// setting identifies a setting that only one fault can override at a time.
 type setting struct{ kind, member, other string }
 
-// strike makes a fault happen if possible, and plans its end.
+// strike injects a fault, if possible, and schedules its end.
 func (n *nemesis) strike(f Fault) { n.attempt(f, f.At) }
 
-// attempt makes a fault happen that was first due at a given moment. A destruction may be postponed
-// until the cluster can afford it. The log then has the first moment, because the preparation for
-// the destruction belongs to it.
+// attempt injects a fault that was originally due at time first. A destructive fault is postponed until the cluster can
+// tolerate it. The log records the original time, so that a replay repeats the postponement.
 func (n *nemesis) attempt(f Fault, first int64) {
 	w := n.s.w
 	k := faultKind(f.Kind)
@@ -97,12 +93,12 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	}
 	if k.destroys && !n.mayDestroy() {
 		if w.plan.QuietAtNanos-f.At < destroyLast {
-			n.s.mend() // the quiet period is near, and without this no disk would be destroyed any more
+			n.s.heal() // heal the cluster, or the fault could not be injected before the quiet period
 		}
-		if f.At += destroyAgain; f.At+f.For < w.plan.QuietAtNanos {
-			w.At(f.At, func() { n.attempt(f, first) }) // again, until the cluster can do without one more member
+		if f.At += destroyRetry; f.At+f.For < w.plan.QuietAtNanos {
+			w.At(f.At, func() { n.attempt(f, first) }) // retry until the cluster can tolerate losing a member
 		} else {
-			n.record(f, first) // given up, but others may have been mended for it
+			n.record(f, first) // abandoned, but recorded because it may have healed other faults
 		}
 		return
 	}
@@ -114,7 +110,7 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	detail, undo := k.strike(n, &f)
 	w.recording.struck(f, detail)
 	if detail == "" {
-		return // it was not possible
+		return // the fault was not applicable
 	}
 	if !k.armed {
 		w.hit(&f)
@@ -130,17 +126,17 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	w.At(f.At+f.For, func() { n.end(&f) })
 }
 
-// end ends a fault that is in force.
+// end heals a fault if it is still active.
 func (n *nemesis) end(f *Fault) {
 	if undo, w := n.undo[f.ID], n.s.w; undo != nil {
 		delete(n.undo, f.ID)
 		w.log(f.Member, "heal", fmt.Sprintf("%s #%d", f.Kind, f.ID))
-		w.recording.mended(f.ID, w.Now())
+		w.recording.healed(f.ID, w.Now())
 		undo()
 	}
 }
 
-// record adds a fault to the decision log with the moment at which it was first due.
+// record adds a fault to the decision log with its original start time.
 func (n *nemesis) record(f Fault, first int64) {
 	f.At, f.Leader = first, false
 	n.struck = append(n.struck, f)
@@ -161,19 +157,19 @@ func (n *nemesis) undoUnlessReplaced(f *Fault, of scope, undo func()) func() {
 	}
 }
 
-// healAll ends all faults that are in force, in the order in which they struck.
+// healAll heals all active faults in injection order.
 func (n *nemesis) healAll() {
 	for i := range n.struck {
 		id := n.struck[i].ID
 		if undo := n.undo[id]; undo != nil {
 			delete(n.undo, id)
-			n.s.w.recording.mended(id, n.s.w.Now())
+			n.s.w.recording.healed(id, n.s.w.Now())
 			undo()
 		}
 	}
 }
 
-// member returns the machine that a fault strikes; nil if it runs no process that can be struck.
+// member returns the fault's target machine, or nil if it is down, about to be killed or destroyed.
 func (n *nemesis) member(f *Fault) *machine {
 	m := n.machine(f.Member)
 	if m == nil || m.proc == nil || m.proc.KillPending() || m.cond.destroyed != "" {
@@ -197,7 +193,7 @@ func (n *nemesis) chance(f *Fault) disk.Chance {
 	return func(n uint64) uint64 { return d.at(forFault, id, n) }
 }
 
-// kill ends a process at one of its next host calls.
+// kill kills a process after f.N more host calls.
 func (n *nemesis) kill(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -208,7 +204,7 @@ func (n *nemesis) kill(f *Fault) (string, func()) {
 	return fmt.Sprintf("after %d more host calls", f.N), nil
 }
 
-// powerCut cuts the power of the machine. Its disk loses data that was not durable.
+// powerCut cuts the machine's power, which loses unsynced data.
 func (n *nemesis) powerCut(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -224,8 +220,8 @@ func (n *nemesis) cutPower(m *machine, f *Fault, down int64) {
 	m.KillAfter(f.N, func() { m.powerCut(chance) })
 }
 
-// aimedKill kills a process when it works on a certain kind of file. Chance alone rarely hits the
-// time between two writes that belong together.
+// aimedKill kills a process when it accesses a certain kind of file. Randomly timed kills rarely fall between two
+// related writes.
 func (n *nemesis) aimedKill(f *Fault) (string, func()) { return n.aimed(f, killTriggers, nil) }
 
 func (n *nemesis) aimedCut(f *Fault) (string, func()) {
@@ -233,8 +229,8 @@ func (n *nemesis) aimedCut(f *Fault) (string, func()) {
 	return n.aimed(f, cutTriggers, func(m *machine) { m.powerCut(chance) })
 }
 
-// aimed waits without a time limit, because elections, which write the most important files, are
-// rare.
+// aimed sets a trigger on the target. The trigger never expires, because the most important files are written only
+// during elections, which are rare.
 func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -242,8 +238,7 @@ func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string
 	}
 	at := triggers[f.N%256%int64(len(triggers))]
 	if at.path == logFiles && m == n.s.w.leader {
-		// Entries that a follower has torn may still be committed by the others. So it matters how
-		// it repairs them.
+		// Prefer a follower: the other members can still commit its torn entries, which exercises log repair.
 		if other := n.machine(f.Other); other.proc != nil && !other.proc.KillPending() && other.cond.destroyed == "" {
 			m, f.Member, f.Other = other, f.Other, f.Member
 		}
@@ -256,8 +251,7 @@ func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string
 	return fmt.Sprintf("%d host calls after accessing %s", a.calls, a.path), nil
 }
 
-// voteKill causes an election by isolating the leader, and kills one of the other members soon
-// after it has written its vote.
+// voteKill forces an election by isolating the leader, and kills another member shortly after it persists its vote.
 func (n *nemesis) voteKill(f *Fault) (string, func()) {
 	voter := n.member(&Fault{Member: f.Other})
 	if voter == nil {
@@ -269,11 +263,11 @@ func (n *nemesis) voteKill(f *Fault) (string, func()) {
 		a.die = func() { voter.powerCut(chance) }
 	}
 	voter.cond.trigger = a
-	_, mend := n.isolate(f)
-	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.Name, a.calls), mend
+	_, heal := n.isolate(f)
+	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.Name, a.calls), heal
 }
 
-// blackout cuts the power of all members. Each comes back at its own time.
+// blackout cuts the power to all members. They restart at different times.
 func (n *nemesis) blackout(f *Fault) (string, func()) {
 	d := n.s.w.draws
 	for i, m := range n.s.members {
@@ -290,11 +284,11 @@ func (n *nemesis) blackout(f *Fault) (string, func()) {
 	return "all members", nil
 }
 
-// blackoutID is greater than the IDs of all faults. The part of each member in a blackout has an ID
-// of its own for its draws. It is smaller where an int has 32 bits.
+// blackoutID is the base of the per-member fault IDs that seed a blackout's random choices. It exceeds all other fault
+// IDs, and is smaller on 32-bit platforms.
 const blackoutID = 1 << min(40, bits.UintSize-2)
 
-// pause gives a process no turns for some time, as SIGSTOP does.
+// pause suspends a process temporarily, like SIGSTOP.
 func (n *nemesis) pause(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -313,10 +307,9 @@ func (n *nemesis) slowProcess(f *Fault) (string, func()) {
 	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
-// slowStart kills a process and starts it again before the leader notices, but makes it slow, like
-// a process with cold caches. Requests of the others pile up meanwhile, together with the entries
-// that it has to catch up on. It does not strike the leader: after an election there would be a new
-// term, and the old requests would no longer matter.
+// slowStart kills a follower, restarts it before the leader notices, and slows it down as if its caches were cold.
+// Requests and missed entries pile up in the meantime. The leader is never targeted, because an election would make the
+// queued requests obsolete.
 func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m != nil && m == n.s.w.leader {
@@ -331,9 +324,8 @@ func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
-// absence kills a process and keeps it down for longer than any other fault does, until its leader
-// tries to reach it only rarely. It does not strike the leader, because a new leader would try
-// anew.
+// absence keeps a follower down long enough for the leader's retries to back off. The leader is never targeted, because
+// a new leader would reset the backoff.
 func (n *nemesis) absence(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m != nil && m == n.s.w.leader {
@@ -342,7 +334,7 @@ func (n *nemesis) absence(f *Fault) (string, func()) {
 	return n.kill(f)
 }
 
-// slowStartDown is how long that process is down.
+// slowStartDown is the downtime of the process in slowStart.
 const slowStartDown = int64(50 * time.Millisecond)
 
 func (n *nemesis) slowDisk(f *Fault) (string, func()) {
@@ -354,7 +346,7 @@ func (n *nemesis) slowDisk(f *Fault) (string, func()) {
 	return fmt.Sprintf("fsync takes %d times longer", f.N), func() { m.cond.syncFactor = 0 }
 }
 
-// hungDisk delays the next fsync. A member whose fsync takes longer than its limit exits.
+// hungDisk blocks fsync for the duration of the fault. A member exits if an fsync exceeds its timeout.
 func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -377,11 +369,11 @@ func hungFollowers(n *nemesis, f *Fault) (string, func()) {
 	return detail, nil
 }
 
-// hungLeader ends all other faults, so that nothing prevents an election, and lets the disk of the leader hang a little
-// later.
+// hungLeader heals all other faults, so that nothing prevents an election, and hangs the leader's disk shortly
+// afterward.
 func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 	w := n.s.w
-	n.s.mend()
+	n.s.heal()
 	n.healedAt = w.Now()
 	ends, over := w.Now()+f.For, false
 	w.At(w.Now()+healedBefore, func() {
@@ -393,5 +385,5 @@ func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 	return "all other faults are healed, and the leader's disk hangs shortly afterward", func() { over = true }
 }
 
-// healedBefore is the time that the members have for an election before the disk of the leader hangs.
+// healedBefore is the time allowed for an election before the leader's disk hangs.
 const healedBefore = int64(1500 * time.Millisecond)

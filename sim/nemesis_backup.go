@@ -7,13 +7,14 @@ import (
 	"holdfast/jepsen"
 )
 
-// backupFiles is where clients have their backups of tables, on the disks of members.
+// backupFiles is the directory on each member's disk that holds table backups.
 const backupFiles = "backup/"
 
-// troublesOfBackups is the number of things that happen to a member that works on a backup.
+// troublesOfBackups is the number of failure modes in backupTrouble.
 const troublesOfBackups = 4
 
-// backupTrouble waits until a member writes or reads a backup. Then it dies, or its disk fails or is full.
+// backupTrouble waits until a member accesses a backup, and then kills it, cuts its power, fails its disk or fills its
+// disk.
 func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -42,7 +43,7 @@ func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 		}
 		w := n.s.w
 		w.hit(f)
-		n.undo[f.ID] = undo // for the start of the quiet period
+		n.undo[f.ID] = undo // so that the quiet period heals it
 		w.At(w.Now()+f.For, func() {
 			if n.undo[f.ID] != nil {
 				delete(n.undo, f.ID)
@@ -53,13 +54,13 @@ func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("the disk has %d bytes free when a backup is accessed", disk.N), nil
 }
 
-// bytesLeft is the unit of what is left then. A shard has some hundred bytes.
+// bytesLeft is the unit of free space left by a full disk in backupTrouble. A shard is a few hundred bytes.
 const bytesLeft = 100
 
-// countBackupProbes finds restores of tables during which another leader was elected, or their member died, and
-// backups that were restored after their member had died.
+// countBackupProbes counts table restores that span an election or a member restart, and backups that are restored
+// after their member restarted.
 func (pc probeCounts) countBackupProbes(run *jepsen.Run) {
-	made := map[string]*jepsen.Operation{} // by id; read by key only
+	made := map[string]*jepsen.Operation{} // keyed by backup ID; never iterated
 	for i := range run.History {
 		if o := &run.History[i]; o.Op == jepsen.Backup && o.Outcome == jepsen.OK {
 			made[o.BackupID] = o
@@ -83,7 +84,7 @@ func (pc probeCounts) countBackupProbes(run *jepsen.Run) {
 	}
 }
 
-// lifeAt returns the number of the process that a member had at a time.
+// lifeAt returns a member's incarnation at the given time.
 func lifeAt(run *jepsen.Run, member string, at int64) (life int) {
 	for _, r := range run.Roles {
 		if r.Member == member && r.At <= at {

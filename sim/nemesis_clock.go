@@ -13,13 +13,13 @@ func clockRate(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("%+d ppm", f.N), func() { m.SetClockRate(m.basePPM) }
 }
 
-// clockStall stops the clocks of a member; then they catch up.
+// clockStall stops a member's clocks temporarily. They catch up afterward.
 func clockStall(n *nemesis, f *Fault) (string, func()) {
 	stallClock(n, n.machine(f.Member), f.For)
 	return "the monotonic clock stops", nil
 }
 
-// stallClock stops the clocks of a member and records it: keys with a TTL may live longer by that time.
+// stallClock stops a member's clocks and records the stall, because it can extend the lifetime of keys with a TTL.
 func stallClock(n *nemesis, m *machine, nanos int64) {
 	m.StallClock(nanos)
 	n.s.w.stalls = append(n.s.w.stalls, jepsen.Stall{From: n.s.w.Now(), To: n.s.w.Now() + nanos})

@@ -12,15 +12,14 @@ const (
 	rotten = "bit rot"
 )
 
-// mayDestroy reports whether the cluster can lose one more disk. A quorum of members with whole
-// disks must be left, and must be running, so that it can tell a wiped member that it was a member
-// before.
+// mayDestroy reports whether the cluster can lose another disk. A quorum of intact members must remain and be running,
+// so that a wiped member can learn that it used to be a member.
 func (n *nemesis) mayDestroy() bool {
 	return n.s.w.plan.Spares == 0 && n.destroyed < (len(n.s.members)-1)/2 && n.s.up() == len(n.s.members)-n.destroyed && len(n.undo) == 0 &&
 		!n.strayed && n.clocksRun()
 }
 
-// clocksRun reports whether the clocks of all members run.
+// clocksRun reports whether no member's clock is stalled.
 func (n *nemesis) clocksRun() bool {
 	for _, m := range n.s.members {
 		if m.ClockStalled() {
@@ -30,8 +29,8 @@ func (n *nemesis) clocksRun() bool {
 	return true
 }
 
-// rot flips bits in the durable data of a member while it is down. The member may then refuse to
-// start, for good. If it starts it must not have been misled by the damage.
+// rot flips bits in a member's durable data while it is down. The member is allowed to fail permanently at startup, but
+// must never act on corrupted data.
 func (n *nemesis) rot(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -45,16 +44,16 @@ func (n *nemesis) rot(f *Fault) (string, func()) {
 	return "a bit in its log flips while it is down", nil
 }
 
-// ofLast reports whether the fault flips bits of the last entries.
+// ofLast reports whether the fault corrupts the last entries of the log.
 func (f *Fault) ofLast() bool { return f.Kind == "rot" && f.N%2 == 1 }
 
-// rotDown kills a member and flips bits before it starts again.
+// rotDown kills a member and corrupts its disk before it restarts.
 func (n *nemesis) rotDown(m *machine, f *Fault, down int64, flip func(*machine, disk.Chance) bool) {
 	m.cond.downUntil = n.s.w.Now() + down
 	chance := n.chance(f)
 	m.KillAfter(0, func() {
 		if !flip(m, chance) {
-			n.destroyed-- // there was no data yet: its disk is still whole
+			n.destroyed-- // there was no data to corrupt
 			return
 		}
 		m.cond.destroyed = rotten
@@ -62,10 +61,9 @@ func (n *nemesis) rotDown(m *machine, f *Fault, down int64, flip func(*machine, 
 	})
 }
 
-// rotOfLast damages the last entries on one member of a bare majority that has them. Then it cuts
-// off the leader, which leaves the damaged member with those that never had these entries. The
-// damaged member must not help to elect one of them. The leader comes back with its disk whole, so
-// nothing is lost.
+// rotOfLast corrupts the last entries on one member of the bare majority that stores them. It then isolates the leader,
+// leaving the corrupted member with peers that never received those entries. The corrupted member must not help elect
+// any of them. The leader returns intact, so no data is lost.
 func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 	w := n.s.w
 	m := n.machine(f.Member)
@@ -74,14 +72,14 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 		f.Member, f.Other = m.Name, leader.Name
 	}
 	down, struck := f.For, false
-	behind := map[int]bool{} // by index of the member
+	behind := map[int]bool{} // keyed by member index
 	for i := 1; len(behind) < (len(n.s.members)-1)/2; i++ {
 		if v := (m.Index + i) % len(n.s.members); v != leader.Index {
 			behind[v] = true
 		}
 	}
 	at := w.Now() + lastGathers
-	mend, free := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] })), func() {}
+	heal, free := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] })), func() {}
 	w.At(at, func() {
 		if struck {
 			return
@@ -99,20 +97,19 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 			struck = true
 			n.destroyed--
 		}
-		mend()
+		heal()
 		free()
 	}
 }
 
-// How long last entries are collected, and how long the leader is then cut off: enough for a start
-// and an election.
+// lastGathers is how long rotOfLast lets entries accumulate. lastAlone is how long it then isolates the leader, which
+// is enough for a restart and an election.
 const (
 	lastGathers = 700_000_000
 	lastAlone   = 1_900_000_000
 )
 
-// wipe replaces the disk of a member by an empty one. The member must not come back as if it were
-// new.
+// wipe erases a member's disk. The member must not rejoin as if it were new.
 func (n *nemesis) wipe(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -121,7 +118,7 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 	n.destroyed++
 	n.noFaultsUntil = n.s.w.Now() + f.For + noFaultsAfterWipe
 	for _, other := range n.s.members {
-		other.cond.trigger = nil // earlier triggers must not kill anyone in the time without faults
+		other.cond.trigger = nil // pending triggers must not fire during the fault-free interval
 	}
 	m.cond.downUntil = n.s.w.Now() + f.For
 	m.KillAfter(0, func() {
@@ -131,21 +128,19 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 	return "its disk is replaced with an empty disk", nil
 }
 
-// destroyAgain is the pause until a destruction is tried again that the cluster cannot afford at
-// the moment.
-const destroyAgain = 300_000_000
+// destroyRetry is the retry interval for a destructive fault that the cluster cannot yet tolerate.
+const destroyRetry = 300_000_000
 
-// noFaultsAfterWipe is the time without faults after a wipe. The other members must be running, to
-// tell the wiped member that they know it (see docs/troubleshooting.md on members that cannot be told from
-// new ones).
+// noFaultsAfterWipe is the fault-free interval after a wipe. The other members must be running to recognize the wiped
+// member; otherwise it is indistinguishable from a new one (see docs/troubleshooting.md).
 const noFaultsAfterWipe = 4_000_000_000
 
-// rot flips bits at up to three places of the member's data, most likely in its log. It reports
-// whether there was any data.
+// rot flips bits at up to three locations in the member's data, favoring the log. It reports whether it corrupted
+// anything.
 func (m *machine) rot(chance disk.Chance) bool {
 	flipped := false
 	for i := range 1 + chance(0)%3 {
-		first := (i + 1) << 16 // first draw for this place
+		first := (i + 1) << 16 // base counter for this location's random numbers
 		under := []string{"log", "log", "log", "log", "snapshots", "stable"}[chance(first)%6]
 		r, ok := m.Disk.Rot(func(n uint64) uint64 { return chance(first + 1 + n) }, m.Name+".data/raft/"+under)
 		if ok {
@@ -156,10 +151,10 @@ func (m *machine) rot(chance disk.Chance) bool {
 	return flipped
 }
 
-// rotTail flips bits at one place of the newest log segment. It reports whether there was one.
+// rotTail flips bits at one location in the newest log segment. It reports whether it corrupted anything.
 func (m *machine) rotTail(chance disk.Chance) bool {
 	last := ""
-	for _, path := range m.Disk.Files(m.Name + ".data/raft/log") { // sorted
+	for _, path := range m.Disk.Files(m.Name + ".data/raft/log") { // sorted by name
 		if isSegment(path) {
 			last = path
 		}

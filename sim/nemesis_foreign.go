@@ -11,19 +11,18 @@ import (
 	"holdfast/sim/internal/note"
 )
 
-// foreignProcess is set on a machine that runs a process which does not belong to the cluster. The
-// checkers ignore what that process reports.
+// foreignProcess holds the state of a machine that temporarily runs a process from another cluster. The checkers ignore
+// that process's reports.
 type foreignProcess struct {
-	disk    *disk.Disk // the disk of the machine's own member, kept for later
-	args    []string   // and the arguments of that member
-	applied bool       // it has applied an entry, so it knows its cluster
+	disk    *disk.Disk // saved disk of the machine's own member
+	args    []string   // saved arguments of the machine's own member
+	applied bool       // set once the foreign process has applied an entry
 }
 
-// foreign lets a member meet another cluster that was created with exactly the same flags. While
-// the member is down all others get empty disks and elect a leader among themselves. Once they are
-// a cluster the member comes back, or even before. It must accept nothing from them and give them
-// nothing. At the end the others get their old disks back, and no data may be missing. Clients cannot
-// reach the other cluster, because its answers would not belong to the history.
+// foreign exposes a member to another cluster created with identical flags. While the member is down, all other
+// machines get empty disks and form a new cluster. The member restarts during or after that, and must not exchange any
+// data with them. When the fault ends, the original disks are restored, and no data may be missing. Clients cannot
+// reach the other cluster, because its responses would corrupt the history.
 func (n *nemesis) foreign(f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil || !n.mayMeetForeign(m) {
@@ -41,7 +40,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		switch {
 		case over:
 		case w.Now() < latest && slices.ContainsFunc(others, func(one *machine) bool { return !one.foreignProcess.applied }):
-			w.At(w.Now()+lookEvery, look)
+			w.At(w.Now()+pollInterval, look)
 		default:
 			w.hit(f)
 			w.reached(probeForeign)
@@ -61,13 +60,13 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	}
 }
 
-// clone starts a copy of a member's disk at a new address while the other members cannot reach the
-// original, as if an operator had believed it lost. No member may vote for the copy. It runs on the
-// machine of another member. When both that one and the original are back they are a majority of
-// three, and have nothing that the copy could have committed.
+// clone isolates a member and starts a copy of its disk at a new address, as if an operator had
+// presumed the original lost. No member may vote for the copy. The copy runs on another member's
+// machine. When that member and the original return, they form a majority in a three-member
+// cluster, and lack anything that the copy might have committed.
 //
-// The copy says that it is the member, and has moved. If the leader believes that, since the original does not answer,
-// the fault ends before the copy can vote or store an entry: its disk would be lost later.
+// The copy claims to be the member at a new address. If the leader accepts this, the fault ends
+// before the copy can vote or store an entry, because its disk is discarded afterward.
 func (n *nemesis) clone(f *Fault) (string, func()) {
 	_, place := n.link(f)
 	m := n.member(f)
@@ -86,9 +85,9 @@ func (n *nemesis) clone(f *Fault) (string, func()) {
 	}
 }
 
-// endBelievedClone ends a clone when the leader stores a configuration with the address of the copy. The original then
-// has no vote until a leader knows its own address again, so the other members are needed to elect one.
-func (n *nemesis) endBelievedClone(c *jepsen.Configuration) {
+// endAcceptedClone ends a clone fault when the leader stores a configuration with the clone's address. The original
+// cannot vote until a leader restores its address, so all other members are needed for an election.
+func (n *nemesis) endAcceptedClone(c *jepsen.Configuration) {
 	if c == nil {
 		return
 	}
@@ -101,9 +100,9 @@ func (n *nemesis) endBelievedClone(c *jepsen.Configuration) {
 	}
 }
 
-// cloneIP returns an address that no member has, nor the copy of another fault. A member refuses to start with the disk of
-// another one at its own address. And after a copy was believed, the cluster knows the member at the address of the copy. There
-// must never be a second disk for that address: nobody could tell it from the first.
+// cloneIP returns an address that no member or other clone uses. A member fails to start if it finds another member's
+// disk at its own address. Also, once the cluster has accepted a clone's address, a second disk at that address would
+// be indistinguishable from the first.
 func (f *Fault) cloneIP() string { return fmt.Sprint(cloneNetwork, 1+f.ID%cloneIPs) }
 
 const (
@@ -111,10 +110,9 @@ const (
 	cloneIPs     = 250
 )
 
-// mayMeetForeign reports whether m can meet a process that does not belong to its cluster. It must
-// be able to recognize one: members of an earlier version cannot, nor can one that has applied
-// nothing yet. All disks must be whole, because a majority of the remaining members is needed. And
-// there may be only one such fault at a time.
+// mayMeetForeign reports whether m can safely be exposed to another cluster. To recognize one, m must run the current
+// version and have applied an entry. All disks must be intact, so that a majority remains, and no other foreign process
+// may be running.
 func (n *nemesis) mayMeetForeign(m *machine) bool {
 	w := n.s.w
 	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 && !slices.ContainsFunc(n.s.members, (*machine).isForeign) &&
@@ -123,8 +121,8 @@ func (n *nemesis) mayMeetForeign(m *machine) bool {
 
 func (m *machine) isForeign() bool { return m.foreignProcess != nil }
 
-// runForeign ends the machine's process. The next one gets another disk and other arguments, which
-// include its name and address.
+// runForeign kills the machine's process and configures the next one with the given disk and arguments, which include
+// its name and address.
 func (m *machine) runForeign(on *disk.Disk, args []string) {
 	if m.proc != nil {
 		m.proc.Kill()
@@ -133,7 +131,7 @@ func (m *machine) runForeign(on *disk.Disk, args []string) {
 	m.Disk, m.Args, m.IP = on, args, args[2]
 }
 
-// endForeign ends the foreign process and starts the machine's own member again.
+// endForeign kills the foreign process and restores the machine's own disk and arguments.
 func (m *machine) endForeign() {
 	if m.proc != nil {
 		m.proc.Kill()
@@ -141,7 +139,7 @@ func (m *machine) endForeign() {
 	m.Disk, m.Args, m.IP, m.foreignProcess = m.foreignProcess.disk, m.foreignProcess.args, m.foreignProcess.args[2], nil
 }
 
-// notedByForeign handles a report of a foreign process. The checkers must not see it.
+// notedByForeign handles a report from a foreign process without exposing it to the checkers.
 func (p *process) notedByForeign(kind note.Kind, text string) {
 	w := p.m.w
 	switch kind {

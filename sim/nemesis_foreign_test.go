@@ -90,17 +90,17 @@ func TestBelievedClone(t *testing.T) {
 	m := n.s.members
 	n.strike(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})
 	c := jepsen.Configuration{Servers: []jepsen.Server{{ID: "m1", Addr: peerAddr(m[0])}, {ID: "m2", Addr: peerAddr(m[2])}}}
-	n.endBelievedClone(&c)
+	n.endAcceptedClone(&c)
 	advance(t, n.s.w, 1)
 	assert.True(t, m[1].isForeign())
 	c.Servers[0].Addr = peerAddr(m[1])
-	n.endBelievedClone(&c)
+	n.endAcceptedClone(&c)
 	advance(t, n.s.w, 1)
 	assert.False(t, m[1].isForeign())
 	assert.Equal(t, "m2", m[1].Args[1])
 	assert.True(t, n.strayed, "the two others are needed")
 	c.Servers[0].Addr = peerAddr(m[0])
-	n.endBelievedClone(&c)
+	n.endAcceptedClone(&c)
 	assert.False(t, n.strayed)
 }
 

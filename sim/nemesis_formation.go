@@ -12,18 +12,20 @@ import (
 	"holdfast/sim/operator"
 )
 
-// formationUse says how runs with a formation schedule a kind of fault that only they have.
+// formationUse specifies how a formation-only kind of fault is scheduled.
 type formationUse int
 
 const (
 	notFormation formationUse = iota
 	anyTime
 	atStart
-	// A procedure is a series of steps by an operator. It waits until the cluster is complete, and may last into the quiet period.
+	// A procedure is a series of operator actions. It starts once the cluster has settled and can extend into the quiet
+	// period.
 	procedure
 )
 
-// asProcedure returns the strike function of a procedure. The steps get a server, and call done when another procedure may start.
+// asProcedure returns the strike function for a procedure. steps receives the target server and calls done when the
+// next procedure can start.
 func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine, done func())) func(*nemesis, *Fault) (string, func()) {
 	return func(n *nemesis, fault *Fault) (string, func()) {
 		f, w := n.s.w.formation, n.s.w
@@ -32,7 +34,7 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 				return
 			}
 			servers := f.servers()
-			for _, m := range servers { // the flags of the first start would create a cluster on an empty disk
+			for _, m := range servers { // the initial flags would bootstrap a new cluster on an empty disk
 				m.node.flags.Bootstrap, m.node.flags.Join, m.node.joins = false, nil, true
 			}
 			m := servers[n.machine(fault.Member).Index%len(servers)]
@@ -45,7 +47,7 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 	}
 }
 
-// halt kills the process of a machine and keeps it down until resume.
+// halt kills a machine's process and keeps it down until resume is called.
 func (f *formation) halt(m *machine) {
 	if m.node.held = true; m.proc != nil {
 		m.proc.Kill()
@@ -57,12 +59,12 @@ func (f *formation) resume(m *machine) {
 	f.s.startIfDown(m)
 }
 
-// wipe gives a machine an empty disk. Its operator knows that the cluster exists.
+// wipe gives a machine an empty disk and clears --bootstrap-expect, since the cluster already exists.
 func (f *formation) wipe(m *machine) {
 	m.Disk, m.node.old, m.node.flags.Expect = disk.New(), nil, 0
 }
 
-// readdress gives a machine a new address, which DNS lists a little later.
+// readdress gives a machine a new address, which appears in DNS after a delay.
 func (f *formation) readdress(m *machine) {
 	f.addresses++
 	m.IP, m.node.listedAt = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250), 0
@@ -73,14 +75,15 @@ func (f *formation) othersThan(m *machine) []*machine {
 	return slices.DeleteFunc(f.servers(), func(one *machine) bool { return one == m || one.node.lost })
 }
 
-// interrupt makes a node leave, by SIGINT or by a request, and keeps it down. It calls then when the process has ended.
+// interrupt makes a node leave, by SIGINT or by an HTTP request, and keeps it down. It calls then after the process
+// exits.
 func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 	p := m.proc
 	if m.node.held = true; p == nil {
 		then()
 		return
 	}
-	m.cond.stopAsked = f.w.Now()
+	m.cond.stopRequested = f.w.Now()
 	wait := func() {
 		f.await(func() bool { return m.proc != p }, func() {
 			if !p.Killed() && slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, "has left its cluster") }) {
@@ -99,7 +102,7 @@ func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 	}
 }
 
-// leave makes a server, or all servers but one, or a client agent leave and come back.
+// leave makes one server, two servers or an arbitrary node leave the cluster and rejoin.
 func (f *formation) leave(fault *Fault, m *machine, done func()) {
 	list := []*machine{m}
 	switch fault.N / 2 {
@@ -130,8 +133,8 @@ func (f *formation) evict(m *machine, then func(removed bool)) {
 	f.request(0, f.othersThan(m), operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}, 4*time.Second, then)
 }
 
-// forceLeave removes a server, which comes back with its disk or an empty one. With an empty one it may first advertise a
-// wrong address, or move just after it was admitted.
+// forceLeave removes a server and restarts it with its old disk or an empty one. With an empty disk, it may initially
+// advertise a wrong address, or change its address right after being admitted.
 func (f *formation) forceLeave(fault *Fault, m *machine, done func()) {
 	f.evict(m, func(removed bool) {
 		if removed && fault.N > 0 {
@@ -177,7 +180,8 @@ func (f *formation) replaceAll(_ *Fault, m *machine, done func()) {
 	next(true)
 }
 
-// updateMember loses one server permanently, and then requests a new address for another, which moves if that is accepted.
+// updateMember stops one server permanently and then requests a new peer URL for another. If the request succeeds, that
+// server moves to the new address.
 func (f *formation) updateMember(fault *Fault, m *machine, _ func()) {
 	lost := f.othersThan(m)[0]
 	f.halt(lost)
@@ -211,7 +215,7 @@ func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
 	done()
 }
 
-// usurp starts an unrelated cluster of one at the address of a server that is still a member.
+// usurp starts an unrelated single-node cluster at the address of a current member.
 func (f *formation) usurp(_ *Fault, m *machine, _ func()) {
 	f.halt(m)
 	f.wipe(m)
@@ -242,7 +246,7 @@ func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
 		for _, one := range list {
 			addrs = append(addrs, peerAddr(one))
 		}
-		m.node.lost = true // until it starts
+		m.node.lost = true // cleared when the node starts
 		for i, one := range list {
 			n := one.node
 			n.meant, n.joins, n.flags.Expect, n.flags.RetryJoin = "neighbor", false, len(list), addrs
@@ -261,7 +265,7 @@ func (f *formation) strand(_ *Fault, m *machine, _ func()) {
 	f.s.nemesis.cutFrom(f.othersThan(m), m, true)
 }
 
-// creatorKill kills the first server that creates a log, a few host calls later.
+// creatorKill kills the first server that writes a log, f.N host calls after the write.
 func creatorKill(n *nemesis, f *Fault) (string, func()) {
 	servers := n.s.w.formation.servers()
 	for _, m := range servers {
@@ -277,7 +281,7 @@ func creatorKill(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("the first server to write a log crashes %d host calls later", f.N), nil
 }
 
-// slowCluster pauses the first servers of a cluster that grows, just before the new servers start.
+// slowCluster pauses the initial servers of a growing cluster just before the new servers start.
 func slowCluster(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if plan := &w.plan.Formation; plan.Mode == formGrow {

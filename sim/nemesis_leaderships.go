@@ -6,14 +6,13 @@ import (
 	"time"
 )
 
-// lookEvery is the interval at which the nemesis looks for a new leader.
-const lookEvery = 1_000_000
+// pollInterval is the interval at which the nemesis polls for state changes, such as a new leader.
+const pollInterval = 1_000_000
 
-// How a leadership ends, in turn: after a random time; soon, often before any entry of the leader
-// has reached another member; and when a member applies a new entry. The first two leave entries in
-// the logs of two leaders of different terms only. The third leader may be the first one again. At
-// first it replicates entries of its own earlier term. These must not count as committed, because
-// the second leader may come next and overwrite them.
+// Successive leaders are deposed in rotation: after a random time; early, often before replicating any entry; and when
+// a member applies a new entry. The first two steps leave unreplicated entries from different terms in two logs. If the
+// first leader is then reelected, it replicates entries from its earlier term. These must not count as committed,
+// because the second leader can still overwrite them.
 const (
 	deposeTimed = iota
 	deposeEarly
@@ -21,13 +20,11 @@ const (
 	deposeWays
 )
 
-// earlyFactor is by how much the time of a leadership is shortened that should leave its entries on
-// one member only.
+// earlyFactor divides the time limit for deposeEarly, so that the leader's entries stay unreplicated.
 const earlyFactor = 40
 
-// shortLeaderships cuts off each leader soon after its election, until the next one is cut off. So
-// there are again and again leaders with entries that no other member has, which come back when the
-// others have gone on without them (figure 8 of the Raft paper).
+// shortLeaderships isolates each leader soon after its election, until the next leader is isolated. This repeatedly
+// produces former leaders that return with unreplicated entries (figure 8 of the Raft paper).
 func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if w.leader == nil {
@@ -35,14 +32,14 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 	}
 	var leaderships uint64
 	var seen, fallsAtCommit *machine
-	over, mend := false, func() {}
+	over, heal := false, func() {}
 	depose := func(m *machine) {
 		if over || w.leader != m {
 			return
 		}
-		mend()
+		heal()
 		w.timeline.line(w.Now(), m.Name, "short-leaderships", fmt.Sprintf("isolated #%d", f.ID))
-		mend = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
+		heal = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
 	}
 	var look func()
 	look = func() {
@@ -65,7 +62,7 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 				}
 			}
 		}
-		w.At(w.Now()+lookEvery, look)
+		w.At(w.Now()+pollInterval, look)
 	}
 	w.applying = append(w.applying, applyWatch{f.ID, func() {
 		if m := fallsAtCommit; m != nil {
@@ -77,6 +74,6 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("this leader and every later leader are isolated within %v of their election, or at their first commit", time.Duration(f.N)*time.Microsecond), func() {
 		over = true
 		w.applying = slices.DeleteFunc(w.applying, func(one applyWatch) bool { return one.fault == f.ID })
-		mend()
+		heal()
 	}
 }

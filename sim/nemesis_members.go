@@ -8,8 +8,8 @@ import (
 	"holdfast/sim/operator"
 )
 
-// from returns the first machine for which is returns true, from the one that the fault names on, but not
-// one of others.
+// from returns the first machine that satisfies is and is not in others, or nil. The search starts at the fault's
+// target and wraps around.
 func (n *nemesis) from(f *Fault, is func(*machine) bool, others ...*machine) *machine {
 	first := slices.IndexFunc(n.s.members, func(m *machine) bool { return m.Name == f.Member })
 	for i := range n.s.members {
@@ -23,11 +23,11 @@ func (n *nemesis) from(f *Fault, is func(*machine) bool, others ...*machine) *ma
 func isMember(m *machine) bool  { return m.membership.id != "" }
 func isOutside(m *machine) bool { return m.membership.outside }
 
-// mostOutside is the highest number of machines without a member. Reading back waits for each.
-const mostOutside = 3
+// maxOutside limits the number of machines without a member, because the final read-back waits for each.
+const maxOutside = 3
 
-// mayRemove reports whether so many members can be removed. While one has lost its disk no other may go:
-// the leader knows only after a while that it is gone.
+// mayRemove reports whether count members can be removed. It returns false while any member's disk is destroyed,
+// because the leader takes time to detect the loss.
 func (n *nemesis) mayRemove(count int) bool {
 	inside, outside := 0, 0
 	for _, m := range n.s.members {
@@ -40,19 +40,19 @@ func (n *nemesis) mayRemove(count int) bool {
 			inside++
 		}
 	}
-	return inside > count && outside+count <= mostOutside
+	return inside > count && outside+count <= maxOutside
 }
 
-// begin watches a change for the step at which something goes wrong.
+// begin registers a membership change, so that its failure is injected at the appropriate step.
 func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 	f.Member = m.Name
-	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], mend: func() {}}
+	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], heal: func() {}}
 	n.changes = append(n.changes, c)
 	text += c.String()
-	n.membersStep(stepAsked, nil)
+	n.membersStep(stepRequested, nil)
 	return text, func() {
 		n.changes = slices.DeleteFunc(n.changes, func(one *memberChange) bool { return one == c })
-		c.mend()
+		c.heal()
 	}
 }
 
@@ -90,7 +90,7 @@ func (n *nemesis) replaceMember(f *Fault) (string, func()) {
 	return n.begin(f, m, "an operator removes the member and adds it back with an empty disk")
 }
 
-// replaceDisk is replaceMember after the member has lost its disk. All others must be there.
+// replaceDisk is like replaceMember, but destroys the member's disk first. All other members must be running.
 func (n *nemesis) replaceDisk(f *Fault) (string, func()) {
 	m, text := n.loseDisk(f, func(m *machine) bool { return n.s.operate(f, toRemove(m), toAdd(m)) })
 	if m == nil {
@@ -99,8 +99,8 @@ func (n *nemesis) replaceDisk(f *Fault) (string, func()) {
 	return n.begin(f, m, text)
 }
 
-// unsafeRemoval is replaceDisk by an operator who first tries to remove another member. If that would leave
-// no majority the leader must refuse. It must know by then that the one without a disk does not answer.
+// unsafeRemoval is like replaceDisk, but the operator first tries to remove a different member. By then the leader has
+// detected the lost member, and must reject the removal if it would break the quorum.
 func (n *nemesis) unsafeRemoval(f *Fault) (string, func()) {
 	m, text := n.loseDisk(f, func(m *machine) bool {
 		other := n.from(f, isMember, m)
@@ -115,12 +115,12 @@ func (n *nemesis) unsafeRemoval(f *Fault) (string, func()) {
 	return text + ", but tries to remove another member first", nil
 }
 
-// silentFor is how long a member has been silent when every leader knows it: more than two of the longest
-// election timeouts.
+// silentFor is the time after which any leader has detected an unresponsive member. It exceeds twice the longest
+// election timeout.
 const silentFor = 2 * time.Second
 
-// loseDisk destroys the disk of a member if the cluster can afford it and begin finds an operator. All
-// members must vote, so that the others are a majority. It returns nil if not.
+// loseDisk destroys a member's disk and returns its machine. It returns nil if the cluster cannot tolerate the loss,
+// any member is a learner, or begin fails to start an operator.
 func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, string) {
 	m := n.from(f, isMember)
 	inside := 0
@@ -140,10 +140,10 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 	return m, "the disk is lost; an operator removes the member and adds it back with an empty disk"
 }
 
-// pairsOfChanges is how many kinds of two changes at one time there are.
+// pairsOfChanges is the number of combinations in twoChanges.
 const pairsOfChanges = 5
 
-// twoChanges lets two operators change members at the same time.
+// twoChanges makes two operators change the membership concurrently.
 func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 	added, removed := n.from(f, isOutside), n.from(f, isMember)
 	if added == nil || removed == nil || !n.s.idle(2) {

@@ -40,14 +40,13 @@ func (n *nemesis) split(f *Fault) (string, func()) {
 	return "separating from the rest:" + text, n.cutAll(func(from, to int) bool { return side(from) != side(to) })
 }
 
-// ring lets each member see a majority, but no two members the same one. Three members form a
-// chain.
+// ring partitions the network so that each member can reach a different majority. Three members form a chain instead.
 func (n *nemesis) ring(f *Fault) (string, func()) {
 	nodes := len(n.s.members)
 	return "each member can reach only its neighbors", n.cutAll(func(from, to int) bool {
 		apart := (from - to + nodes) % nodes
 		if nodes == 3 {
-			return (from+int(f.N))%3+(to+int(f.N))%3 == 1 // between the first two
+			return (from+int(f.N))%3+(to+int(f.N))%3 == 1 // cut the link between positions 0 and 1
 		}
 		return min(apart, nodes-apart) > (nodes+2)/4
 	})
@@ -60,7 +59,7 @@ func (n *nemesis) bridge(f *Fault) (string, func()) {
 	return "only this member can reach both halves", n.cutAll(func(from, to int) bool { return from != v && to != v && side(from) != side(to) })
 }
 
-// link returns the two ends of the link that a fault strikes.
+// link returns the endpoints of the link that a fault targets.
 func (n *nemesis) link(f *Fault) (from, to *machine) {
 	from, to = n.machine(f.Member), n.machine(f.Other)
 	if from == to || to == nil {
@@ -70,14 +69,14 @@ func (n *nemesis) link(f *Fault) (from, to *machine) {
 	return from, to
 }
 
-// clog delays everything that is sent on one link.
+// clog holds back all traffic in one direction of a link.
 func (n *nemesis) clog(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("traffic to %s is held back", to.Name),
 		n.clogged(from, to)
 }
 
-// slowLink adds to the latency of one link, sometimes ten times as much.
+// slowLink adds latency to a link, with occasional spikes of up to ten times that amount.
 func (n *nemesis) slowLink(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("to %s by %v", to.Name, time.Duration(f.N)*time.Microsecond),

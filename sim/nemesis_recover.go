@@ -11,12 +11,13 @@ import (
 const (
 	// drillName is the name of the machine on which recoveries run.
 	drillName = "d1"
-	// maxDrillCalls is about the number of host calls that a recovery takes.
+	// maxDrillCalls is the approximate number of host calls in a recovery.
 	maxDrillCalls = 300
 )
 
-// recoverCopy copies the disk of a member to the drill machine, which recovers a new cluster from it and checks the result:
-// see sim/guest/recover.go. Half of the drills lose power once and start over. A run has at most one, because it is costly.
+// recoverCopy copies a member's disk to the drill machine, which recovers a new cluster from it and checks the result
+// (see sim/guest/recover.go). Half of the drills lose power once and start over. Drills are expensive, so a run has at
+// most one.
 func recoverCopy(n *nemesis, f *Fault) (string, func()) {
 	w, m, d := n.s.w, n.machine(f.Member), n.s.drill
 	if d == nil || w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() || len(w.plan.Upgrades) > 0 {

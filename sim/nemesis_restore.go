@@ -6,28 +6,27 @@ import (
 	"holdfast/jepsen"
 )
 
-// restoreStep is a step of a restore at which the nemesis may strike.
+// restoreStep is a step of a restore at which a fault can be injected.
 type restoreStep int
 
 const (
-	// restoreArrives: a member gets a client's archive, or is to restore tables.
+	// restoreArrives occurs when a member receives a request to restore an archive or tables.
 	restoreArrives restoreStep = iota
-	// restoreApplied: a member puts the restored state in place. It has told nobody yet.
+	// restoreApplied occurs when a member has applied the restored state, before it notifies anyone.
 	restoreApplied
 )
 
-// The beginnings of requests that restore an archive, or tables.
+// Prefixes of the requests that restore an archive or tables.
 const (
 	restoresArchive = "PUT /v1/snapshot "
 	restoresTables  = "POST /api/v1/restore "
 )
 
-// ignoreRestore is what happens at the steps of a restore without a fault.
+// ignoreRestore is the default world.onRestore hook.
 func ignoreRestore(restoreStep, *machine) {}
 
-// restoreKill kills the leader during the next restore: some time after a member is asked for it, or when
-// the leader has put the restored state in place, and the others do not know that yet. One such fault waits
-// at a time.
+// restoreKill kills the leader during the next restore, either shortly after the request arrives or just after the
+// leader applies it. Only one such fault can be pending at a time.
 func restoreKill(n *nemesis, f *Fault) (string, func()) {
 	w, at := n.s.w, restoreStep(f.N%2)
 	if n.restoreFault != 0 {
@@ -57,8 +56,8 @@ func restoreKill(n *nemesis, f *Fault) (string, func()) {
 	return [...]string{"when a member receives a restore request", "after it applies a restore"}[at], done
 }
 
-// countRestoreProbes finds restores during which another leader was elected, and members that got the
-// restored state from a snapshot.
+// countRestoreProbes counts restores that span an election, and members that received the restored state through a
+// snapshot.
 func (pc probeCounts) countRestoreProbes(run *jepsen.Run) {
 	for i := range run.History {
 		if o := &run.History[i]; o.Op == jepsen.Restore && o.Outcome == jepsen.OK {
@@ -70,7 +69,7 @@ func (pc probeCounts) countRestoreProbes(run *jepsen.Run) {
 			}
 		}
 	}
-	at := map[string]uint64{} // by member: the log index that it has reached; read by key only
+	at := map[string]uint64{} // highest log index of each member; never iterated
 	var restored []uint64     // the log indices of restores
 	for i := range run.Commits {
 		k := &run.Commits[i]

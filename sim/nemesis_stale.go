@@ -1,8 +1,7 @@
 package sim
 
-// staleLeader separates a leader from the others while its clock stands still. So it does not step
-// down when they elect another one. It must not answer its clients from its old state. In some
-// forms messages get through half-way.
+// staleLeader isolates a leader and stops its clock, so that it does not step down when the others elect a successor.
+// It must not serve clients from its stale state. In some variants, traffic resumes partway through the fault.
 func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil {
@@ -11,10 +10,10 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	halfway := w.Now() + f.For*6/10
 	switch f.N {
 	case 1, 4:
-		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.lateAnswers(m, halfway, f.For)
-	case lateAsked, lateAsked + 1:
+		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.delayResponses(m, halfway, f.For)
+	case lateClients, lateClients + 1:
 		return "clock stopped; it receives requests from its successor's clients and then delayed responses, and its outgoing traffic is dropped",
-			n.lateQuestions(m, f)
+			n.delayRequests(m, f)
 	}
 	stallClock(n, m, f.For)
 	both := n.minorityPartition(f, m)
@@ -25,9 +24,9 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 		return "clock stopped; briefly isolated", n.until(halfway, n.cutAll(both))
 	case metFresh, 10, 11:
 		late := w.Now() + f.For*78/100
-		mend, clients := n.cutAll(both), n.withoutClients(m, late+successorFirst)
+		heal, clients := n.cutAll(both), n.withoutClients(m, late+successorFirst)
 		members := n.until(late, func() {
-			mend()
+			heal()
 			n.delayConns(m, oldConns)
 		})
 		return "clock stopped; briefly isolated from both members and clients", func() { members(); clients() }
@@ -40,8 +39,9 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	return text, func() { members(); clients() }
 }
 
-// minorityPartition returns the links that separate a leader from a majority of the voters. The leader keeps its learners and,
-// in half of the faults, as many voters as possible. So it serves stale reads if it miscounts its quorum.
+// minorityPartition returns a predicate for the links that separate a leader from a majority of the voters. The leader
+// keeps its learners and, in half of the faults, as many voters as possible, so that miscounting the quorum leads to
+// stale reads.
 func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int) bool {
 	side, spare := map[int]bool{leader.Index: true}, int(n.chance(f)(0)%2)*((len(n.voters)-1)/2-1)
 	for _, m := range n.s.members {
@@ -56,16 +56,15 @@ func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int
 	return func(from, to int) bool { return side[from] != side[to] }
 }
 
-// Forms of the stale leader. metFresh: it meets its successor and then clients, with no requests of
-// its own in progress. lateAsked: clients reach it late. aloneReached: clients reach no other
-// member.
+// Variants of staleLeader. In metFresh, the idle leader is reconnected first to its successor and then to clients. In
+// lateClients, clients reach it only late in the fault. In aloneReached, clients can reach no other member.
 const (
 	metFresh     = 3
-	lateAsked    = 6
+	lateClients  = 6
 	aloneReached = 8
 )
 
-// until undoes something at a moment, or earlier if its fault ends before that.
+// until schedules undo for the given time, and returns a function that runs it early. undo runs only once.
 func (n *nemesis) until(at int64, undo func()) func() {
 	done := false
 	once := func() {
@@ -78,9 +77,9 @@ func (n *nemesis) until(at int64, undo func()) func() {
 	return once
 }
 
-// lateAnswers delays what the others send to a member. Then it cuts the direction from the member
-// to them and stops its clock. At the given moment the member receives what they had sent.
-func (n *nemesis) lateAnswers(m *machine, at, lasts int64) func() {
+// delayResponses holds back traffic to m, then drops its outgoing traffic and stops its clock. The held traffic is
+// delivered at time at.
+func (n *nemesis) delayResponses(m *machine, at, lasts int64) func() {
 	w := n.s.w
 	var release []func()
 	for _, other := range n.s.members {
@@ -93,45 +92,42 @@ func (n *nemesis) lateAnswers(m *machine, at, lasts int64) func() {
 			f()
 		}
 	})
-	mend, over := func() {}, false
-	w.At(w.Now()+lastWords, func() {
+	heal, over := func() {}, false
+	w.At(w.Now()+responseWindow, func() {
 		if !over {
-			stallClock(n, m, lasts-lastWords) // not before: while its clock runs the member goes on sending the requests that are answered late
-			mend = n.cutAll(func(from, _ int) bool { return from == m.Index })
+			stallClock(n, m, lasts-responseWindow) // stall only now, because the member needs its clock to send the requests
+			heal = n.cutAll(func(from, _ int) bool { return from == m.Index })
 		}
 	})
-	return func() { over = true; free(); mend() }
+	return func() { over = true; free(); heal() }
 }
 
-// When a deposed leader can be reached again: first by its successor, later by clients. Connections
-// that the successor had before, with the entries on them, are delayed for longer. So heartbeats
-// arrive first, because they are soon sent again on new connections.
+// When a deposed leader is reconnected, its successor reaches it successorFirst before the clients do. Existing
+// connections, which carry entries, are delayed by oldConns, so that heartbeats on new connections arrive first.
 const (
 	successorFirst = 120_000_000
 	oldConns       = 350_000_000
 )
 
-// withoutClients keeps clients away from a member until a moment. The requests that they sent
-// meanwhile are dropped.
+// withoutClients cuts a member off from the clients until the given time. Requests sent in the meantime are dropped.
 func (n *nemesis) withoutClients(m *machine, until int64) func() {
-	mend := n.cutClients(func(other *machine) bool { return other == m })
+	heal := n.cutClients(func(other *machine) bool { return other == m })
 	return n.until(until, func() {
 		n.s.w.net.ResetConns(n.s.client.Index, m.Index, false)
-		mend()
+		heal()
 	})
 }
 
-// lateQuestions keeps clients away from a member for most of the time, so that it has no requests
-// when they reach it. The delayed answers of the other members arrive somewhat later, while the
-// first clients are still waiting.
-func (n *nemesis) lateQuestions(m *machine, f *Fault) func() {
+// delayRequests cuts a member off from the clients for most of the fault, so that it is idle when they reach it. The
+// other members' delayed responses arrive shortly afterward, while the first clients are still waiting.
+func (n *nemesis) delayRequests(m *machine, f *Fault) func() {
 	w := n.s.w
-	come := w.Now() + f.For*7/10 // enough for an election and a write
+	come := w.Now() + f.For*7/10 // leaves time for an election and a write
 	clients := n.withoutClients(m, come)
-	members := n.lateAnswers(m, come+min(f.For*2/10, w.plan.TimeoutNanos*6/10), f.For)
+	members := n.delayResponses(m, come+min(f.For*2/10, w.plan.TimeoutNanos*6/10), f.For)
 	return func() { clients(); members() }
 }
 
-// lastWords is how long the others still receive messages of a leader whose answers are already
-// delayed, so that there are some answers.
-const lastWords = 120_000_000
+// responseWindow is how long the leader can still send requests after delayResponses starts, so that there are
+// responses to delay.
+const responseWindow = 120_000_000

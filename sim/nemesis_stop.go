@@ -8,12 +8,11 @@ import (
 	"holdfast/sim/internal/note"
 )
 
-// gracefulStop asks a member to stop, as SIGTERM does, and starts it again after For. If it still stops at
-// that time it starts as soon as it has ended, like a service that is restarted. It waits a moment for
-// a change to arrive, so that the member has something to finish.
+// gracefulStop shuts a member down as SIGTERM would, and restarts it after f.For or as soon as it has exited, whichever
+// is later. It first waits briefly for a write, so that a request is in flight during the shutdown.
 func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
-	if m == nil || m.foreignProcess != nil || m.cond.stopAsked > 0 || m.cond.onChange != nil || !m.Listens(note.SignalPort) {
+	if m == nil || m.foreignProcess != nil || m.cond.stopRequested > 0 || m.cond.onChange != nil || !m.Listens(note.SignalPort) {
 		return "", nil
 	}
 	p := m.proc
@@ -23,21 +22,21 @@ func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 		if !waits || m.proc != p || !m.signal() {
 			return
 		}
-		m.cond.stopAsked, m.cond.downUntil = w.Now(), w.Now()+f.For
-		w.stopsAsked = append(w.stopsAsked, stopAsked{m.Name, w.Now()})
+		m.cond.stopRequested, m.cond.downUntil = w.Now(), w.Now()+f.For
+		w.stopRequests = append(w.stopRequests, stopRequested{m.Name, w.Now()})
 		if m == w.leader {
 			w.reached(probeLeaderStops)
 		}
 	}
 	m.cond.onChange = ask
-	w.At(w.Now()+longestAim, ask)
+	w.At(w.Now()+maxWriteWait, ask)
 	return fmt.Sprintf("told to shut down during its next write, and restarted after %v", time.Duration(f.For).Round(time.Millisecond)), nil
 }
 
-// longestAim is how long a stop waits for a change.
-const longestAim = 300_000_000
+// maxWriteWait is how long gracefulStop waits for a write.
+const maxWriteWait = 300_000_000
 
-// changeArrives is called with what a client has sent to a member.
+// changeArrives inspects data received by a member and triggers any faults waiting for a write or a restore.
 func (m *machine) changeArrives(data []byte) {
 	if bytes.HasPrefix(data, []byte(restoresArchive)) || bytes.HasPrefix(data, []byte(restoresTables)) {
 		m.w.onRestore(restoreArrives, m)
@@ -47,20 +46,18 @@ func (m *machine) changeArrives(data []byte) {
 	}
 }
 
-// signal asks the process of the machine to stop. A guest has no signals, so it waits for a
-// connection to a port of its own instead. It returns false if the process does not listen there
-// yet, or is of a version that does not know the port.
+// signal requests a graceful shutdown. Guests have no signals, so it connects to a dedicated port instead. It returns
+// false if the process is not listening yet or its version does not support the port.
 func (m *machine) signal() bool { return m.Signal(note.SignalPort) }
 
-// stopWithin is the time after the end of all faults within which a member must have stopped that
-// was asked to.
+// stopWithin is the time allowed after the last fault for a requested shutdown to complete.
 const stopWithin = 8_000_000_000
 
-// checkStopped reports members that were asked to stop before the quiet period, or were removed from the
-// cluster, and still run. The caller calls it stopWithin after its start.
+// checkStopped reports a violation for each member that is still running although it was shut down or removed before
+// the quiet period. It runs stopWithin after the quiet period starts.
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
-		if m.proc != nil && m.cond.stopAsked > 0 && (m.node == nil || !m.node.held) { // a node that leaves may take longer
+		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) { // leaving the cluster can take longer
 			s.w.violate("%s: did not exit after being told to shut down", m.Name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {

@@ -21,7 +21,7 @@ func testNemesis(t *testing.T) *nemesis {
 		m.start()
 		s.members = append(s.members, m)
 	}
-	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1"}, endsItself: true})
+	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1"}, mayExit: true})
 	advance(t, w, 0)
 	return newNemesis(s, nil)
 }

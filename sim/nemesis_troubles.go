@@ -8,33 +8,33 @@ import (
 	"holdfast/jepsen"
 )
 
-// memberStep is a step of a change of members.
+// memberStep is a step of a membership change.
 type memberStep int
 
 const (
-	// stepAsked: an operator is about to ask for the change.
-	stepAsked memberStep = iota + 1
-	// stepTable: a member has applied a change of the table.
+	// stepRequested occurs just before an operator requests the change.
+	stepRequested memberStep = iota + 1
+	// stepTable occurs when a member has applied a change to the member table.
 	stepTable
-	// stepStored: a leader is about to store a new configuration.
+	// stepStored occurs just before a leader stores a new configuration.
 	stepStored
-	// stepApplied: a member has applied a new configuration.
+	// stepApplied occurs when a member has applied a new configuration.
 	stepApplied
-	// stepPublished: the new member has published its client URLs, and is still a learner.
+	// stepPublished occurs when the new member has published its client URLs but is still a learner.
 	stepPublished
 )
 
-// memberChange is a change of members in progress, with what may go wrong at one of its steps.
+// memberChange is a membership change in progress and the failure to inject during it.
 type memberChange struct {
 	fault  *Fault
-	member *machine // that is added, removed or replaced
+	member *machine // machine being added, removed or replaced
 	trouble
-	mend func()
+	heal func()
 }
 
-// trouble is a fault at a step of a change.
+// A trouble is a failure injected at one step of a membership change.
 type trouble struct {
-	at     memberStep // 0: nothing goes wrong
+	at     memberStep // 0 means no failure
 	victim victim
 	way    way
 }
@@ -57,40 +57,40 @@ const (
 	turnsStale // see staleLeader
 )
 
-// allTroubles has the meaning of N for most changes of members.
+// allTroubles is indexed by Fault.N for most membership faults.
 var allTroubles = [...]trouble{
 	{}, {}, {},
 	{stepTable, theLeader, killed}, {stepTable, theLeader, cutOff},
 	{stepStored, theLeader, killed}, {stepStored, theLeader, withoutPower}, {stepStored, theLeader, cutOff}, {stepStored, theLeader, cutOff},
 	{stepStored, changedMember, killed}, {stepStored, changedMember, cutOff},
 	{stepApplied, theLeader, killed}, {stepApplied, changedMember, killed}, {stepApplied, changedMember, cutOff},
-	{stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff}, {stepAsked, theLeader, cutOff},
-	{stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff}, {stepAsked, otherVoter, cutOff},
+	{stepRequested, theLeader, cutOff}, {stepRequested, theLeader, cutOff}, {stepRequested, theLeader, cutOff},
+	{stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff},
 	{stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
 	{stepPublished, theLeader, turnsStale}, {stepPublished, theLeader, turnsStale}, {stepPublished, changedMember, cutOff},
 }
 
 const troubles = int64(len(allTroubles))
 
-// String describes what goes wrong.
+// String describes the failure as a suffix for the timeline.
 func (t trouble) String() string {
 	if t.at == 0 {
 		return ""
 	}
 	how := map[way]string{killed: "is killed", withoutPower: "loses power", cutOff: "is isolated", turnsStale: "is isolated with a stopped clock"}[t.way]
 	when := map[memberStep]string{
-		stepAsked: "when the operator sends the request", stepTable: "when the member table changes",
+		stepRequested: "when the operator sends the request", stepTable: "when the member table changes",
 		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
 		stepPublished: "when the new member has published its URLs",
 	}[t.at]
 	return fmt.Sprintf("; %s %s %s", t.victim, how, when)
 }
 
-// membersStep lets go wrong what is to go wrong at a step.
+// membersStep injects the failures that are waiting for the given step.
 func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 	n.countSteps(step, c)
 	if step == stepStored {
-		n.endBelievedClone(c)
+		n.endAcceptedClone(c)
 	}
 	for _, change := range n.changes {
 		m := change.member
@@ -105,7 +105,7 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 			continue
 		}
 		n.s.w.log(m.Name, "fault", fmt.Sprintf("%s #%d", strings.TrimPrefix(change.String(), "; "), change.fault.ID))
-		n.goWrong(change, m)
+		n.injectTrouble(change, m)
 		change.at = 0
 	}
 }
@@ -116,20 +116,20 @@ func (n *nemesis) isPublishedLearner(m *machine) bool {
 	return !n.isVoter(m) && slices.ContainsFunc(n.s.w.table.Servers, func(s jepsen.Server) bool { return s.ID == m.membership.id && s.Votes })
 }
 
-func (n *nemesis) goWrong(c *memberChange, m *machine) {
+func (n *nemesis) injectTrouble(c *memberChange, m *machine) {
 	if c.way == turnsStale {
 		stallClock(n, m, c.fault.At+c.fault.For-n.s.w.Now())
-		c.mend = n.cutAll(n.minorityPartition(c.fault, m))
+		c.heal = n.cutAll(n.minorityPartition(c.fault, m))
 		return
 	}
 	if c.way == cutOff {
-		c.mend = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
+		c.heal = n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
 		return
 	}
 	m.cond.downUntil = n.s.w.Now() + c.fault.For/2
 	chance, calls := n.chance(c.fault), int64(0)
 	if c.at == stepStored {
-		calls = int64(chance(1) % 8) // some before, some after the entry is written
+		calls = int64(chance(1) % 8) // kill either before or after the entry is written
 	}
 	var dies func()
 	if c.way == withoutPower {
@@ -138,7 +138,7 @@ func (n *nemesis) goWrong(c *memberChange, m *machine) {
 	m.KillAfter(calls, dies)
 }
 
-// countSteps counts the probes that a step reaches.
+// countSteps updates the membership probes and the tracked voters for a step.
 func (n *nemesis) countSteps(step memberStep, c *jepsen.Configuration) {
 	w := n.s.w
 	switch {

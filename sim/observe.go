@@ -13,7 +13,7 @@ import (
 	"holdfast/sim/limits"
 )
 
-// noted handles a report (a note) of a process.
+// noted dispatches a note, which is a report from a process to the host.
 func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	if p.m.isForeign() {
 		p.notedByForeign(kind, string(b))
@@ -170,7 +170,7 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	return nil
 }
 
-// reportedState is the first description of the kernel's state at a log index.
+// reportedState is the first kernel state reported for a log index.
 type reportedState struct {
 	index        uint64
 	member, text string
@@ -182,7 +182,7 @@ func (w *world) notedState(p *process, text string) error {
 	number, text, _ := strings.Cut(strings.ReplaceAll(text, "[]", "null"), " ")
 	index, err := strconv.ParseUint(number, 10, 64)
 	switch first := &w.states[index/note.StateInterval%uint64(len(w.states))]; {
-	case err != nil || w.formation != nil || len(w.plan.Upgrades) > 0: // there may be several clusters, or versions
+	case err != nil || w.formation != nil || len(w.plan.Upgrades) > 0: // states can differ across clusters or versions
 	case index > first.index:
 		*first = reportedState{index, p.m.Name, text}
 	case index == first.index && text != first.text:
@@ -191,7 +191,7 @@ func (w *world) notedState(p *process, text string) error {
 	return err
 }
 
-// violate records something that must never happen, whatever the history says.
+// violate records an invariant violation detected by the host, independently of the client history.
 func (w *world) violate(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	w.timeline.line(w.Now(), "all", "violation", text)
@@ -203,5 +203,5 @@ func (w *world) violate(format string, args ...any) {
 // maxViolations bounds the number of violations that are kept.
 const maxViolations = 20
 
-// recoveredPanic is in the message of a member that has answered 500 instead of dying (httpd).
+// recoveredPanic appears in the log line that package httpd writes when it recovers from a panic.
 var recoveredPanic = []byte("panic while serving a request")

@@ -9,37 +9,37 @@ import (
 	"holdfast/sim/operator"
 )
 
-// operatorPatience is how long an operator tries a change. After the last fault there is less time.
+// operatorPatience is how long an operator retries a change. Retries end at most lastOperations after the last fault.
 const (
 	operatorPatience = 8 * time.Second
 	lastOperations   = 3 * time.Second
 )
 
-// operators is their number in runs with spare machines.
+// operators is the number of operator machines in runs that need them.
 const operators = 2
 
-// addOperators adds the machines that the plan and the faults need besides members and clients.
+// addOperators adds the operator and drill machines that the plan and faults require.
 func (s *scenario) addOperators(faults []Fault) {
 	has := func(kind string) bool {
 		return slices.ContainsFunc(faults, func(f Fault) bool { return f.Kind == kind })
 	}
 	if has("recover") {
-		s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, endsItself: true})
+		s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, mayExit: true})
 	}
 	if s.w.plan.Spares == 0 && !s.w.plan.Forms() && !has("transfer-leader") {
 		return
 	}
 	for i := range operators {
-		s.operators = append(s.operators, s.w.add(&machine{Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)}, endsItself: true}))
+		s.operators = append(s.operators, s.w.add(&machine{Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)}, mayExit: true}))
 	}
 }
 
-// operate lets a free operator make some changes, one after the other. It reports whether there was one.
+// operate starts an idle operator that makes the changes in order. It reports whether an operator was started.
 func (s *scenario) operate(f *Fault, changes ...operator.Change) bool {
 	return s.operateLater(f, 0, changes...)
 }
 
-// operateLater is operate after some time.
+// operateLater is like operate, but the operator waits before making the first change.
 func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operator.Change) bool {
 	w := s.w
 	i := slices.IndexFunc(s.operators, func(m *machine) bool { return m.proc == nil })
@@ -68,7 +68,7 @@ func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operato
 	return true
 }
 
-// idle reports whether so many operators have nothing to do.
+// idle reports whether at least count operators are idle.
 func (s *scenario) idle(count int) bool {
 	free := 0
 	for _, m := range s.operators {

@@ -18,7 +18,7 @@ const (
 	MaxNodes        = 7
 	MinDuration     = 8 * time.Second
 	MaxDuration     = 24 * time.Hour
-	MaxPace         = time.Hour // between two faults
+	MaxPace         = time.Hour // mean interval between faults
 	maxOpsPerSecond = 10_000
 	// MaxModuleBytes bounds the guest module.
 	MaxModuleBytes = 256 << 20
@@ -31,57 +31,54 @@ var (
 	ErrModule = engine.ErrModule
 )
 
-// Options describes a run. Seed, Nodes, Duration, Workloads, Faults, Formation, Schedule, OpsPerSecond, Pace,
-// Module and Before decide everything that happens. With Decisions, only that and the two modules
-// do. The other fields only say what is written where.
+// Options configures a run. Seed, Nodes, Duration, Workloads, Faults, Formation, Mutant, Schedule, OpsPerSecond, Pace,
+// Module and Before fully determine the run. If Decisions is set, only it and the two modules do. The other fields
+// control output and inspection.
 type Options struct {
 	Seed     uint64
-	Nodes    int           // members, MinNodes to MaxNodes
-	Duration time.Duration // virtual time during which clients work
+	Nodes    int           // number of members, from MinNodes to MaxNodes
+	Duration time.Duration // virtual time during which clients send requests
 	Module   []byte        // the guest, built by build.Guest
-	// Before is the guest of an earlier version, for a run in which members are upgraded (see
-	// Plan.Upgrades); nil: none.
+	// Before is an optional guest of an earlier version, from which members are upgraded (see Plan.Upgrades).
 	Before []byte
-	// Workloads and Faults are names of jepsen.Workloads and of FaultKinds; nil: drawn from the
-	// seed. An empty list of faults means none.
+	// Workloads and Faults list names from jepsen.Workloads and FaultKinds. If nil, they are derived from the seed. An
+	// empty, non-nil Faults disables faults.
 	Workloads []string
 	Faults    []string
-	// Formation is one of FormationModes, which then decides the number of nodes; empty: the cluster is static.
+	// Formation is one of FormationModes and overrides Nodes. If it is empty, the cluster is static.
 	Formation string
-	// Mutant is the ID of the mutant that members run, if Module was built with build.Options.Mutants; empty: none.
+	// Mutant is the ID of the mutant to enable, if any. Module must be built with build.Options.Mutants.
 	Mutant string
-	// Schedule is ScheduleUniform or SchedulePriority; empty: drawn from the seed.
+	// Schedule is ScheduleUniform or SchedulePriority. If empty, it is derived from the seed.
 	Schedule string
-	// OpsPerSecond is the target rate of all clients together; 0: drawn from the seed.
+	// OpsPerSecond is the target rate across all clients. If zero, it is derived from the seed.
 	OpsPerSecond int64
-	// Pace is the mean time between two faults; 0: drawn from the seed.
+	// Pace is the mean interval between faults. If zero, it is derived from the seed.
 	Pace time.Duration
-	// Decisions is a decision log to be played instead of a drawn plan. It also decides seed, nodes
-	// and duration.
+	// Decisions is an optional decision log to replay. It overrides Seed, Nodes and Duration.
 	Decisions *Decisions
-	// UntilStep stops the run at that step; 0: never. Verdict and hash are then those of an
-	// unfinished run. No Log is written, because a replay of it would not stop there.
+	// UntilStep, if nonzero, stops the run at that step. The verdict and hash then describe a partial run. It cannot be
+	// combined with Log, because a replay would not stop at the same step.
 	UntilStep uint64
 
-	Runtime  *engine.Runtime // compiled from Modules; nil: the run creates one
-	CacheDir string          // for compiled modules; empty: none; not used if there is a Runtime
-	Timeline io.Writer       // nil: none
-	HashLog  io.Writer       // one line per step; nil: none
-	Logs     io.Writer       // what processes print; nil: dropped
-	History  io.Writer       // the history of the clients, JSON lines; nil: none
-	Log      io.Writer       // the decision log; nil: none
-	// Recording is filled with what happens; nil: nothing is recorded.
+	Runtime  *engine.Runtime // compiled from Modules; if nil, Run creates one
+	CacheDir string          // optional cache for compiled modules; ignored if Runtime is set
+	Timeline io.Writer       // optional; receives the timeline
+	HashLog  io.Writer       // optional; receives one line per step
+	Logs     io.Writer       // optional; receives the output of all processes
+	History  io.Writer       // optional; receives the client history as JSON lines
+	Log      io.Writer       // optional; receives the decision log
+	// Recording, if not nil, collects the events of the run.
 	Recording *Recording
-	// Commit is the commit of the simulator's sources. It is written to the log, and a replay
-	// compares it with that of the log.
+	// Commit is the simulator's source revision. It is written to the decision log and compared on replay.
 	Commit string
 
-	// Record asks for Report.Trace. Against is the trace of another run to compare with. A run that
-	// differs stops at the first turn that does.
+	// Record enables Report.Trace. Against is an optional trace of another run to compare with. The run stops at the
+	// first turn that differs.
 	Record  bool
 	Against *engine.Trace
 
-	memberArgs []string // additional arguments of members, for the toy members of tests
+	memberArgs []string // extra arguments for the toy members used in tests
 }
 
 // Modules returns Module and, if set, Before.

@@ -32,7 +32,7 @@ func TestOutageAtEnd(t *testing.T) {
 		w := testWorld(t, Plan{})
 		advance(t, w, asked+c.took)
 		m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
-		m.cond.stopAsked = c.asked
+		m.cond.stopRequested = c.asked
 		w.outageAtEnd(m, c.e)
 		assert.Equal(t, c.want, w.outages, c.name)
 	}
@@ -63,22 +63,22 @@ func TestOutageOfClients(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
 	advance(t, w, 7)
-	mend := n.cutClients(func(m *machine) bool { return m.Name == "m2" })
+	heal := n.cutClients(func(m *machine) bool { return m.Name == "m2" })
 	assert.Equal(t, []jepsen.Outage{{Member: "m2", From: 7, To: math.MaxInt64}}, w.outages)
 	advance(t, w, 9)
-	mend()
+	heal()
 	assert.Equal(t, []jepsen.Outage{{Member: "m2", From: 7, To: 9}}, w.outages)
 }
 
 // A change is in progress at a stop if it began before and ended after, through the same member.
 func TestBusyStop(t *testing.T) {
-	w := &world{probeCounts: probeCounts{}, stopsAsked: []stopAsked{{"m1", 100}}}
+	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{"m1", 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {
 		return jepsen.Operation{Member: member, Call: call, Return: end, Op: op}
 	}
 	w.countStopProbes(&jepsen.Run{Addrs: map[string]string{"u1": "m1", "u2": "m2"}, History: jepsen.History{
 		at("u1", 90, 110, jepsen.Write), at("u1", 90, 99, jepsen.Write), at("u1", 101, 110, jepsen.Write),
 		at("u2", 90, 110, jepsen.Write), at("u1", 90, 110, jepsen.Read),
-	}}, w.stopsAsked)
+	}}, w.stopRequests)
 	assert.Equal(t, probeCounts{probeBusyStop: 1}, w.probeCounts)
 }

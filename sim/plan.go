@@ -16,127 +16,120 @@ import (
 	"holdfast/wal"
 )
 
-// Plan has all numbers that the options of a run decide before it starts, except for the faults
-// (see Schedule). All times are virtual. A decision log contains the whole plan, and a replay uses
-// that one.
+// Plan holds all parameters of a run except its faults (see Schedule). All times are virtual. A decision log contains
+// the whole plan, which a replay uses unchanged.
 type Plan struct {
 	Nodes int `json:"nodes"`
-	// Theme is the name of the run's theme, see themes; empty: the run mixes all kinds of faults.
+	// Theme is the name of the run's theme. If it is empty, the run mixes all kinds of faults.
 	Theme string `json:"theme,omitempty"`
-	// Mutant is Options.Mutant.
+	// Mutant is copied from Options.Mutant.
 	Mutant string `json:"mutant,omitempty"`
-	// Spares is the number of machines without a member at the start. Runs that have some change the
-	// members of their cluster: one run in six, see costlyOneIn, unless it has an earlier version.
+	// Spares is the number of machines that initially have no member. Runs with spares change the cluster's membership.
+	// One in costlyOneIn single-version runs has spares.
 	Spares int `json:"spares,omitempty"`
-	// Formation says how the nodes find their cluster. The zero value is a static cluster.
+	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
-	// Latency of a segment: evenly between Min and Max, times a factor of its link. TailPerMille of
-	// them take up to TailMax longer.
+	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
+	// delayed by up to an additional TailMax.
 	LatencyMinNanos int64 `json:"latency_min"`
 	LatencyMaxNanos int64 `json:"latency_max"`
 	TailPerMille    int64 `json:"tail_per_mille"`
 	TailMaxNanos    int64 `json:"tail_max"`
-	// Duration of an fsync, evenly between these.
+	// The duration of an fsync is uniform between Min and Max.
 	SyncMinNanos int64 `json:"sync_min"`
 	SyncMaxNanos int64 `json:"sync_max"`
-	// Wall clocks are off by up to WallOffsetNanos in either direction. The monotonic clocks of
-	// members have rate errors of up to RatePPM parts per million from the start.
+	// Wall clocks are offset by up to WallOffsetNanos in either direction. The members' monotonic clocks drift by up to
+	// RatePPM parts per million.
 	WallOffsetNanos int64 `json:"wall_offset"`
 	RatePPM         int64 `json:"rate_ppm"`
 
 	Knobs     note.Knobs `json:"knobs"`
 	Workloads []Work     `json:"workloads"`
-	// OpsPerSecond is the target rate of all clients together.
+	// OpsPerSecond is the target rate across all clients.
 	OpsPerSecond int64 `json:"ops_per_second"`
-	// TimeoutNanos is how long a client waits for an answer. It is often longer than the time
-	// without a leader.
+	// TimeoutNanos is the clients' request timeout. It is often longer than an election.
 	TimeoutNanos int64 `json:"timeout"`
-	// BulkBytes is the length of some of the values; 0: all are short.
+	// BulkBytes is the size of the occasional large value. Zero means that all values are small.
 	BulkBytes int64 `json:"bulk"`
-	// LongestValues makes a few values as long as the store allows, or one byte longer.
+	// LongestValues makes clients write a few values at the store's size limit or one byte over it.
 	LongestValues bool `json:"longest_values,omitempty"`
 
-	// Restores makes clients restore snapshots that they have saved. It is drawn for one run in six, see costlyOneIn.
-	// Runs with an earlier version have none, because it may not know restores.
+	// Restores makes clients restore the snapshots they have saved. It is set in one in costlyOneIn runs, but never in
+	// mixed-version runs, because the earlier version may not support restores.
 	Restores bool `json:"restores,omitempty"`
-	// RestoreBoost multiplies the rate of restores; 0: 1.
+	// RestoreBoost multiplies the rate of restores. Zero means 1.
 	RestoreBoost int `json:"restore_boost,omitempty"`
 
-	// Backups makes clients back up tables and restore them. It is drawn and left out like Restores.
+	// Backups makes clients back up and restore tables. It is chosen in the same way as Restores.
 	Backups bool `json:"backups,omitempty"`
 
-	// ClientWindow is how many bytes a client's end of a connection holds until the client reads them;
-	// 0: receiveWindow.
+	// ClientWindow is the clients' receive window in bytes. Zero means engine.DefaultWindow.
 	ClientWindow int64 `json:"client_window,omitempty"`
 
-	// RoundNanos makes clients begin their operations together, every so often; 0: each begins by itself.
+	// RoundNanos, if nonzero, makes clients start their operations in bursts at this interval.
 	RoundNanos int64 `json:"round,omitempty"`
 
-	// Priorities is the schedule for the goroutines of each member. Logs from before there were
-	// priorities have none.
+	// Priorities configures goroutine scheduling in the members. Older decision logs omit it.
 	Priorities Priorities `json:"priorities,omitzero"`
-	// Punctual says that goroutines of members are never delayed. Drawn plans always allow delays.
+	// Punctual disables goroutine delays in the members. Derive never sets it.
 	Punctual bool `json:"punctual,omitempty"`
 
-	// WorkTakesTime says that members pay for long work with virtual time. Each process has its own
-	// prices. It is drawn for a third of the runs.
+	// WorkTakesTime makes long computations in the members consume virtual time, at a cost that varies by process. It
+	// is set in a third of the runs.
 	WorkTakesTime bool `json:"work_takes_time,omitempty"`
 
-	// Limits are the limits of the store that are smaller in this run. They are drawn for two runs
-	// of three. Runs with an earlier version have none, because members must agree on some of them.
+	// Limits lists the store limits that are reduced, which happens in two of three runs. Mixed-version runs have none,
+	// because all members must agree on some limits.
 	Limits []limits.Value `json:"limits,omitempty"`
 
-	// Skips are operations that clients leave out. Drawn plans have none; package sim/shrink adds
-	// them.
+	// Skips lists operations that clients omit. Only package sim/shrink sets it.
 	Skips []Skip `json:"skips,omitempty"`
 
-	// Upgrades has for each member the time of its upgrade. Before that it runs the guest of an
-	// earlier version. At that time its process is killed, and it starts again with the present
-	// guest and its disk. 0: the present version from the start; -1: never upgraded. Empty: there
-	// is no earlier version.
+	// Upgrades holds the time at which each member is killed and restarted on the current version, keeping its disk. A
+	// time of 0 means that it starts on the current version, and Never that it is not upgraded. Upgrades is empty in a
+	// single-version run.
 	Upgrades []int64 `json:"upgrades,omitempty"`
 
-	QuietAtNanos int64 `json:"calm_at"` // start of the quiet period, phase two: no faults from here on
-	EndNanos     int64 `json:"end_at"`  // clients begin no new operation after this
+	QuietAtNanos int64 `json:"calm_at"` // start of the fault-free quiet period (phase two)
+	EndNanos     int64 `json:"end_at"`  // clients start no new operations after this time
 }
 
-// Skip is a range of operations that one client leaves out.
+// Skip is a range of operations that one client omits.
 type Skip = client.Skip
 
 // silent reports whether the clients stop at the start of the quiet period.
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
-// quickReturns reports whether a member that comes back must catch up within some election timeouts. It may take any
-// time if work takes time, and if its leader keeps track of fewer peers than there are: then the leader does not notice
-// that the member answers again.
+// quickReturns reports whether a returning member must catch up within a few election timeouts. There is no such bound
+// if WorkTakesTime is set, or if the leader tracks too few peers to notice that the member is reachable again.
 func (p *Plan) quickReturns() bool {
 	return !p.WorkTakesTime && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
 		return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
 	})
 }
 
-// shortRequests reports whether a member that is behind needs a round trip for every few entries, where production needs one.
+// shortRequests reports whether AppendEntries requests are limited so tightly that a lagging member needs a round trip
+// for every few entries.
 func (p *Plan) shortRequests() bool {
 	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool { return v.Limit == appendBytes || v.Limit == appendEntries })
 }
 
-// The limits that say of how many peers a member remembers how they answer, and how much one AppendEntries has.
+// Names of the limits on the number of peers whose health is tracked and on the size of an AppendEntries request.
 const (
 	trackedPeers  = "transport/raftrpc.maxTrackedPeers"
 	appendBytes   = "transport/raftrpc.appendSoftBytes"
 	appendEntries = "transport/raftrpc.maxEntries"
 )
 
-// Work is one workload of a run and the number of clients that run it at the same time.
+// Work specifies a workload and the number of clients that run it concurrently.
 type Work struct {
 	Name    string `json:"name"`
 	Clients int    `json:"clients"`
-	// Boost multiplies the rate of its clients; 0: 1.
+	// Boost multiplies the clients' request rate. Zero means 1.
 	Boost int `json:"boost,omitempty"`
 }
 
-// Counters for the draws of the derived options. Only append to them, or old seeds change their
-// meaning.
+// Entities for the plan's random choices. Only append to this list, or existing seeds will produce different runs.
 const (
 	drawLatency = iota
 	drawTail
@@ -166,51 +159,50 @@ const (
 	drawQuota
 	drawTheme
 	drawThemeWorkloads
-	drawClients  = 100 // and above: one per workload
-	drawFaultMix = 200 // and above: two per kind
+	drawClients  = 100 // base; one per workload
+	drawFaultMix = 200 // base; two per kind of fault
 )
 
-// workloadNames lists the values of the flag --workload.
+// workloadNames returns the valid values of the --workload flag.
 func workloadNames() []string { return jepsen.Workloads() }
 
-// costlyOneIn is how rarely a run has changes of members, restores, backups, or users: each in one of so many. Such a run
-// costs a fifth to a third more than others.
+// Membership changes, restores, backups and users are each enabled in one in costlyOneIn runs, because they make a run
+// 20% to 33% more expensive.
 const costlyOneIn = 6
 
-// maxSpares is the highest number of spare machines that is drawn.
+// maxSpares is the maximum number of spare machines in a generated plan.
 const maxSpares = 2
 
-// silentTail is how long before the end of a run its faults end if the clients are silent
-// afterwards.
+// silentTail is how long before the end of a run the faults stop, in runs whose clients stop with them.
 const silentTail = 2_000_000_000
 
-// longestTimeout is the shortest time-out of clients that send the longest values.
+// longestTimeout is the minimum client timeout when LongestValues is set.
 const longestTimeout = 1_500_000_000
 
-// longestSnapshotEntries is the least number of entries between two snapshots with the longest values. A snapshot of
-// megabytes after each entry would cost ten times as much as the rest of the run.
+// longestSnapshotEntries is the minimum number of entries between snapshots when LongestValues is set. Taking a
+// multi-megabyte snapshot after every entry would make the run ten times slower.
 const longestSnapshotEntries = 20
 
-// longestRing is the highest number of events in the ring with the longest values. Each snapshot has all of them, and
-// the clients, who save snapshots, share the memory of one process.
+// longestRing is the maximum size of the event history when LongestValues is set. Every snapshot includes the history,
+// and the clients that save snapshots share one process's memory.
 const longestRing = 100
 
-// paidTrailingBytes is how much log is left behind a snapshot at least, if work takes time: what clients
-// write in some seconds.
+// paidTrailingBytes is the minimum amount of log retained after a snapshot when WorkTakesTime is set. It covers a few
+// seconds of writes.
 const paidTrailingBytes = 64 << 10
 
-// longestQuiet is the longest quiet period, which long runs have.
+// longestQuiet caps the length of the quiet period.
 const longestQuiet = 60_000_000_000
 
-// daemonKnobs are the timings and sizes of a daemon without flags.
+// daemonKnobs holds the daemon's default timings and sizes.
 var daemonKnobs = note.Knobs{
 	HistoryEvents: kernel.DefaultHistoryEvents, ElectionTimeout: replica.DefaultElectionTimeout, Tick: replica.DefaultTick,
 	SnapshotEntries: replica.DefaultSnapshotEntries, SnapshotBytes: replica.DefaultSnapshotBytes, TrailingBytes: replica.DefaultTrailingBytes,
 	SnapshotCheck: replica.DefaultSnapshotCheck, SegmentBytes: wal.DefaultSegmentBytes,
 }
 
-// Derive draws the plan of a run. It depends only on Seed, Nodes, Duration, Workloads, OpsPerSecond
-// and Schedule, and on whether there is a guest Before.
+// Derive generates the plan for a run. The plan is a deterministic function of the seed and the other options that
+// determine the run (see Options).
 func Derive(o Options) Plan {
 	theme := o.applyTheme()
 	d := draws(o.Seed)
@@ -241,24 +233,23 @@ func Derive(o Options) Plan {
 		QuietAtNanos: max(whole*7/10, whole-longestQuiet),
 		EndNanos:     whole,
 	}
-	// Half of the rings are shorter than the number of events during one poll.
+	// In half of the runs, the event history is small enough to overflow during one poll.
 	if p.Knobs.HistoryEvents = int(pick(drawRing, 8, 64)); d.at(forOptions, drawRing, 1)%2 == 0 {
 		p.Knobs.HistoryEvents = int(d.between(forOptions, drawRing, 2, 64, 1001))
 	}
-	// In two runs of five the clients stop with the last fault. A member that is behind then gets
-	// no further write, and no snapshot caused by one, that would help it to catch up.
+	// In two of five runs, the clients stop with the last fault. A lagging member must then catch up without the help
+	// of new writes or the snapshots they trigger.
 	silent := theme.silent || d.at(forOptions, drawSilent, 0)%5 < 2
 	if silent {
 		p.QuietAtNanos = max(p.QuietAtNanos, whole-silentTail)
 		p.EndNanos = p.QuietAtNanos
 	}
-	// Two in five logs, and nine in ten in silent runs, are truncated as often as possible. So a
-	// member that was away for a moment needs a snapshot, even if there was only an election
-	// meanwhile.
+	// Truncate the log as often as possible in two of five runs, and in nine of ten silent runs. A member then needs a
+	// snapshot after even a brief absence.
 	if one := d.at(forOptions, drawSnapshotEntries, 1) % 10; one < 4 || silent && one < 9 {
 		p.Knobs.SnapshotEntries = uint64(d.between(forOptions, drawSnapshotEntries, 2, 1, 20))
 		switch {
-		case silent: // as many as an election makes; snapshots of each single entry would help a member that is behind
+		case silent: // one election's worth of entries; a snapshot after every entry would help a lagging member
 			p.Knobs.SnapshotEntries = 2
 		case d.at(forOptions, drawSnapshotEntries, 3)%2 == 0:
 			p.Knobs.SnapshotEntries = 1
@@ -266,25 +257,23 @@ func Derive(o Options) Plan {
 		p.Knobs.SnapshotCheck, p.Knobs.TrailingBytes = 100*time.Millisecond, 1
 		p.Knobs.SegmentBytes = int(d.between(forOptions, drawSegment, 1, 256, 1024))
 	}
-	// In every fourth run the size of the log makes snapshots due, hence soon after a batch of long
-	// values. For that the limit on the number of entries must be high, and the check frequent
-	// enough to run during a batch.
+	// In a quarter of the runs, log size triggers snapshots, typically just after a batch of large values. This
+	// requires a high entry limit and a check frequent enough to run during a batch.
 	if d.at(forOptions, drawSnapshotBytes, 0)%4 == 0 {
 		p.Knobs.SnapshotBytes = uint64(d.between(forOptions, drawSnapshotBytes, 1, 2<<10, 24<<10))
 		if !silent {
 			p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck = 1000, 100*time.Millisecond
 		}
 	}
-	// In one run of twenty, which takes no snapshot then.
+	// One run in twenty uses the daemon's defaults, and therefore takes no snapshots.
 	if !silent && d.at(forOptions, drawDaemonKnobs, 0)%12 == 0 {
 		p.Knobs = daemonKnobs
 	}
 	if o.OpsPerSecond > 0 {
 		p.OpsPerSecond = o.OpsPerSecond
 	}
-	// Clients with long time-outs are still waiting when a stopped leader continues. Clients with
-	// short ones, in a third of the runs and two thirds of the silent ones, fill its log with
-	// requests that no client waits for any more.
+	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts, used in a third of
+	// the runs and two thirds of the silent runs, fill its log with abandoned requests.
 	p.TimeoutNanos = pick(drawTimeout, 800_000_000, 3_000_000_000)
 	if one := d.at(forOptions, drawTimeout, 1) % 3; one == 0 || silent && one == 1 {
 		p.TimeoutNanos = d.between(forOptions, drawTimeout, 2, 100_000_000, 300_000_000)
@@ -296,8 +285,8 @@ func Derive(o Options) Plan {
 	if d.at(forOptions, drawRound, 0)%3 == 0 {
 		p.RoundNanos = d.between(forOptions, drawRound, 1, 50_000_000, 500_000_000)
 	}
-	// In half of the runs clients hold little, so that a member has to wait for those that read
-	// slowly. An event of a long value that replaces another still fits, or streams would fall behind.
+	// In half of the runs, clients have a small receive window, so that slow readers block the member. The window still
+	// fits an event with two large values; otherwise streams would fall behind.
 	if d.at(forOptions, drawClientWindow, 0)%2 == 0 {
 		least := 400 + 2*p.BulkBytes
 		p.ClientWindow = d.between(forOptions, drawClientWindow, 1, least, least+4<<10)
@@ -306,10 +295,10 @@ func Derive(o Options) Plan {
 	p.Workloads = theme.drawWork(d, o.Workloads)
 	p.Priorities = drawPriorities(d, o.Schedule)
 	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
-		// A member that needs seconds for a snapshot never catches up if nothing is left of the log then.
+		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, paidTrailingBytes)
 	}
-	// In about one run of ninety, because they cost much, and not where a megabyte would take seconds.
+	// Maximum-size values are expensive, so use them in about one run in ninety, and only if they transfer quickly.
 	if p.LongestValues = !p.WorkTakesTime && p.ClientWindow == 0 && d.at(forOptions, drawLongest, 0)%30 == 0; p.LongestValues {
 		p.TimeoutNanos = max(p.TimeoutNanos, longestTimeout)
 		p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, longestSnapshotEntries)
@@ -318,15 +307,16 @@ func Derive(o Options) Plan {
 	if len(o.Before) > 0 {
 		p.Upgrades = drawUpgrades(d, &p)
 	} else {
-		if idle := o.Workloads != nil && len(o.Workloads) == 0; !idle { // without clients small limits only cost time
+		if idle := o.Workloads != nil && len(o.Workloads) == 0; !idle { // without clients, small limits only slow down the run
 			p.Limits = drawLimits(d, p.LongestValues)
 		}
 		if p.WorkTakesTime {
-			// A leader that reads all entries from its disk again for each request sends fewer than clients write.
+			// Without its cache, a leader rereads entries for every request and cannot keep up with the clients.
 			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "wal.DefaultCacheBytes" })
 		}
 		if p.RoundNanos > 0 {
-			// A leader disconnects a member whose answers do not fit. With room for less than one, each burst would end so.
+			// A leader disconnects a member whose unsent responses exceed this limit, so a small value would break
+			// every burst.
 			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "node/replica.maxUnsentBytes" })
 		}
 		asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
@@ -339,7 +329,7 @@ func Derive(o Options) Plan {
 	}
 	if o.Formation != "" {
 		p.drawFormation(d, &o)
-		p.Workloads = theme.drawWork(d, o.Workloads) // without users
+		p.Workloads = theme.drawWork(d, o.Workloads) // redraw to drop the users workload
 	}
 	if theme.tune != nil {
 		theme.tune(&p)
@@ -347,11 +337,11 @@ func Derive(o Options) Plan {
 	return p
 }
 
-// drawSpareMachines draws the number of spare machines. Faults that change members need one.
+// drawSpareMachines chooses the number of spare machines. Membership faults require at least one.
 func drawSpareMachines(d draws, o *Options) int {
 	most := min(maxSpares, MaxNodes-o.Nodes)
 	if o.Nodes > MinNodes {
-		most = min(most, 1) // reading back waits for each machine without a member
+		most = min(most, 1) // the final read-back waits for each machine without a member
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).changesMembers })
 	if most < 1 || len(o.Before) > 0 || len(o.memberArgs) > 0 || !asked && (o.Faults != nil || d.at(forOptions, drawSpares, 0)%costlyOneIn != 0) {
@@ -363,12 +353,11 @@ func drawSpareMachines(d draws, o *Options) int {
 // machines returns the number of machines that can run members.
 func (p *Plan) machines() int { return p.Nodes + p.Spares }
 
-// drawWork chooses the workloads, two to four unless they are given, and the number of clients for
-// each.
+// drawWork chooses the number of clients for each workload. If no workloads are given, it picks two to four.
 func drawWork(d draws, asked []string) []Work {
 	names := slices.Clone(asked)
 	if asked == nil {
-		all := jepsen.KeyWorkloads() // for the others see drawUsers
+		all := jepsen.KeyWorkloads() // drawUsers adds the remaining workload
 		for n := d.between(forOptions, drawWorkloads, 0, 2, 5); n > 0; n-- {
 			i := d.at(forOptions, drawWorkloads, uint64(n)) % uint64(len(all))
 			names = append(names, all[i])
@@ -386,14 +375,13 @@ func drawWork(d draws, asked []string) []Work {
 	return out
 }
 
-// pauseNanos returns the longest pause of a client before an operation, so that all of them
-// together reach OpsPerSecond.
+// pauseNanos returns the maximum pause between a client's operations that yields a total rate of OpsPerSecond.
 func (p *Plan) pauseNanos() int64 {
 	clients := 0
 	for _, w := range p.Workloads {
 		clients += w.Clients
 	}
-	const answer = 8 * time.Millisecond // about
+	const answer = 8 * time.Millisecond // approximate response time
 	return int64(max(2*(time.Duration(clients)*time.Second/time.Duration(max(p.OpsPerSecond, 1))-answer-time.Duration(p.RoundNanos/2)), time.Millisecond))
 }
 
@@ -453,7 +441,7 @@ func (p *Plan) Lines() []string {
 	return lines
 }
 
-// scheduled describes the schedule of the members' goroutines.
+// scheduled describes how the members' goroutines are scheduled.
 func (p *Plan) scheduled() string {
 	text := p.Priorities.String()
 	if p.Punctual {

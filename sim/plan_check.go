@@ -13,36 +13,36 @@ import (
 	"holdfast/sim/engine"
 )
 
-// Limits of a plan. They are wider than what is drawn. Values beyond them would make a guest refuse
-// its arguments or use a default instead, or would only waste time.
+// Limits on a plan's fields, which are wider than the ranges that Derive uses. Values outside them would be rejected or
+// ignored by the guest, or would only waste time.
 const (
-	maxPlanNanos       = int64(10 * time.Second) // of a latency, an fsync, or the time-out of a client
-	minPlanNanos       = int64(time.Microsecond) // of a latency or an fsync: nothing takes no time
+	maxPlanNanos       = int64(10 * time.Second) // for latencies, fsyncs and client timeouts
+	minPlanNanos       = int64(time.Microsecond) // for latencies and fsyncs, which must not be instantaneous
 	maxWallOffset      = int64(time.Hour)
 	minElectionTimeout = int64(50 * time.Millisecond)
 	maxElectionTimeout = int64(5 * time.Second)
-	minPlanTick        = int64(10 * time.Millisecond) // of periodic tasks of a member, or the time-out of a client
+	minPlanTick        = int64(10 * time.Millisecond) // for periodic tasks and client timeouts
 	maxPlanTick        = int64(time.Minute)
 	maxSnapshotEntries = 1 << 20
 	maxBulkBytes       = 64 << 10
 	maxWorkloads       = 16
-	maxClients         = 64 // of one workload
+	maxClients         = 64 // per workload
 	maxBoost           = 100
 	maxSkips           = 10_000
-	maxOperations      = 1 << 20 // of one client, as far as skips can name them
+	maxOperations      = 1 << 20 // highest operation number in a Skip
 )
 
-// shortestEnd is the earliest time at which clients stop. They can stop when the faults end.
+// shortestEnd is the earliest time at which clients can stop: the end of the faults in the shortest run.
 const shortestEnd = int64(MinDuration) * 7 / 10
 
-// bound is a number of the plan with its name in a decision log and its limits.
+// A bound holds a plan field's JSON name, value and valid range.
 type bound struct {
 	name       string
 	is, lo, hi int64
 }
 
-// check returns an error for a plan that Derive could not draw, and names the field. Errors wrap
-// ErrDecisions, because only a log can contain such a plan.
+// check returns an error that identifies an invalid field of the plan. Errors wrap ErrDecisions, because only a
+// decision log can contain an invalid plan.
 func (p *Plan) check() error {
 	for _, b := range append(p.bounds(), p.formationBounds()...) {
 		if b.is < b.lo || b.is > b.hi {
@@ -72,10 +72,10 @@ func (p *Plan) check() error {
 	return nil
 }
 
-// bounds lists all numbers of the plan. Those that are limits of others come first.
+// bounds returns the valid ranges of the plan's numeric fields. Fields that constrain other fields come first.
 func (p *Plan) bounds() []bound {
 	k := &p.Knobs
-	mostPoints := min(p.Priorities.Steps, maxPoints) // none if there are no priorities
+	mostPoints := min(p.Priorities.Steps, maxPoints) // 0 if priorities are disabled
 	return []bound{
 		{"nodes", int64(p.Nodes), MinNodes, MaxNodes},
 		{"spares", int64(p.Spares), 0, int64(MaxNodes - p.Nodes)},

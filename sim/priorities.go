@@ -2,33 +2,32 @@ package sim
 
 import "fmt"
 
-// Values of Options.Schedule. They decide which of a member's ready goroutines runs next.
+// Values of Options.Schedule, which selects how a member's next runnable goroutine is chosen.
 const (
-	// ScheduleUniform draws one of them evenly each time.
+	// ScheduleUniform picks a runnable goroutine uniformly at random.
 	ScheduleUniform = "uniform"
-	// SchedulePriority takes the one with the highest rank, see Priorities.
+	// SchedulePriority picks the runnable goroutine with the highest priority. See Priorities.
 	SchedulePriority = "priority"
 )
 
-// Priorities is a schedule by priority for the members of a run, see the variable ranked. The zero
-// value means that the next goroutine is drawn uniformly.
+// Priorities configures priority-based goroutine scheduling in the members. The zero value selects uniform scheduling.
 type Priorities struct {
-	Steps  int64 `json:"steps"`  // length of a round, after which all ranks are drawn anew
-	Points int64 `json:"points"` // how often in a round the running goroutine falls below all others
+	Steps  int64 `json:"steps"`  // length of a round, after which all priorities are reassigned
+	Points int64 `json:"points"` // times per round that the running goroutine drops to the lowest priority
 }
 
-// Limits of a schedule by priority.
+// Limits on the fields of Priorities.
 const (
 	maxSteps  = 1 << 20
 	maxPoints = 5
-	// The length of a round is drawn between these powers of two.
+	// Bounds on the base-2 logarithm of the round length.
 	shortestRound = 6
 	longestRound  = 18
 )
 
-// drawPriorities chooses the schedule. One run of three has priorities. The length of a round can
-// be of any order of magnitude. Short rounds are likely to show bugs that depend on a few turns
-// close together. Bugs that need a goroutine to be late for long need long rounds.
+// drawPriorities chooses the scheduling policy. One run in three uses priorities, with a log-uniform round length.
+// Short rounds expose bugs that depend on a few nearby context switches, and long rounds expose bugs that require
+// starving a goroutine.
 func drawPriorities(d draws, asked string) Priorities {
 	if asked == ScheduleUniform || asked == "" && d.at(forSchedule, 0, 0)%3 != 0 {
 		return Priorities{}
@@ -40,10 +39,10 @@ func drawPriorities(d draws, asked string) Priorities {
 	}
 }
 
-// variable returns the value of priorityVariable.
+// variable returns the value for build.PrioritiesEnv.
 func (p Priorities) variable() string { return fmt.Sprintf("%d/%d", p.Points, p.Steps) }
 
-// String returns the schedule as the head of a run shows it.
+// String describes the scheduling policy for the run's header.
 func (p Priorities) String() string {
 	if p == (Priorities{}) {
 		return ScheduleUniform

@@ -7,8 +7,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// Probes of the host. Members have more probes of their own. A probe is a rare state that runs
-// should reach.
+// Probes detected by the host. A probe is a rare state that runs should reach. Members report additional probes.
 const (
 	probeInstallDuringExpiry = "install during expiry"
 	probeWrappedWatch        = "event history overflow during a waiting watch"
@@ -34,8 +33,8 @@ const (
 	probeUndone              = "membership change rolled back"
 	probeLeaderRemoved       = "leader removed"
 	probeCompletedByNext     = "membership change completed by the next leader"
-	probeRefusedChange       = "membership change rejected"
-	probeRefusedOfTwo        = "one of two concurrent membership changes rejected"
+	probeRejectedChange      = "membership change rejected"
+	probeRejectedOfTwo       = "one of two concurrent membership changes rejected"
 	probePromotedCut         = "member promoted during a partition"
 	probeRemovedStart        = "removed member restarted"
 	probeReplaced            = "member replaced after disk loss"
@@ -51,8 +50,8 @@ const (
 	probeHeldUpload          = "upload denied after its last byte"
 )
 
-// Probes lists the names of all probes in the order of the tables. A sweep that does not reach one
-// of them has not tested it.
+// Probes returns the names of the member and host probes in display order. A probe that a sweep never reaches indicates
+// a gap in coverage.
 func Probes() []string {
 	var out []string
 	for _, p := range replica.Probes() {
@@ -61,7 +60,7 @@ func Probes() []string {
 	return append(out, probeInstallDuringExpiry, probeWrappedWatch, probeLateExpiry, probeTornWrite, probeTwoLeaders, probeQuickElections,
 		probeRotFound, probeWipedStart, probeHalfOpen, probeSecondInstall, probeRestartFromSnapshot, probeForeign, probeClone, probeLeaderStops,
 		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline, probeCutRequest,
-		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRefusedChange, probeRefusedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
+		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload)
 }
@@ -77,8 +76,8 @@ func (pc probeCounts) add(probe string, times int) {
 	}
 }
 
-// countProbes counts the probes that can only be found in the whole run.
-func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopAsked) {
+// countProbes counts the probes that can be detected only after the run has finished.
+func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopRequested) {
 	pc.add(probeWrappedWatch, s.WrappedWatches)
 	pc.add(probeLateExpiry, s.LateExpiries)
 	pc.countRoleProbes(run)
@@ -91,7 +90,7 @@ func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopAsked) 
 	pc.countClientProbes(run.History)
 }
 
-// countClientProbes finds what clients did to their connections.
+// countClientProbes counts aborted and pipelined requests.
 func (pc probeCounts) countClientProbes(history jepsen.History) {
 	for i := range history {
 		switch o := &history[i]; {
@@ -103,11 +102,11 @@ func (pc probeCounts) countClientProbes(history jepsen.History) {
 	}
 }
 
-// countRoleProbes finds leaders in whose terms nothing was committed.
+// countRoleProbes counts the terms in which a leader committed nothing.
 func (pc probeCounts) countRoleProbes(run *jepsen.Run) {
 	roles := run.Roles
-	led := map[uint64]bool{}       // terms with a leader; read by key and counted
-	committed := map[uint64]bool{} // read by key only
+	led := map[uint64]bool{}       // terms with a leader
+	committed := map[uint64]bool{} // never iterated
 	for _, c := range run.Commits {
 		committed[c.Term] = true
 	}
@@ -116,27 +115,27 @@ func (pc probeCounts) countRoleProbes(run *jepsen.Run) {
 			led[r.Term] = true
 		}
 	}
-	for term := range led { // counted: no order matters
+	for term := range led { // iteration order does not matter
 		if !committed[term] {
 			pc.reached(probeQuickElections)
 		}
 	}
 }
 
-// countCommitProbes finds snapshots that were installed near an expiry, second installs of one
-// process, and processes that started from a snapshot alone.
+// countCommitProbes counts snapshot installs close to a key expiration, second installs in one process, and starts from
+// a snapshot alone.
 func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 	type life struct {
 		member string
 		n      int
 	}
-	begun, installs, seen := map[life]int64{}, map[life]int{}, map[life]bool{} // read by key only
+	begun, installs, seen := map[life]int64{}, map[life]int{}, map[life]bool{} // never iterated
 	for _, r := range run.Roles {
 		if at := (life{r.Member, r.Life}); begun[at] == 0 {
 			begun[at] = r.At
 		}
 	}
-	var expired []int64 // when members applied expiries
+	var expired []int64 // times at which members applied expirations
 	for _, c := range run.Commits {
 		for i := range c.Events {
 			if c.Events[i].Action == "expire" {
@@ -170,7 +169,7 @@ func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 	}
 }
 
-// countSaveProbes counts the saved snapshots during which their member applied a later change.
+// countSaveProbes counts snapshot downloads during which the member applied a newer write.
 func (pc probeCounts) countSaveProbes(run *jepsen.Run) {
 	for i := range run.History {
 		o := &run.History[i]

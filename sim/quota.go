@@ -7,22 +7,22 @@ import (
 )
 
 const (
-	// quotaOneIn is how rarely an eligible run has a small quota.
+	// One in quotaOneIn eligible runs has a small quota.
 	quotaOneIn = 4
-	// minHistoryBytes is the limit that bounds the size of the event history if the quota is small.
+	// minHistoryBytes names the limit that bounds the event history when the quota is small.
 	minHistoryBytes = "kernel.MinHistoryBytes"
 )
 
-// drawQuota draws a quota that the workloads reach: room for 10 to 30 keys and directories, and for a long value or two.
-// Runs with users keep the default, because the checkers do not model their size. So do formations, whose procedures
-// need their own writes to succeed, and runs whose workloads are given.
+// drawQuota chooses a quota small enough for the workloads to reach: 10 to 30 keys and directories, plus one or two
+// large values. The default is kept in runs with users, whose size the checkers do not model, with a formation, whose
+// procedures must be able to write, or with explicit workloads.
 func (p *Plan) drawQuota(d draws, o *Options) {
 	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
 		p.Knobs.QuotaBytes = d.between(forOptions, drawQuota, 1, 2<<10, 6<<10+p.BulkBytes)
 	}
 }
 
-// limit returns the drawn value of a limit, or 0 if it keeps its own.
+// limit returns the plan's override for the named limit, or 0 if there is none.
 func (p *Plan) limit(name string) int64 {
 	if i := slices.IndexFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name }); i >= 0 {
 		return p.Limits[i].Value
@@ -30,7 +30,7 @@ func (p *Plan) limit(name string) int64 {
 	return 0
 }
 
-// setLimit replaces the drawn value of a limit.
+// setLimit overrides the named limit, replacing any previous override.
 func (p *Plan) setLimit(name string, value int64) {
 	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name })
 	p.Limits = append(p.Limits, limits.Value{Limit: name, Value: value})

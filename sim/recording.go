@@ -2,29 +2,27 @@ package sim
 
 import "holdfast/jepsen"
 
-// MaxMessages bounds the number of messages that a recording keeps. Those beyond it are only
-// counted.
+// MaxMessages limits the number of messages that a recording keeps. Further messages are only counted.
 const MaxMessages = 1 << 20
 
-// Recording has the events of a run, for package sim/report. To get one, put an empty Recording
-// into the Options. It does not change the run. All times are virtual nanoseconds.
+// Recording collects the events of a run for package sim/report. To record a run, set Options.Recording to an empty
+// Recording. Recording does not affect the run. All times are virtual nanoseconds.
 type Recording struct {
-	// Members has the names of the members' machines, in the order of their indices.
+	// Members holds the machine names, indexed by member.
 	Members []string
-	// Acts has the lines of the timeline, in order.
+	// Acts holds the timeline's events in order.
 	Acts []Act
-	// Faults has the faults in the order in which they were due, with what they really did.
+	// Faults holds the faults and their effects in injection order.
 	Faults []Struck
-	// Messages has the messages between members in the order of sending. MessagesLeftOut counts
-	// those beyond MaxMessages.
+	// Messages holds the messages between members in send order. MessagesLeftOut counts the messages dropped because of
+	// MaxMessages.
 	Messages        []Message
 	MessagesLeftOut int
-	// History has all operations that the clients reported. Run is the input of the checkers; nil
-	// if they did not run.
+	// History holds all operations reported by the clients. Run is the checkers' input, or nil if they did not run.
 	History jepsen.History
 	Run     *jepsen.Run
 
-	logStatus []logStatus // by member
+	logStatus []logStatus // indexed by member
 }
 
 // Act is a line of the timeline.
@@ -33,41 +31,40 @@ type Act struct {
 	Who, What, Detail string
 }
 
-// Struck is a fault and what came of it.
+// Struck describes an injected fault and its effect.
 type Struck struct {
-	Fault // with the member that it struck, and the time
-	// Detail describes what it did, as the timeline has it; empty: it was not possible.
+	Fault // with the actual target and time
+	// Detail is the fault's description in the timeline. It is empty if the fault was not applicable.
 	Detail string
-	// Hits has the times at which it took effect. Most faults do at once; a fault that waits for an
-	// event does when that occurs. A fault without hits did not count.
+	// Hits holds the times at which the fault took effect. Most faults take effect immediately, but some wait for a
+	// trigger. A fault without hits is not counted.
 	Hits []int64
-	// End is when it was undone; 0 if it has no duration, or was not undone.
+	// End is when the fault was healed, or 0 if it has no duration or was never healed.
 	End int64
 }
 
-// Message is a piece of a stream from one member to another, as it was sent.
+// Message is a segment of a stream between two members.
 type Message struct {
-	From, To int // members, by index
+	From, To int // member indexes
 	Sent     int64
-	Due      int64 // when it would have arrived without faults
-	Arrived  int64 // 0: never
+	Due      int64 // arrival time in the absence of faults
+	Arrived  int64 // 0 if the message never arrived
 	Bytes    int
-	Again    bool // it was lost at first and sent again
-	// Says is the frame that begins in the message. The zero value means that it continues an
-	// earlier frame.
+	Again    bool // the message was lost and retransmitted
+	// Says is the first frame that starts in the message. The zero value means that the message continues an earlier
+	// frame.
 	Says Frame
 }
 
-// logStatus is what the host knows about the log of a member from its messages, between two reports
-// of the member itself.
+// logStatus is the state of a member's log as inferred from its messages.
 type logStatus struct {
-	Commit  uint64 // the highest commit index that the member knows
-	LastLog uint64 // the last index of its log, according to its own messages
-	Term    uint64 // the highest term in its messages
-	At      int64  // when it last sent or received any of that
+	Commit  uint64 // highest commit index seen by the member
+	LastLog uint64 // last log index, according to the member's own messages
+	Term    uint64 // highest term in the member's messages
+	At      int64  // time of the last update
 }
 
-// The world calls the methods below during a run. A nil recording keeps nothing.
+// begin resets the recording at the start of a run. Like the methods below, it is a no-op if r is nil.
 
 func (r *Recording) begin(members []*machine) {
 	if r == nil {
@@ -86,22 +83,22 @@ func (r *Recording) act(at int64, who, what, detail string) {
 	}
 }
 
-// struck records a fault that was due. An empty detail means that it was not possible.
+// struck records an attempt to inject a fault. An empty detail means that the fault was not applicable.
 func (r *Recording) struck(f Fault, detail string) {
 	if r != nil {
 		r.Faults = append(r.Faults, Struck{Fault: f, Detail: detail})
 	}
 }
 
-// hit records that a fault took effect. It concerns the latest one with this ID.
+// hit records that the most recent fault with the given ID took effect.
 func (r *Recording) hit(id int, at int64) {
 	if s := r.fault(id); s != nil {
 		s.Hits = append(s.Hits, at)
 	}
 }
 
-// mended records that a fault was undone.
-func (r *Recording) mended(id int, at int64) {
+// healed records the time at which a fault was healed.
+func (r *Recording) healed(id int, at int64) {
 	if s := r.fault(id); s != nil {
 		s.End = at
 	}
@@ -131,10 +128,10 @@ func (r *Recording) evidence(run *jepsen.Run) {
 	}
 }
 
-// sent records a message and returns its number, 0 if it is not kept.
+// sent records a message and returns its 1-based number, or 0 if it is not kept.
 func (r *Recording) sent(s *stream, data []byte, m Message) int {
 	if r == nil || m.From == m.To || max(m.From, m.To) >= len(r.Members) {
-		return 0 // messages of clients are in the history
+		return 0 // client traffic is covered by the history
 	}
 	m.Says = s.frames.read(&s.back.frames, data)
 	r.logStatus[m.From].sent(&m.Says, m.Sent)
@@ -158,7 +155,7 @@ func (r *Recording) arrived(number int, at int64) {
 // sent updates the status from a message that the member sent.
 func (h *logStatus) sent(f *Frame, at int64) {
 	switch f.Kind {
-	case FrameAppend: // a leader has the entries that it sends
+	case FrameAppend: // a leader's log contains every entry that it sends
 		h.LastLog, h.Commit = max(h.LastLog, f.Index+f.Entries), max(h.Commit, f.Commit)
 	case FrameAppended, FrameVote, FramePreVote:
 		h.LastLog = f.Index

@@ -30,44 +30,42 @@ const (
 	FrameUnknown     FrameKind = "unknown"
 )
 
-// Frame is what a recording decodes of a message: its type and, for Raft messages, the important
-// numbers.
+// Frame holds the decoded type of a message and, for Raft messages, its main fields.
 type Frame struct {
 	Kind    FrameKind
 	Term    uint64
-	Index   uint64 // the index before the entries, or the last one of a log or a snapshot
-	Entries uint64 // of AppendEntries
-	Commit  uint64 // of AppendEntries: the leader's
-	OK      bool   // of an answer: success, or the vote was granted
-	// More counts the frames that begin in the same message after this one.
+	Index   uint64 // index preceding the entries, or the last index of a log or snapshot
+	Entries uint64 // number of entries in an AppendEntries request
+	Commit  uint64 // leader's commit index in an AppendEntries request
+	OK      bool   // in a response: the request succeeded or the vote was granted
+	// More is the number of additional frames that start in the same message.
 	More int
 }
 
-// The layout that is decoded here. Anything else is FrameUnknown. Only reports of runs depend on
-// it.
+// Wire format constants. Unrecognized data is decoded as FrameUnknown, which affects only reports.
 const (
-	helloBytes      = 8
-	identityBytes   = 24 // both ends send a preamble
-	helloMagic      = "HFST"
-	speaksRaft      = 1
-	speaksForward   = 2
-	raftHeadBytes   = 16
-	forwardHead     = 13
-	maxFrameBytes   = 64 << 20
-	answerBit       = 0x80
-	firstAnswerKind = 16 // of forwarding
+	helloBytes        = 8
+	identityBytes     = 24 // follows the preamble, in both directions
+	helloMagic        = "HFST"
+	speaksRaft        = 1
+	speaksForward     = 2
+	raftHeadBytes     = 16
+	forwardHead       = 13
+	maxFrameBytes     = 64 << 20
+	responseBit       = 0x80
+	firstResponseKind = 16 // in the forwarding protocol
 )
 
 // frameReader decodes one direction of a connection between members.
 type frameReader struct {
-	speaks byte   // the protocol; 0: not known yet
-	begun  bool   // the preamble was read, or there is none
-	skip   int    // bytes of the present frame that are still to come
-	head   []byte // the incomplete head of a frame
+	speaks byte   // protocol, or 0 if not yet known
+	begun  bool   // set once the preamble has been read or found missing
+	skip   int    // remaining bytes of the current frame
+	head   []byte // partial frame header
 	lost   bool   // the stream could not be decoded
 }
 
-// read decodes the next data and returns the first frame that begins in it. Back reads the other direction.
+// read decodes data and returns the first frame that starts in it. back is the reader for the opposite direction.
 func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
 	if s.speaks == 0 {
 		s.speaks = back.speaks
@@ -93,8 +91,8 @@ func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
 	return first
 }
 
-// frame decodes the frame at the start of b as far as it is there. It returns the frame and its
-// size, or false if its head is incomplete.
+// frame decodes the possibly truncated frame at the start of b. It returns the frame and its full size, or false if the
+// header is incomplete.
 func (s *frameReader) frame(b []byte) (f Frame, size int, ok bool) {
 	if !s.begun {
 		if len(b) < helloBytes {
@@ -124,7 +122,7 @@ func (s *frameReader) frame(b []byte) (f Frame, size int, ok bool) {
 	return f, size, true
 }
 
-// hello decodes a preamble. The one of the end that was dialled names no protocol.
+// hello decodes a preamble. The listener's preamble does not specify a protocol.
 func (s *frameReader) hello(b []byte) (f Frame, size int, ok bool) {
 	if s.speaks == 0 {
 		s.speaks = b[4]
@@ -141,31 +139,31 @@ func forwardKind(k byte) FrameKind {
 		return FramePropose
 	case k == 2:
 		return FrameReadIndex
-	case k >= firstAnswerKind:
+	case k >= firstResponseKind:
 		return FrameForwarded
 	}
 	return FrameUnknown
 }
 
-var raftKinds = map[byte]FrameKind{ // read by key only
-	1: FrameAppend, 2: FrameVote, 3: FramePreVote, 4: FrameInstall, 5: FrameTimeoutNow, 6: FrameChunk, answerBit: FrameRefused,
-	answerBit | 1: FrameAppended, answerBit | 2: FrameVoted, answerBit | 3: FramePreVoted, answerBit | 4: FrameInstalled,
-	answerBit | 5: FrameTimeoutSeen,
+var raftKinds = map[byte]FrameKind{ // never iterated
+	1: FrameAppend, 2: FrameVote, 3: FramePreVote, 4: FrameInstall, 5: FrameTimeoutNow, 6: FrameChunk, responseBit: FrameRefused,
+	responseBit | 1: FrameAppended, responseBit | 2: FrameVoted, responseBit | 3: FramePreVoted, responseBit | 4: FrameInstalled,
+	responseBit | 5: FrameTimeoutSeen,
 }
 
-// raftFrame decodes the numbers of a payload as far as it is there.
+// raftFrame decodes the fields of a possibly truncated Raft payload.
 func raftFrame(k byte, payload []byte) Frame {
 	f, p := Frame{Kind: raftKinds[k]}, payloadReader{payload}
 	switch {
 	case f.Kind == "":
 		return Frame{Kind: FrameUnknown}
-	case k == 6 || k == answerBit:
+	case k == 6 || k == responseBit:
 		return f
-	case k&answerBit == 0:
-		p.text() // the member that it is sent to
+	case k&responseBit == 0:
+		p.text() // destination member
 		p.number()
 	}
-	p.number() // raft's header
+	p.number() // Raft RPC header
 	p.text()
 	p.text()
 	switch f.Kind {
@@ -200,7 +198,7 @@ func raftFrame(k byte, payload []byte) Frame {
 	return f
 }
 
-// payloadReader reads a payload. Beyond its end all values are zero.
+// payloadReader decodes a payload. Reads past the end return zero values.
 type payloadReader struct{ b []byte }
 
 func (p *payloadReader) number() uint64 {

@@ -70,7 +70,7 @@ func TestRecordingOfAnArmedFault(t *testing.T) {
 	assert.Empty(t, rec.Faults[0].Hits)
 	rec.hit(3, 25)
 	rec.hit(4, 30)
-	rec.mended(4, 40)
+	rec.healed(4, 40)
 	assert.Equal(t, []int64{25}, rec.Faults[0].Hits)
 	assert.Zero(t, rec.Faults[0].End)
 }

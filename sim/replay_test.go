@@ -57,7 +57,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 	assert.Zero(t, log.Len())
 }
 
-// A destruction that had to wait, perhaps for ever, can be replayed: the same preparation starts at
+// A destruction that had to wait, possibly forever, can be replayed: the same preparation starts at
 // the same moment.
 func TestReplayOfADestructionPutOff(t *testing.T) {
 	wipe := func(id int, member string, down int64) Fault {

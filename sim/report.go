@@ -11,18 +11,17 @@ import (
 // Verdict is the result of a run.
 type Verdict string
 
-// The verdicts. Only VerdictOK is a success.
+// Possible verdicts. Only VerdictOK indicates success.
 const (
 	VerdictOK             Verdict = "ok"
 	VerdictSafety         Verdict = "safety"         // a checker found a contradiction in the history
-	VerdictLiveness       Verdict = "liveness"       // no progress in time after all faults had ended
-	VerdictCrash          Verdict = "crash"          // a process ended without a reason
-	VerdictNondeterminism Verdict = "nondeterminism" // the same seed gave another run
-	VerdictTimeout        Verdict = "timeout"        // not finished within the real time: nothing is known
+	VerdictLiveness       Verdict = "liveness"       // the cluster did not recover in time after the last fault
+	VerdictCrash          Verdict = "crash"          // a process exited unexpectedly
+	VerdictNondeterminism Verdict = "nondeterminism" // the same seed produced a different run
+	VerdictTimeout        Verdict = "timeout"        // the real-time limit expired, so the result is unknown
 )
 
-// ExitCode returns the exit status for the verdict. 1 is for failures of the simulator itself, 2
-// for wrong usage.
+// ExitCode returns the exit status for the verdict. Status 1 is reserved for simulator failures and 2 for usage errors.
 func (v Verdict) ExitCode() int {
 	switch v {
 	case VerdictOK:
@@ -41,41 +40,39 @@ func (v Verdict) ExitCode() int {
 	return 1
 }
 
-// FiredLimit is Report.Fired if a checker's search did not end in time and nothing else is wrong.
+// FiredLimit is the value of Report.Fired if a checker timed out and no other problem was found.
 const FiredLimit = "limit"
 
 // Report is the result of a run.
 type Report struct {
 	Seed    uint64
 	Module  string // ModuleHash of the guest
-	Before  string // of the earlier version's guest; empty: the run had none
-	Hash    uint64 // over every step
+	Before  string // ModuleHash of the earlier version's guest, if any
+	Hash    uint64 // hash of all steps
 	Verdict Verdict
-	Detail  string // the reason for the verdict, for people; may have several lines
+	Detail  string // human-readable reason for the verdict; can span several lines
 	Plan    Plan
 	Counts  Counts
-	// Fired is what decided the verdict: the name of a checker, or "host", "crash", "progress",
-	// "replay".
+	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress" or "replay".
 	Fired string
-	// Checks has the results of all checkers. CheckTimeouts counts those that did not end in time.
+	// Checks holds the results of all checkers. CheckTimeouts is the number of checkers that timed out.
 	Checks        []jepsen.Result
 	CheckTimeouts int
 	Stats         Stats
 	Probes        map[string]int // how often each of Probes and MixedProbes was reached
-	Covered       build.Coverage // the blocks that ran, if the guest is instrumented
+	Covered       build.Coverage // executed blocks, if the guest is instrumented
 	VirtualNanos  int64          // virtual time at the end
-	// Operations of the clients, by outcome.
+	// Counts of client operations by outcome.
 	OK, Failed, Unknown int
-	// Operations has the number of operations that each client began, by process number. It
-	// includes those that the plan leaves out. The client that reads everything back comes last.
+	// Operations holds the number of operations started by each client, including skipped ones, indexed by process
+	// number. The last element is for the client that performs the final read-back.
 	Operations []int
-	// Trace is set if it was requested. Diverged is set if the run was compared with another one
-	// and differed.
+	// Trace is set if Options.Record was set. Diverged is set if the run differed from Options.Against.
 	Trace    *engine.Trace
 	Diverged *engine.Divergence
 }
 
-// Line returns the last line of the output, by which runs are compared.
+// Line returns the one-line summary used to compare runs.
 func (r *Report) Line() string {
 	modules := r.Module
 	if r.Before != "" {

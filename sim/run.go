@@ -12,31 +12,28 @@ import (
 	"holdfast/sim/patch"
 )
 
-// ErrWallTime is the cause with which to cancel the context of a run when its real time is up. Run
-// then returns VerdictTimeout.
+// ErrWallTime is the cause with which callers cancel Run's context when the real-time limit expires. Run then reports
+// VerdictTimeout.
 var ErrWallTime = errors.New("real-time limit exceeded")
 
-// ErrUntested is wrapped by the error of a run without findings in which no member applied
-// anything. Its seed has tested nothing.
+// ErrUntested is wrapped by Run's error if the run found no problems but no member applied any entry.
 var ErrUntested = errors.New("nothing tested")
 
-// Times of a run, in virtual nanoseconds.
+// Timing of a run, in virtual nanoseconds.
 const (
-	// memberStagger is the time between the starts of two members.
+	// memberStagger is the interval between the initial starts of consecutive members.
 	memberStagger = 30_000_000
 	// clientStart gives the members time to elect their first leader.
 	clientStart = 1_000_000_000
-	// readBackAfter is the time from the end of all faults until everything is read back. By then
-	// the cluster must have recovered.
+	// readBackAfter is the time allowed for the cluster to recover between the last fault and the final read-back.
 	readBackAfter = 10_000_000_000
-	// finishWithin is the time that clients have after the end to finish, and to read every key
-	// back through every member.
+	// finishWithin is the time allowed after Plan.EndNanos for the clients to finish and read back every key from every
+	// member.
 	finishWithin = 40_000_000_000
 )
 
-// Run runs one cluster: its members and a process of clients. Phase one has the faults of the
-// schedule, phase two has none. An error is about the options, the module or the host. What the
-// cluster did wrong is in the report.
+// Run simulates a cluster and its clients, first with faults and then without. It returns an error only for problems
+// with the options, the module or the host. Failures of the cluster are described in the report.
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -54,7 +51,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		rep.Trace = &engine.Trace{}
 	}
 	if o.UntilStep > 0 && o.Recording == nil {
-		o.Recording = &Recording{} // logState prints at the end what members reported about their logs
+		o.Recording = &Recording{} // logState needs the recorded log status
 	}
 	if o.Runtime == nil {
 		if o.Runtime, err = engine.NewRuntime(ctx, o.CacheDir, o.Modules()...); err != nil {
@@ -69,7 +66,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	s := newScenario(w, d.Faults, o.memberArgs)
 	limit := d.Plan.EndNanos + finishWithin
 	if d.Plan.Forms() {
-		limit += 3 * formWithin // reading back starts later, and waits for each node that does not serve
+		limit += 3 * formWithin // the read-back starts later and waits for each unavailable node
 	}
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
@@ -83,7 +80,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
 	if !s.idle(len(s.operators)) {
-		w.memberRequests = nil // some are not reported yet
+		w.memberRequests = nil // incomplete, because an operator is still running
 	}
 	w.Close()
 	err = errors.Join(err, t.Close())
@@ -118,8 +115,8 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	return rep, nil
 }
 
-// checkReplay handles a replay of an unedited log that was another run than the one in the log.
-// That is an error only if the same simulator made the log.
+// checkReplay handles a replay whose hash differs from that of the unedited log. This counts as nondeterminism only if
+// the same simulator build wrote the log.
 func (rep *Report) checkReplay(d *Decisions, commit string) {
 	if d.fromOtherSources(commit) {
 		note := fmt.Sprintf("the recorded run had hash 0x%016x; it was recorded at commit %s, and the simulator at commit %s may behave differently", d.Hash, d.Commit, commit)
@@ -130,7 +127,7 @@ func (rep *Report) checkReplay(d *Decisions, commit string) {
 	rep.Detail = fmt.Sprintf("the recorded run had hash 0x%016x, and the log has not been edited", d.Hash)
 }
 
-// decide returns the plan and the faults of a run: drawn from the options, or read from a log.
+// decide returns the plan and faults of a run, either from o.Decisions or derived from the seed.
 func decide(o *Options) Decisions {
 	if o.Decisions != nil {
 		return *o.Decisions

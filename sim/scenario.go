@@ -11,13 +11,13 @@ import (
 	"holdfast/sim/engine"
 )
 
-// The ports of a member, the same as in production.
+// Member ports, matching the production defaults.
 const (
 	clientPort = 2379
 	peerPort   = 2380
 )
 
-// clientURL returns the endpoint of a machine. In a run with a formation it has the name, because addresses change.
+// clientURL returns a machine's client endpoint. Runs with a formation use the host name, because addresses can change.
 func clientURL(m *machine) string {
 	if m.node != nil {
 		return fmt.Sprintf("http://%s:%d", m.Name, clientPort)
@@ -29,21 +29,20 @@ func peerAddr(m *machine) string { return fmt.Sprintf("%s:%d", m.IP, peerPort) }
 
 func memberIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
-// scenario is one run: members, a process of clients, and a nemesis that injects faults until the
-// quiet period.
+// A scenario drives a run. It owns the members, the client process, and the nemesis that injects faults until the quiet
+// period.
 type scenario struct {
 	w       *world
 	members []*machine
 	client  *machine
-	// operators are the machines from which members are changed, in runs with spare machines.
+	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
-	// drill is the machine of the fault "recover", or nil in runs without it.
+	// drill is the machine used by the "recover" fault, or nil if the run has no such fault.
 	drill   *machine
 	nemesis *nemesis
 }
 
-// newScenario adds the machines and plans what will happen to them. Parameter memberArgs has
-// additional arguments for toy members.
+// newScenario creates the machines and schedules the run's events. memberArgs holds extra arguments for toy members.
 func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	s := &scenario{w: w}
 	w.onEnd = s.ended
@@ -55,7 +54,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		}))
 	}
 	w.recording.begin(s.members)
-	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)}, endsItself: true})
+	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)}, mayExit: true})
 	s.addOperators(faults)
 
 	patience := int64(readBackAfter)
@@ -104,8 +103,8 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	return s
 }
 
-// memberArgs returns the arguments of a member's process: name, address, the initial cluster in the form
-// of the agent's flag, the limits.
+// memberArgs returns the arguments for a member's process: its name, its address, the initial cluster in flag syntax,
+// and the knobs.
 func (s *scenario) memberArgs(m *machine, initial []*machine) []string {
 	peers := make([]string, len(initial))
 	for i, one := range initial {
@@ -154,12 +153,12 @@ func (s *scenario) powerOn(m *machine) {
 // restartPause is how long an operator takes to restart a member that has exited.
 const restartPause = 500_000_000
 
-// ended decides what happens to a machine whose process has ended.
+// ended classifies a process exit as expected or as a crash, and schedules a restart if appropriate.
 func (s *scenario) ended(m *machine, e engine.Exit) {
-	w, stopped := s.w, m.cond.stopAsked > 0
+	w, stopped := s.w, m.cond.stopRequested > 0
 	w.outageAtEnd(m, e)
 	w.silence(m.Name, "")
-	m.cond.stopAsked = 0
+	m.cond.stopRequested = 0
 	switch {
 	case m == s.client || slices.Contains(s.operators, m):
 		if e.Killed || e.Code != 0 {
@@ -173,7 +172,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		return
 	case m.node != nil && w.formation.ended(m, e):
 		return
-	case m.Panicked(): // no fault excuses a panic, not even a kill that came before its last output
+	case m.Panicked(): // no fault excuses a panic, even if the process was killed while printing it
 		w.crash(m, e.Text)
 		return
 	case e.Killed, stopped && e.Exited && e.Code == 0:
@@ -187,16 +186,16 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && (!w.tookPart(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1: // it got no answer in time
+	case m.membership.joins > 0 && (!w.participated(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1: // joining timed out
 		fallthrough
-	case m.isForeign() && e.Exited && e.Code == 1: // a member has told it that its log is missing
+	case m.isForeign() && e.Exited && e.Code == 1: // a peer reported that its log is missing
 		m.cond.downUntil = w.Now() + restartPause
 		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 		return
 	case !m.cond.excuses(e, w.Now()):
 		w.crash(m, e.Text)
 		return
-	case m.cond.destroyed == rotten && w.tookPart(m):
+	case m.cond.destroyed == rotten && w.participated(m):
 		w.violate("%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s", m.Name, strings.Join(m.Output(), " | "))
 		return
 	}
@@ -213,8 +212,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 }
 
-// tookPart reports whether the machine's last process lived long enough to have a role.
-func (w *world) tookPart(m *machine) bool {
+// participated reports whether the machine's most recent process has reported a Raft role.
+func (w *world) participated(m *machine) bool {
 	for i := len(w.roles) - 1; i >= 0; i-- {
 		if r := &w.roles[i]; r.Member == m.Name {
 			return r.Life == m.Incarnation
@@ -226,15 +225,15 @@ func (w *world) tookPart(m *machine) bool {
 // endFaults ends phase one.
 func (s *scenario) endFaults() {
 	s.w.log("all", "quiet", "quiet period: no more faults are injected")
-	s.mend()
+	s.heal()
 }
 
-// mend undoes all faults and starts all members that are down.
-func (s *scenario) mend() {
+// heal heals all faults and restarts the members that are down.
+func (s *scenario) heal() {
 	s.nemesis.healAll()
 	for _, m := range s.members {
 		m.heal()
-		s.powerOn(m) // a destroyed member gets power too, so that connections to it are refused
+		s.powerOn(m) // power on destroyed members too, so that connections to them are refused
 		m.cond.downUntil = min(m.cond.downUntil, s.w.Now())
 		if m.cond.destroyed == "" || m.Incarnation == 0 {
 			s.startIfDown(m)
@@ -242,7 +241,7 @@ func (s *scenario) mend() {
 	}
 }
 
-// up counts the members that run, are not paused and have not been destroyed.
+// up returns the number of members that are running and not paused, hung or destroyed.
 func (s *scenario) up() int {
 	n := 0
 	for _, m := range s.members {

@@ -5,45 +5,44 @@ import (
 	"strconv"
 )
 
-// Each process of a member has interrupts at one point in 1 to 1<<(fewestPoints-1), and there one time in 1 to
-// 1<<(fewestTimes-1).
+// Each process enables one in 2^i interrupt points, and an enabled point fires one in 2^j times. These constants are
+// the exclusive upper bounds of i and j.
 const (
-	fewestPoints = 7
-	fewestTimes  = 9
+	maxPointShift = 7
+	maxRateShift  = 9
 )
 
-// interrupts draws the value of interruptVariable for a process. Half of the runs have none.
+// interrupts returns the value of build.InterruptsEnv for a process. Half of the runs have no interrupts.
 func (d draws) interrupts(life uint64) string {
 	if d.at(forInterrupts, 0, 0)%2 == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%d/%d/%d", d.between(forInterrupts, life, 1, 1, 1<<31-1),
-		1<<d.between(forInterrupts, life, 2, 0, fewestPoints), 1<<d.between(forInterrupts, life, 3, 0, fewestTimes))
+		1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
 }
 
-// Each process of a member delays its goroutines one time in 1<<mostLate to 1<<(leastLate-1). Some
-// members are delayed a lot, most hardly at all, because each delay costs a turn.
+// Each process delays one in 2^n goroutine wake-ups, where n is in [minDelayShift, maxDelayShift). Most processes are
+// rarely delayed, because each delay costs a turn.
 const (
-	mostLate  = 4
-	leastLate = 12
+	minDelayShift = 4
+	maxDelayShift = 12
 )
 
-// lateness draws how often the goroutines of a process are delayed. It is the value of
-// lateVariable.
+// lateness returns the value of build.DelayEnv, which sets how often a process's goroutines are delayed.
 func (d draws) lateness(life uint64) string {
-	return strconv.FormatInt(1<<d.between(forLate, life, 0, mostLate, leastLate), 10)
+	return strconv.FormatInt(1<<d.between(forLate, life, 0, minDelayShift, maxDelayShift), 10)
 }
 
-// Prices of work, as powers of two in nanoseconds. At the highest ones writing 20 KB takes a sixth
-// of a second, and a listing of a hundred keys a fifth. A member that needs seconds for each snapshot
-// would never catch up in runs that keep hardly any log.
+// Bounds on the cost of work, as base-2 logarithms of nanoseconds. At the maximum, writing 20 KB takes about 1/6 s and
+// listing 100 keys about 1/5 s. With higher costs, snapshots would take seconds, and members could never catch up in
+// runs that retain little log.
 const (
-	mostPerByte = 13
-	leastItem   = 8
-	mostPerItem = 21
+	maxByteCost = 13
+	minItemCost = 8
+	maxItemCost = 21
 )
 
-// workPrices draws the prices of a process. It is the value of workVariable.
+// workPrices returns the value of build.WorkEnv, which sets a process's per-byte and per-item costs.
 func (d draws) workPrices(life uint64) string {
-	return fmt.Sprintf("%d/%d", int64(1)<<d.between(forWork, life, 0, 0, mostPerByte), int64(1)<<d.between(forWork, life, 1, leastItem, mostPerItem))
+	return fmt.Sprintf("%d/%d", int64(1)<<d.between(forWork, life, 0, 0, maxByteCost), int64(1)<<d.between(forWork, life, 1, minItemCost, maxItemCost))
 }

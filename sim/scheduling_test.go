@@ -31,11 +31,11 @@ func TestLatenessIsDrawnForEachLife(t *testing.T) {
 	for incarnation := range 200 {
 		drawn[draws(7).lateness(life(1, incarnation))] = true
 	}
-	assert.Len(t, drawn, leastLate-mostLate)
+	assert.Len(t, drawn, maxDelayShift-minDelayShift)
 	for share := range drawn {
 		n, err := strconv.Atoi(share)
 		require.NoError(t, err)
-		assert.True(t, n >= 1<<mostLate && n < 1<<leastLate, share)
+		assert.True(t, n >= 1<<minDelayShift && n < 1<<maxDelayShift, share)
 	}
 }
 

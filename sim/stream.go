@@ -10,10 +10,10 @@ type stream struct {
 	frames   frameReader
 	// The following fields are used only for responses to a client.
 	responses bool
-	leaders   int   // number of leaders when the client last sent data
-	waiting   bool  // nothing has arrived since then
+	leaders   int   // Counts.Leaders when the client last sent data
+	waiting   bool  // no response data has arrived since the client last sent data
 	since     int64 // when the oldest unread data arrived
-	resumed   bool  // the client has read that data after a long pause, and sent nothing since
+	resumed   bool  // the client read after a long pause and has sent nothing since
 }
 
 // longUnread is how long a response must remain unread to count as a pause.
@@ -21,7 +21,7 @@ const longUnread = 1_000_000_000
 
 func (w *world) tap(dialer, listener *engine.Machine) (engine.Tap, engine.Tap) {
 	out := &stream{from: w.machines[dialer.Index], to: w.machines[listener.Index]}
-	out.back = &stream{from: out.to, to: out.from, back: out, responses: out.from.endsItself}
+	out.back = &stream{from: out.to, to: out.from, back: out, responses: out.from.mayExit}
 	return out, out.back
 }
 

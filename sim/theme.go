@@ -9,23 +9,26 @@ import (
 	"holdfast/sim/limits"
 )
 
-// theme restricts a run to a few related kinds of faults and operations, which then occur often. A bug that needs two or three
-// of them to coincide is found much sooner than in a run that mixes all kinds (Groce et al., "Swarm Testing", 2012).
+// A theme restricts a run to a few related kinds of faults and operations, which then occur often. A bug that needs two
+// or three of them to coincide is found much sooner than in a run that mixes all kinds (Groce et al., "Swarm Testing",
+// 2012).
 type theme struct {
 	name string
-	// A run has the kinds of faults in always, and up to three of those in some at half the rate.
-	// The kinds also determine whether it has spare machines, restores, backups and users. Names are
-	// separated by spaces. If always is empty, the seed chooses from all kinds.
+	// always and some are space-separated lists of fault kinds. A run uses every kind in always, and up to three from
+	// some at half the rate. The kinds also determine whether it has spare machines, restores, backups and users. If
+	// always is empty, the seed chooses from all kinds.
 	always, some string
-	// closing is the kind of the last fault, see drawClosing; empty: a third of the runs have one, of any kind.
+	// closing is the kind of the last fault (see drawClosing). If it is empty, a third of the runs get a random closing
+	// fault.
 	closing string
-	// A run has the first of these workloads, and one or two of the others; empty: the seed chooses from all workloads.
+	// workloads is a space-separated list. A run uses the first and one or two of the others. If it is empty, the seed
+	// chooses from all workloads.
 	workloads string
-	// formation lists the modes in which the cluster may form; empty: the cluster is static.
+	// formation lists the allowed formation modes. If it is empty, the cluster is static.
 	formation string
 	// silent makes the clients stop with the last fault.
 	silent bool
-	// tune, if set, adjusts the drawn plan.
+	// tune, if set, adjusts the generated plan.
 	tune func(*Plan)
 }
 
@@ -105,7 +108,7 @@ func (o *Options) applyTheme() theme {
 	return t
 }
 
-// drawWork chooses the workloads of a run with this theme, unless they are given.
+// drawWork chooses the workloads for a run with this theme. If the theme lists none, it falls back to given.
 func (t *theme) drawWork(d draws, given []string) []Work {
 	if names := strings.Fields(t.workloads); len(names) > 0 {
 		given = d.subset(drawThemeWorkloads, names[:1:1], names[1:], 2)
@@ -113,7 +116,7 @@ func (t *theme) drawWork(d draws, given []string) []Work {
 	return drawWork(d, given)
 }
 
-// subset draws n times from all names, and appends those that are not yet in the list.
+// subset picks n random names from all and appends them to list, skipping duplicates.
 func (d draws) subset(which uint64, list, all []string, n uint64) []string {
 	for i := range n {
 		if name := all[d.at(forOptions, which, i)%uint64(len(all))]; !slices.Contains(list, name) {

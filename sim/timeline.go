@@ -5,11 +5,11 @@ import (
 	"io"
 )
 
-// timeline writes a run as text in columns, one line per change of state.
+// timeline writes a run's events as aligned text, one per line.
 type timeline struct {
-	w   io.Writer  // nil: no output
+	w   io.Writer  // nil disables output
 	err error      // the first write error
-	rec *Recording // nil: none
+	rec *Recording // optional
 }
 
 func (t *timeline) line(nanos int64, who, what, detail string) {

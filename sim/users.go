@@ -6,18 +6,18 @@ import (
 	"holdfast/jepsen"
 )
 
-// passwordMemory is the limit that says how much memory the hash of a password takes, in KiB, and leastMemory the least
-// that the hash accepts. With the store's own 19 MiB passwords would cost more than the rest of a run.
+// passwordMemory names the limit on the memory used to hash a password, in KiB, and minPasswordMemory is its lowest
+// valid value. With the default of 19 MiB, hashing would dominate the run time.
 const (
-	passwordMemory = "node/auth.memoryKiB"
-	leastMemory    = 8
+	passwordMemory    = "node/auth.memoryKiB"
+	minPasswordMemory = 8
 )
 
-// drawUsers draws whether clients have users and roles, whose rights change, unless the workloads are given. Runs with an
-// earlier version have none, because it may not know them.
+// drawUsers decides whether to add the workload with users, roles and changing permissions. It is not added to explicit
+// workloads, or in mixed-version runs, because the earlier version may not support it.
 func (p *Plan) drawUsers(d draws, o *Options) {
 	oneIn := uint64(costlyOneIn)
-	if p.Spares > 0 || p.Restores { // members that join and restores are the hard cases of access control
+	if p.Spares > 0 || p.Restores { // joins and restores are the hardest cases for access control
 		oneIn = 2
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
@@ -25,7 +25,7 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
 	}
 	if p.hasUsers() {
-		p.setLimit(passwordMemory, leastMemory)
+		p.setLimit(passwordMemory, minPasswordMemory)
 	}
 }
 

@@ -12,18 +12,17 @@ import (
 	"holdfast/sim/engine"
 )
 
-// progressWithin is the virtual time after the end of all faults within which the cluster must have
-// confirmed a write.
+// progressWithin is the virtual time allowed after the last fault for the cluster to acknowledge a write.
 const progressWithin = 15 * time.Second
 
-// gonePatience is how long the client that reads everything back tries a member that is gone for good.
-// If the others have stopped before there was a leader, its write is the first.
-const gonePatience = 7 * time.Second
+// absentTimeout is how long the read-back client retries a member that is permanently down. It extends progressWithin,
+// because that client's write can be the first one after the last fault.
+const absentTimeout = 7 * time.Second
 
-// checkLimit bounds the checkers that search, in real time.
+// checkLimit is the real-time limit for search-based checkers.
 const checkLimit = 4 * time.Second
 
-// evaluate determines the verdict of a run. If several apply the most serious one counts.
+// evaluate determines the verdict of a run. If several verdicts apply, it picks the most serious.
 func (w *world) evaluate(rep *Report, finished bool) error {
 	history, err := jepsen.ReadHistory(bytes.NewReader(w.history))
 	if err != nil {
@@ -38,7 +37,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	run := w.evidence(history, finished)
 	w.recording.evidence(run)
 	rep.Stats = w.stats(run)
-	w.countProbes(run, &rep.Stats, w.stopsAsked)
+	w.countProbes(run, &rep.Stats, w.stopRequests)
 	rep.Probes = w.probeCounts
 	if w.formation != nil {
 		rep.Checks = w.formation.check(run)
@@ -81,8 +80,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	return nil
 }
 
-// These checkers have the lowest priority: they find missing answers, not wrong ones, and a crash
-// explains those.
+// These checkers have the lowest priority, because they detect missing responses, which a crash would explain.
 const (
 	serviceChecker = "service"
 	formedChecker  = "formed"
@@ -90,8 +88,8 @@ const (
 
 var checkLimits = jepsen.Limits{Total: checkLimit, PerKey: checkLimit / 2, KeyOperations: 200}
 
-// check runs all checkers. Toy members of tests have no committed log; then only the checkers run
-// that need none.
+// check runs the checkers. If there is no committed log, as with the toy members in tests, it skips the checkers that
+// need one.
 func check(run *jepsen.Run) []jepsen.Result {
 	var out []jepsen.Result
 	for _, c := range jepsen.Checkers() {
@@ -103,9 +101,9 @@ func check(run *jepsen.Run) []jepsen.Result {
 	return out
 }
 
-// evidence collects everything that the checkers look at.
+// evidence assembles the input for the checkers.
 func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
-	absent := map[string]bool{} // read by key only
+	absent := map[string]bool{} // never iterated
 	for _, m := range w.machines {
 		absent[m.Name] = m.absent()
 	}
@@ -130,16 +128,14 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	return run
 }
 
-// accountable returns the part of the clients' history for which the cluster is responsible.
-// Clients report an operation when it has ended. So the history of a run that was stopped early
-// lacks those still in progress: those of each client that began together, after the last one that it
-// reported. The history is complete up to the earliest of these moments. An operation that spans
-// this moment is kept as one that may have happened.
+// accountable returns the complete prefix of the client history. Clients report operations on completion, so a run that
+// was stopped early lacks those still in progress. The history is complete only up to the earliest of the clients' last
+// reports. A write that spans that point is kept with an unknown outcome.
 func accountable(history jepsen.History, finished bool) jepsen.History {
 	if finished || len(history) == 0 {
 		return history
 	}
-	last := map[int]int64{} // read by key, and for its least value
+	last := map[int]int64{} // iterated only to find the minimum
 	for i := range history {
 		o := &history[i]
 		last[o.Client()] = max(last[o.Client()], o.Return)
@@ -190,9 +186,8 @@ func checked(list []jepsen.Result) string {
 	return "checked: " + strings.Join(parts, ", ")
 }
 
-// progress returns what the clients did not get after the last fault; empty: nothing is missing.
-// They need a confirmed write in time, if they wrote at all, and everything must have been read
-// back through each member whose disk was not destroyed.
+// progress describes a liveness failure after the last fault, or returns "" if there is none. A write must be
+// acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
 func (w *world) progress(history jepsen.History, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
 		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishWithin))
@@ -200,16 +195,16 @@ func (w *world) progress(history jepsen.History, finished bool) string {
 	if len(w.plan.Workloads) == 0 {
 		return ""
 	}
-	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures last into the quiet period
-		if lack := w.lackOfWrites(history); lack != "" {
+	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures can extend into the quiet period
+		if lack := w.missingWrites(history); lack != "" {
 			return lack
 		}
 	}
-	return w.lackOfReads(history)
+	return w.missingReads(history)
 }
 
-// lackOfWrites returns what is wrong if the first confirmed write came too late, or not at all.
-func (w *world) lackOfWrites(history jepsen.History) string {
+// missingWrites returns an error message if no write was acknowledged in time after the last fault, or "" otherwise.
+func (w *world) missingWrites(history jepsen.History) string {
 	wrote := int64(-1)
 	for i := range history {
 		o := &history[i]
@@ -224,7 +219,7 @@ func (w *world) lackOfWrites(history jepsen.History) string {
 	within := progressWithin
 	for _, m := range w.machines {
 		if m.absent() {
-			within += gonePatience
+			within += absentTimeout
 		}
 	}
 	if took := time.Duration(wrote) - quietAt; took > within {
@@ -233,16 +228,15 @@ func (w *world) lackOfWrites(history jepsen.History) string {
 	return ""
 }
 
-// lackOfReads returns what could not be read back; empty: everything could. One client reads
-// everything from each member in turn. It repeats a read until it gets an answer, or gives up well
-// after the faults. So one read that never succeeded is enough. What this client writes before that
-// must also have been confirmed.
-func (w *world) lackOfReads(history jepsen.History) string {
+// missingReads returns an error message if the final read-back failed, or "" otherwise. One client reads every key from
+// each member in turn, retrying until well after the last fault, so a single read that never succeeds is a failure.
+// That client's preceding write must also be acknowledged.
+func (w *world) missingReads(history jepsen.History) string {
 	type read struct {
 		op          jepsen.Kind
 		key, member string
 	}
-	reader, confirmed := 0, map[read]bool{} // read by key only
+	reader, confirmed := 0, map[read]bool{} // never iterated
 	tried, wrote := "", false
 	for _, work := range w.plan.Workloads {
 		reader += work.Clients
@@ -264,7 +258,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 			asked = append(asked, r)
 		}
 		ok := o.Outcome == jepsen.OK
-		if o.Op == jepsen.Watch { // it counts once its response header has arrived
+		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
 			ok = o.EtcdIndex != 0
 		}
 		if ok || history.OthersHavePlaces(o) {
@@ -276,7 +270,7 @@ func (w *world) lackOfReads(history jepsen.History) string {
 		return fmt.Sprintf("the final write of %s was not acknowledged by any member, long after all faults were healed at %v", tried, quietAt)
 	}
 	for _, m := range w.machines {
-		if m.endsItself || m.absent() {
+		if m.mayExit || m.absent() {
 			continue
 		}
 		for _, r := range asked {
@@ -304,7 +298,7 @@ func (rep *Report) count(history jepsen.History) {
 		if p := history[i].Client(); p < clients {
 			rep.Operations[p]++
 		}
-		// Clients provoke these rejections, so they say nothing about the availability of the cluster.
+		// Clients provoke these rejections deliberately, so they do not reflect the cluster's availability.
 		if o := &history[i]; o.Denied() || o.Op.Manages() && o.Status/100 == 4 {
 			continue
 		}
@@ -321,21 +315,21 @@ func (rep *Report) count(history jepsen.History) {
 
 // Stats counts rare events of a run.
 type Stats struct {
-	LeaderChanges  int `json:"leader_changes"`   // terms with a leader, without the first
+	LeaderChanges  int `json:"leader_changes"`   // terms with a leader, excluding the first
 	Installs       int `json:"installs"`         // snapshots that a member installed from its leader
-	LossyPowerCuts int `json:"lossy_power_cuts"` // power cuts that lost unsynced bytes or names
-	WrappedWatches int `json:"wrapped_watches"`  // watches during which the event ring wrapped, or that got error 401
-	LateExpiries   int `json:"late_expiries"`    // keys that expired in another clock session than the one in which they were set
+	LossyPowerCuts int `json:"lossy_power_cuts"` // power cuts that lost unsynced data or directory entries
+	WrappedWatches int `json:"wrapped_watches"`  // watches that overflowed the event history or got error 401
+	LateExpiries   int `json:"late_expiries"`    // keys that were set and expired in different clock sessions
 	Expiries       int `json:"expiries"`
-	// Returns counts the members that came back after the last fault. Useless is the longest time
-	// that one of them took to catch up.
+	// Returns is the number of members that returned after the last fault. Useless is the longest time that any of them
+	// took to catch up.
 	Returns int           `json:"returns"`
 	Useless time.Duration `json:"useless"`
 }
 
 func (w *world) stats(run *jepsen.Run) Stats {
 	s := Stats{LossyPowerCuts: w.counts.LossyPowerCuts}
-	terms := map[uint64]bool{} // counted only
+	terms := map[uint64]bool{} // never iterated
 	for _, r := range run.Roles {
 		if r.State == "leader" {
 			terms[r.Term] = true
@@ -350,21 +344,20 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	return s
 }
 
-// countCommits counts installed snapshots and expired keys. A process reports its first role after
-// it has restored its own snapshot. A state that it restores later came from a leader, or replaces
-// one that did.
+// countCommits counts installed snapshots and expired keys. A process restores its local snapshot before it reports its
+// first role, so any later restore counts as an install.
 func (s *Stats) countCommits(run *jepsen.Run) {
 	type life struct {
 		member string
 		n      int
 	}
-	begun := map[life]int64{} // read by key only
+	begun := map[life]int64{} // never iterated
 	for _, r := range run.Roles {
 		if at := (life{r.Member, r.Life}); begun[at] == 0 {
 			begun[at] = r.At
 		}
 	}
-	set := map[string]uint64{} // key: the session in which it was last set
+	set := map[string]uint64{} // clock session in which each key was last set
 	seen := uint64(0)
 	for _, c := range run.Commits {
 		if c.Restored && c.At > begun[life{c.Member, c.Life}] && begun[life{c.Member, c.Life}] > 0 {
@@ -390,7 +383,7 @@ func (s *Stats) countCommits(run *jepsen.Run) {
 }
 
 func (s *Stats) countWatches(run *jepsen.Run) {
-	applied := map[string][]*jepsen.Commit{} // by member; read by key only
+	applied := map[string][]*jepsen.Commit{} // keyed by member; never iterated
 	for i := range run.Commits {
 		c := &run.Commits[i]
 		applied[c.Member] = append(applied[c.Member], c)

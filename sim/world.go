@@ -9,13 +9,13 @@ import (
 	"holdfast/sim/engine"
 )
 
-// applyWatch is called for each log entry that no member had applied before, while a fault lasts.
+// An applyWatch is notified the first time any member applies each log entry, for the duration of a fault.
 type applyWatch struct {
 	fault  int
 	notify func()
 }
 
-// world is the state of one run: the simulated machines, and everything that they have reported.
+// world holds the state of a run: the simulated machines and everything they have reported.
 type world struct {
 	*engine.World
 	net       *engine.Network
@@ -23,62 +23,62 @@ type world struct {
 	plan      Plan
 	machines  []*machine
 	timeline  *timeline
-	history   []byte       // JSON lines, as the clients noted them
-	logs      io.Writer    // what processes print; nil: nowhere
-	recording *Recording   // nil: none
-	leader    *machine     // the member that last reported to be the leader, until it reports something else or dies
+	history   []byte       // JSON lines reported by the clients
+	logs      io.Writer    // optional; receives the output of all processes
+	recording *Recording   // optional
+	leader    *machine     // most recently elected leader; nil after it steps down or exits
 	applied   uint64       // the highest log index that any member has applied
-	applying  []applyWatch // in the order in which they were added
+	applying  []applyWatch // in registration order
 
-	commits []jepsen.Commit // what the members reported; sorted by time, except that a process can be slightly ahead in its turn
+	commits []jepsen.Commit // reported by members, in time order except for small skews within a turn
 	roles   []jepsen.Role
 	votes   []jepsen.Vote
-	// What members reported about who is a member.
+	// Membership and access control reports.
 	tables         []jepsen.Table
 	memberRequests []jepsen.MemberRequest
 	silences       []jepsen.Silence
 	access         []jepsen.Access
-	states         [64]reportedState // the latest ones, see notedState
-	table          jepsen.Table      // the newest of tables
-	onTable        func()            // called when there is a newer one
+	states         [64]reportedState // ring buffer of recent states; see notedState
+	table          jepsen.Table      // most recent member table
+	onTable        func()            // called when table changes
 	joined         []jepsen.Joined
-	// membersStep is called at each step of a change of members, see memberStep.
+	// membersStep is called at each step of a membership change.
 	membersStep func(memberStep, *jepsen.Configuration)
-	// onlyHung reports whether the hung disk of a member is the only fault, see nemesis.onlyHung.
+	// onlyHung reports whether a member's hung disk is the only fault. See nemesis.onlyHung.
 	onlyHung func(m *machine, since int64) bool
 	// onRestore is called at each step of a restore.
 	onRestore func(restoreStep, *machine)
 
-	formation *formation // nil: the cluster is static
+	formation *formation // nil if the cluster is static
 
-	onEnd      func(*machine, engine.Exit) // handles the end of a process
-	crashes    []string                    // processes that ended without a reason
-	violations []string                    // what must never happen, as seen by the host
-	stalls     []jepsen.Stall              // when clocks were stopped
-	outages    []jepsen.Outage             // when clients lost connections to members without their fault
-	stopsAsked []stopAsked
-	stopped    bool // it was stopped at the requested step
-	toys       bool // the members are toys of a test
-	counts     Counts
-	covered    build.Coverage
+	onEnd        func(*machine, engine.Exit) // called when a process exits
+	crashes      []string                    // unexpected process exits
+	violations   []string                    // invariant violations detected by the host
+	stalls       []jepsen.Stall              // periods in which a clock was stopped
+	outages      []jepsen.Outage             // periods in which dropped client connections are expected
+	stopRequests []stopRequested
+	stopped      bool // the run was stopped by Options.UntilStep
+	toys         bool // the members are test stubs
+	counts       Counts
+	covered      build.Coverage
 	probeCounts
 	logChecker
 }
 
-// Counts counts the events of a run.
+// Counts holds event totals for a run.
 type Counts struct {
 	Turns, Steps   uint64
 	Starts         int
 	Kills          int
-	Stops          int // processes that ended in order, because they were asked to
+	Stops          int // graceful shutdowns
 	PowerCuts      int
-	LossyPowerCuts int // those that lost unsynced data
+	LossyPowerCuts int // power cuts that lost unsynced data
 	Partitions     int
-	Leaders        int // reports of members that they are the leader
+	Leaders        int // elections won
 	DiskErrors     int
-	Refusals       int            // processes that exited for a reason that the nemesis gave them
-	HeldUp         int            // segments that met a cut link
-	Faults         map[string]int // faults that struck, by kind
+	Refusals       int            // exits explained by an injected fault
+	HeldUp         int            // segments held up by a cut link
+	Faults         map[string]int // injected faults, by kind
 }
 
 func (c *Counts) fault(kind string) {
@@ -103,17 +103,17 @@ func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *wor
 	return w
 }
 
-// add adds a machine.
+// add registers m with the world and returns it.
 func (w *world) add(m *machine) *machine {
 	m.w, w.machines = w, append(w.machines, m)
 	w.Add(&m.Machine)
 	return m
 }
 
-// log writes a line of the timeline.
+// log adds a line to the timeline at the current time.
 func (w *world) log(who, what, detail string) { w.timeline.line(w.Now(), who, what, detail) }
 
-// crash records that a process ended without a reason.
+// crash records an unexpected exit and copies the process's last output to the timeline.
 func (w *world) crash(m *machine, text string) {
 	w.crashes = append(w.crashes, m.Name+": "+text)
 	for _, line := range m.Output() {
@@ -121,7 +121,7 @@ func (w *world) crash(m *machine, text string) {
 	}
 }
 
-// hit counts a fault that takes effect.
+// hit records that a fault has taken effect.
 func (w *world) hit(f *Fault) {
 	w.counts.fault(f.Kind)
 	w.recording.hit(f.ID, w.Now())
