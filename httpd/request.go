@@ -49,7 +49,7 @@ func (r *Request) release() {
 }
 
 var (
-	headerAuthorization = []byte(fasthttp.HeaderAuthorization)
+	headerAuthorization = []byte("Authorization")
 	headerConsulToken   = []byte("X-Consul-Token")
 	tokenParameter      = []byte("token=")
 )

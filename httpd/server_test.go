@@ -82,7 +82,7 @@ func TestIdleConnections(t *testing.T) {
 // than the write timeout.
 func TestErrorsAfterIdleTime(t *testing.T) {
 	const patience = 50 * time.Millisecond
-	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience})
+	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience, BodyTimeout: patience})
 	f.put("/k", "v")
 	// An in-memory network ignores the deadline of a write that fits into its buffer.
 	ln, err := transport.TCP().Listen("127.0.0.1:0")

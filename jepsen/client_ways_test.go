@@ -55,7 +55,7 @@ func sent(t *testing.T) (parameters, headers map[string]bool) {
 
 // Clients send every parameter that the API supports. This test fails for a new parameter until a workload uses it.
 func TestEveryParameterIsSent(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "../httpd/params.go", nil, parser.SkipObjectResolution)
+	file, err := parser.ParseFile(token.NewFileSet(), "../httpd/etcdv2/params.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
 	parameters, _ := sent(t)
 	known := 0
