@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reporting is a world of members that report configurations.
+// reporting is a test world whose members report configurations.
 type reporting struct {
 	*world
 	t       *testing.T
@@ -28,7 +28,7 @@ func newReporting(t *testing.T, n int) *reporting {
 	return r
 }
 
-// configured makes member i report a configuration with some voters.
+// configured makes member i report a configuration with the given voters.
 func (r *reporting) configured(i int, stage string, index, term uint64, voters ...int) {
 	c := jepsen.Configuration{Stage: stage, Index: index, Term: term}
 	for _, v := range voters {
@@ -44,8 +44,8 @@ func (r *reporting) leads(i int, term uint64) {
 	r.configurations.commits(term)
 }
 
-// The majority is that of the voters, not of all machines. Until a change is committed either
-// configuration may be in force.
+// A majority is counted over the voters, not all machines. Until a change commits, either configuration can be in
+// effect.
 func TestMajorityOfVoters(t *testing.T) {
 	r := newReporting(t, 5)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
@@ -72,7 +72,7 @@ func TestMajorityOfVoters(t *testing.T) {
 	assert.Len(t, r.violations, 2, "three of five are")
 }
 
-// A leader changes the configuration when the last change and an entry of its own term are committed.
+// A leader can change the configuration only after committing the previous change and an entry of its own term.
 func TestChangesOneByOne(t *testing.T) {
 	r := newReporting(t, 3)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1)
@@ -92,7 +92,7 @@ func TestChangesOneByOne(t *testing.T) {
 	assert.Len(t, r.violations, 2, "a follower stores what it gets")
 }
 
-// A member that deletes the entry of a configuration uses the one before again.
+// A member that deletes a configuration entry must revert to the previous configuration.
 func TestChangeIsUndone(t *testing.T) {
 	for _, undone := range []bool{true, false} {
 		r := newReporting(t, 3)
@@ -112,7 +112,7 @@ func TestChangeIsUndone(t *testing.T) {
 	}
 }
 
-// A member that starts again uses the last configuration in its log, which may be later than its snapshot.
+// A restarted member uses the last configuration in its log, which can be newer than its snapshot.
 func TestChangeIsUndoneAfterAStart(t *testing.T) {
 	r := newReporting(t, 3)
 	own := r.members[0].m

@@ -17,7 +17,7 @@ func drawn(seed uint64, nodes int) Decisions {
 	return decide(&Options{Seed: seed, Nodes: nodes, Duration: time.Minute})
 }
 
-// Logs are read as they were written, and a changed line is detected.
+// A log survives a round trip, and an edited line is detected.
 func TestDecisionsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), rapid.SampledFrom([]int{3, 5}).Draw(t, "nodes"))
@@ -40,7 +40,7 @@ func TestDecisionsRoundTrip(t *testing.T) {
 	})
 }
 
-// Decisions that have not been played have no end and count as edited.
+// Decisions without a verdict have no end record and count as edited.
 func TestUnplayedDecisions(t *testing.T) {
 	d := drawn(1, 3)
 	var b bytes.Buffer
@@ -52,7 +52,7 @@ func TestUnplayedDecisions(t *testing.T) {
 	assert.Empty(t, got.Verdict)
 }
 
-// A log that cannot be played is refused with the line, or the fault, and the reason.
+// The error for an invalid log identifies the line or fault, and the reason.
 func TestBadDecisions(t *testing.T) {
 	d := drawn(1, 3)
 	d.Plan.Spares, d.Faults, d.Verdict = 0, nil, VerdictOK
@@ -83,7 +83,7 @@ func TestBadDecisions(t *testing.T) {
 	}
 }
 
-// The smallest and greatest N of every kind are accepted, and those beyond are not.
+// The minimum and maximum N of every kind are accepted, and values outside them are rejected.
 func TestFaultNumbers(t *testing.T) {
 	for i := range kinds {
 		k, d := &kinds[i], drawn(1, 3)
@@ -97,7 +97,7 @@ func TestFaultNumbers(t *testing.T) {
 	}
 }
 
-// Any change of a log is detected, also in its last line.
+// Any edit to a log is detected, even in its last line.
 func TestTouchedDecisionsShow(t *testing.T) {
 	d := drawn(1, 3)
 	d.Module, d.Commit, d.Hash, d.Verdict = "m", "c", 0x1234, VerdictOK
@@ -111,7 +111,7 @@ func TestTouchedDecisionsShow(t *testing.T) {
 		`{"id":1,`:             `{"id":10001,`,
 		`"0x0000000000001234"`: `"0x0000000000001235"`,
 		`"verdict":"ok"`:       `"verdict":"safety"`,
-		`"hash":`:              `"hash" :`, // a change of the format only
+		`"hash":`:              `"hash" :`, // whitespace only
 		"\n" + `{"end"`:        "\n" + `{"id":5000,"kind":"kill","at":3000000000,"member":"m1"}` + "\n" + `{"end"`,
 		`,"sum":"0x`:           `,"sum":"0xf`,
 	} {
@@ -123,8 +123,7 @@ func TestTouchedDecisionsShow(t *testing.T) {
 	}
 }
 
-// FuzzReadDecisions checks that no log makes the reader panic, and that accepted ones can be
-// written and read again.
+// FuzzReadDecisions checks that the reader never panics and that accepted logs survive a round trip.
 func FuzzReadDecisions(f *testing.F) {
 	d := drawn(7, 5)
 	var b bytes.Buffer

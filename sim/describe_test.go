@@ -13,8 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// The state of each machine is printed: of a running member, of a destroyed one, and of the
-// clients' machine.
+// The state is printed for a running member, a destroyed member and the client machine.
 func TestDescribe(t *testing.T) {
 	var out bytes.Buffer
 	rec := &Recording{}

@@ -12,7 +12,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// After a failed write or sync of a segment a process may still read its log, and write other files.
+// After a failed segment write or sync, a process can still read its log and write other files.
 func TestLogFailureIsFatal(t *testing.T) {
 	const segment, other = "m1.data/raft/log/00000000000000000001", "m1.data/raft/snapshots/1"
 	type call struct {
@@ -39,7 +39,7 @@ func TestLogFailureIsFatal(t *testing.T) {
 	}
 }
 
-// A write-error waits for a write, also beyond the end of an earlier disk-error.
+// A write-error fault stays armed after an earlier disk-error fault ends.
 func TestWriteError(t *testing.T) {
 	n := testNemesis(t)
 	f := &Fault{ID: 2, Kind: "write-error", Member: "m1", N: 1}

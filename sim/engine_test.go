@@ -11,8 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A run in a used engine is the same as in a new one, even after a run that was stopped with live
-// processes.
+// Reusing an engine does not affect a run, even if the previous run was stopped with live processes.
 func TestEngineKeepsNothing(t *testing.T) {
 	o := toyOptions(6, "good")
 	alone, err := Run(t.Context(), o)

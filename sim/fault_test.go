@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Drawn schedules are valid in a decision log, and every kind of fault is drawn in some seed.
+// Generated schedules are valid, and every kind of fault occurs for some seed.
 func TestScheduleOfManySeeds(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range uint64(400) {
@@ -41,7 +41,7 @@ func TestScheduleOfManySeeds(t *testing.T) {
 	}
 }
 
-// Only the requested kinds of faults are drawn, and none if none are requested.
+// Only the requested kinds of faults are generated. An empty list produces no faults.
 func TestScheduleOfChosenKinds(t *testing.T) {
 	o := Options{Seed: 4, Nodes: 3, Duration: time.Minute, Faults: []string{"kill", "clock-step"}}
 	p := Derive(o)
@@ -52,8 +52,7 @@ func TestScheduleOfChosenKinds(t *testing.T) {
 	assert.Empty(t, Schedule(o, &p))
 }
 
-// In a run of a day the faults are spread over the whole time at the requested pace, and the quiet
-// period is only at its end. A log of it is within the limits.
+// A 24-hour run keeps the requested pace until the final quiet period, and its log stays within the limits.
 func TestScheduleOfADay(t *testing.T) {
 	for seed := range uint64(40) {
 		o := Options{Seed: seed, Nodes: 3, Duration: MaxDuration, OpsPerSecond: 1, Pace: 6 * time.Minute, Module: []byte{0}}
@@ -72,7 +71,7 @@ func TestScheduleOfADay(t *testing.T) {
 	require.ErrorIs(t, o.check(), ErrOptions)
 }
 
-// The faults of a seed do not depend on the duration of the run, as far as it goes.
+// A shorter run's faults are a prefix of a longer run's faults for the same seed.
 func TestScheduleIsAPrefix(t *testing.T) {
 	o := Options{Seed: 7, Nodes: 5, Duration: 30 * time.Second}
 	p := Derive(o)
@@ -80,7 +79,7 @@ func TestScheduleIsAPrefix(t *testing.T) {
 	o.Duration = time.Minute
 	p = Derive(o)
 	long := Schedule(o, &p)
-	lost := func(f Fault) bool { return f.ID >= destructionID } // these have their own times
+	lost := func(f Fault) bool { return f.ID >= destructionID } // destructions are timed separately
 	short, long = slices.DeleteFunc(short, lost), slices.DeleteFunc(long, lost)
 	require.Greater(t, len(long), len(short))
 	for i := range short {
@@ -89,7 +88,7 @@ func TestScheduleIsAPrefix(t *testing.T) {
 	}
 }
 
-// No run has faults at the fastest pace all the time, which would be two a second.
+// No run sustains the fastest pace of two faults per second.
 func TestLongRunsRecover(t *testing.T) {
 	for seed := range uint64(100) {
 		o := Options{Seed: seed, Nodes: 3, Duration: 10 * time.Minute}

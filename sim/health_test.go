@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A process may exit soon after a fault that it met, with status 1. Any other end is a crash.
+// A process is allowed to exit with status 1 soon after a fault. Any other exit is a crash.
 func TestExcuse(t *testing.T) {
 	gaveUp, at := engine.Exit{Exited: true, Code: 1}, int64(5e9)
 	m := &machine{}

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// toy is the guest of the tests, built once. cacheDir has it compiled.
+// toy is the test guest, which is built once and compiled into cacheDir.
 var (
 	toy      []byte
 	cacheDir string
@@ -78,5 +78,5 @@ func advance(t *testing.T, w *world, until int64) {
 	require.NoError(t, w.Run(until, nil))
 }
 
-// reporter returns a process that does not run, as the source of notes.
+// reporter returns a stub process to use as the source of notes.
 func reporter(m *machine) *process { return &process{Process: &engine.Process{}, m: m} }

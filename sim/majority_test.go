@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An entry must be stored by a majority before anybody applies it. One with the same index of another
-// term does not count.
+// An entry must be stored by a majority before it is applied. An entry with the same index but a different term does
+// not count.
 func TestMajority(t *testing.T) {
 	w := testWorld(t, Plan{Nodes: 5})
 	var members []*process

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// changing returns a nemesis of three members and a spare machine, whose processes do not run.
+// changing returns a nemesis with three members and a spare machine, all with stub processes.
 func changing(t *testing.T) *nemesis {
 	n := foreignNemesis(t)
 	w := n.s.w
@@ -26,7 +26,7 @@ func changing(t *testing.T) *nemesis {
 	return n
 }
 
-// table makes a member report a table with some machines and the ids of their members.
+// table reports a member table with the given machine indexes and member IDs.
 func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 	var table jepsen.Table
 	for i := range n.s.members {
@@ -40,8 +40,7 @@ func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 	require.NoError(t, n.s.w.notedTable(reporter(n.s.members[0]), b))
 }
 
-// The machines follow the table: a new member gets a process and an empty disk. A removed one keeps both
-// until its process ends, or until it is added again.
+// A new member gets a process and an empty disk. A removed member keeps both until it exits or is added again.
 func TestMachinesFollowTheTable(t *testing.T) {
 	n := changing(t)
 	m, w := n.s.members, n.s.w
@@ -70,7 +69,7 @@ func TestMachinesFollowTheTable(t *testing.T) {
 	assert.Equal(t, "d", m[1].membership.id)
 }
 
-// What an operator was told must be in the table.
+// Changes acknowledged to an operator must appear in the member table.
 func TestConfirmedChangesAreInTheTable(t *testing.T) {
 	n := changing(t)
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})
@@ -87,8 +86,7 @@ func TestConfirmedChangesAreInTheTable(t *testing.T) {
 	assert.Equal(t, 2, told(operator.Add, "b"), "it was there until it was removed")
 }
 
-// Runs without spare machines are what they were. Those with some change members, and destroy disks only
-// when they replace them.
+// Only runs with spare machines change the membership, and they destroy a disk only to replace it.
 func TestSpareMachines(t *testing.T) {
 	with, total := 0, 1200
 	for seed := range uint64(total) {

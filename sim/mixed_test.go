@@ -16,15 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// toyBefore returns the toy with an additional empty section: another module with the same
-// behaviour.
+// toyBefore returns the toy module with an extra empty section, so it has a different hash but the same behavior.
 func toyBefore() []byte { return append(slices.Clone(toy), 0, 3, 1, 'x', 0) }
 
-// endsAtOnce is WebAssembly that does nothing.
+// endsAtOnce is an empty WebAssembly module.
 var endsAtOnce = []byte("\x00asm\x01\x00\x00\x00")
 
-// mixedOptions returns the options of a toy run in which m1 is upgraded, m2 never is, and m3 has
-// the present version from the start.
+// mixedOptions returns the options for a toy run in which m1 is upgraded, m2 is not, and m3 starts on the current
+// version.
 func mixedOptions(before []byte) Options {
 	o := toyOptions(6, "good")
 	o.Before = before
@@ -32,9 +31,8 @@ func mixedOptions(before []byte) Options {
 	return o
 }
 
-// In every run with an earlier version a member is upgraded early enough to matter. In half of the
-// runs another one never is, and some members have the present version from the start. Without an
-// earlier version nothing is drawn.
+// Every mixed-version run upgrades a member early enough to matter. In half of the runs, another member is never
+// upgraded, and some members start on the current version. Single-version runs have no upgrades.
 func TestUpgradesOfManySeeds(t *testing.T) {
 	kept, fresh := 0, 0
 	for seed := range uint64(400) {
@@ -56,7 +54,7 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 		if slices.Contains(p.Upgrades, 0) {
 			fresh++
 		}
-		// An earlier build has no small limits or quota, and may not change members or restore, or know users.
+		// Mixed-version runs have no reduced limits, quota, membership changes, restores or users.
 		p.Upgrades, plain.Limits, plain.Spares, plain.Restores, plain.Backups = nil, nil, 0, false, false
 		plain.Knobs.QuotaBytes = 0
 		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool { return w.Name == "rights" })
@@ -66,8 +64,7 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 	assert.Greater(t, fresh, 100)
 }
 
-// A member is upgraded at its time and keeps its disk. The log names both modules and repeats the
-// run.
+// A member is upgraded on schedule and keeps its disk. The log records both modules and reproduces the run.
 func TestMixedRun(t *testing.T) {
 	var timeline, log bytes.Buffer
 	o := mixedOptions(toyBefore())
@@ -99,7 +96,7 @@ func TestMixedRun(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, first.Line(), again.Line())
 
-	// A log of one version gives the same run with and without the other module.
+	// A single-version log replays identically with or without the earlier module.
 	alone, err := Run(t.Context(), toyOptions(6, "good"))
 	require.NoError(t, err)
 	o.Decisions = toyOptions(6, "good").Decisions
@@ -109,7 +106,7 @@ func TestMixedRun(t *testing.T) {
 	assert.NotEqual(t, first.Hash, alone.Hash)
 }
 
-// Exactly the members of the earlier version run its module.
+// Only members on the earlier version run the earlier module.
 func TestEarlierModuleIsRun(t *testing.T) {
 	o := mixedOptions(endsAtOnce)
 	o.Decisions.Plan.Upgrades = []int64{0, 0, Never}
@@ -144,8 +141,7 @@ func TestBadUpgrades(t *testing.T) {
 	}
 }
 
-// An upgrade only ends a process of the earlier version. It waits while a wiped member asks the
-// others who it is, and does not happen in the quiet period.
+// An upgrade kills only a process of the earlier version. It is postponed after a wipe and skipped in the quiet period.
 func TestUpgradeWaits(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
@@ -160,7 +156,7 @@ func TestUpgradeWaits(t *testing.T) {
 	advance(t, n.s.w, 1_000_000_001)
 	assert.True(t, n.s.members[1].proc.KillPending())
 	assert.False(t, n.s.members[0].proc.KillPending())
-	n.s.members[0].proc.earlier = false // it died meanwhile
+	n.s.members[0].proc.earlier = false // restarted in the meantime
 	advance(t, n.s.w, 3e9)
 	assert.False(t, n.s.members[0].proc.KillPending())
 
@@ -185,7 +181,7 @@ func TestMixedProbes(t *testing.T) {
 	w.plan.Upgrades = []int64{10, Never, 0}
 	m[0].Incarnation, m[1].Incarnation = 0, 0
 	old, kept, fresh := begin(m[0], 0), begin(m[1], 0), begin(m[2], 0)
-	w.mixedCommit(old, true) // its own snapshot: of its own version
+	w.mixedCommit(old, true) // local snapshot from the same version
 	w.mixedVote(old, true)
 	for _, p := range []*process{old, kept, fresh} {
 		w.mixedRole(p, "follower")

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// foreignNemesis returns a testNemesis whose members know their cluster.
+// foreignNemesis returns a testNemesis whose members have applied an entry.
 func foreignNemesis(t *testing.T) *nemesis {
 	n := testNemesis(t)
 	for _, m := range n.s.members {
@@ -25,8 +25,8 @@ func foreignNemesis(t *testing.T) *nemesis {
 
 func (n *nemesis) clientsReach(i int) bool { return !n.s.w.net.Condition(n.s.client.Index, i).Cut }
 
-// All members but one get empty disks. That one comes back when the others know that they are
-// another cluster. Their reports are ignored, and at the end they have their own disks again.
+// All members but one get empty disks. The remaining member restarts once they have formed another cluster. Their
+// reports are ignored, and their disks are restored afterward.
 func TestForeign(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
@@ -58,8 +58,7 @@ func TestForeign(t *testing.T) {
 	assert.True(t, n.mayMeetForeign(m[0]))
 }
 
-// The copy runs with the name of the original member at the address of another one while the
-// original is cut off.
+// The clone runs under the original's name on another member's machine while the original is isolated.
 func TestClone(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
@@ -84,7 +83,7 @@ func TestClone(t *testing.T) {
 	assert.True(t, n.clientsReach(1))
 }
 
-// The copy is stopped when the others take it for the member, before it can do anything in its name.
+// The clone is stopped as soon as the cluster accepts it, before it can act as the member.
 func TestBelievedClone(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members
@@ -104,8 +103,7 @@ func TestBelievedClone(t *testing.T) {
 	assert.False(t, n.strayed)
 }
 
-// A member that cannot recognize foreign ones is spared, and there must be a majority of whole
-// disks.
+// The fault requires intact disks and a member that can recognize another cluster.
 func TestMayMeetForeign(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members[0]

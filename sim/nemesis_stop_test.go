@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A member that is asked to stop ends with status 0 and starts again. One that does not listen
-// for that, like a member of an earlier version, goes on.
+// A member that is signaled exits with status 0 and restarts. A member that does not listen for the signal keeps
+// running.
 func TestStop(t *testing.T) {
 	for _, c := range []struct {
 		behaviour string

@@ -26,7 +26,7 @@ func testNemesis(t *testing.T) *nemesis {
 	return newNemesis(s, nil)
 }
 
-// Of two faults that change the same setting the later one applies until its own end.
+// If two faults change the same setting, the later fault stays in effect until it ends.
 func TestLaterFaultHolds(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
@@ -47,7 +47,7 @@ func TestLaterFaultHolds(t *testing.T) {
 	assert.Equal(t, 20_000, n.s.w.net.Condition(0, 2).BreakPerMillion)
 }
 
-// A link is clogged as long as any fault wants it to be.
+// A link stays clogged until all overlapping clog faults have ended.
 func TestClogsAreCounted(t *testing.T) {
 	n := testNemesis(t)
 	n.strike(Fault{ID: 1, Kind: "clog", Member: "m1", Other: "m2", For: 100})
@@ -58,8 +58,7 @@ func TestClogsAreCounted(t *testing.T) {
 	assert.False(t, n.s.w.net.Condition(0, 1).Clogged)
 }
 
-// A disk is only destroyed while all other members work, and earlier triggers do not kill anyone
-// afterwards.
+// A disk is destroyed only while all other members are healthy, and pending triggers are cleared.
 func TestDestructionNeedsAWholeCluster(t *testing.T) {
 	n := testNemesis(t)
 	assert.True(t, n.mayDestroy())
@@ -74,7 +73,7 @@ func TestDestructionNeedsAWholeCluster(t *testing.T) {
 	assert.False(t, n.mayDestroy(), "one of three is all that a quorum can mend")
 }
 
-// Rot without data to damage destroys nothing and does not count.
+// Bit rot on an empty disk has no effect and is not counted.
 func TestRotOfNothing(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
@@ -85,8 +84,8 @@ func TestRotOfNothing(t *testing.T) {
 	assert.Empty(t, n.s.w.counts.Faults)
 }
 
-// Rot of the last entries strikes a follower that a majority needs, after the third member has been
-// cut off for a while. Then the leader is cut off. If it ends before that nothing is destroyed.
+// Tail corruption isolates one follower, corrupts the other, and then isolates the leader. If the fault ends early,
+// nothing is corrupted.
 func TestRotOfLast(t *testing.T) {
 	strike := func() *nemesis {
 		n := testNemesis(t)
@@ -113,8 +112,7 @@ func TestRotOfLast(t *testing.T) {
 	assert.False(t, cut(n, 0, 1) || cut(n, 0, 2) || cut(n, 1, 2))
 }
 
-// Each new leader is cut off within its time, or at its first commit. The one before it comes back
-// then.
+// Each new leader is isolated within the time limit or at its first commit, and the previous leader is reconnected.
 func TestShortLeaderships(t *testing.T) {
 	atCommit := map[bool]int{}
 	for id := range 20 {
@@ -153,8 +151,7 @@ func TestShortLeaderships(t *testing.T) {
 	assert.Equal(t, map[bool]int{false: 40, true: 20}, atCommit, "the third reign in a row is the one that ends at a commit")
 }
 
-// The process dies, is down for less time than an election takes, and then runs slowly until the
-// fault ends.
+// The process is killed, restarts within an election timeout, and runs slowly until the fault ends.
 func TestSlowStart(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[1]
@@ -166,10 +163,10 @@ func TestSlowStart(t *testing.T) {
 	assert.Zero(t, m.LagNanos)
 }
 
-// A fault that waits for an event counts when that has occurred.
+// An armed fault is counted only when its trigger fires.
 func TestArmedFaultsCountWhenTheyGoOff(t *testing.T) {
 	n := testNemesis(t)
-	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any work on a vote
+	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any access to the vote file
 	n.strike(Fault{ID: 2, Kind: "disk-error", Member: "m2", N: 0, For: 100})
 	assert.Empty(t, n.s.w.counts.Faults)
 	n.s.members[0].checkTrigger(disk.OpSync, "/m1.data/raft/stable/x")
@@ -190,8 +187,8 @@ func TestTriggerTears(t *testing.T) {
 	assert.False(t, n.s.members[1].proc.KillPending(), "no write goes over the end of a sector")
 }
 
-// A disk error never strikes what wazero opens for itself, because that would cause a panic in
-// wazero. It waits for the first operation of the process.
+// Disk errors skip wazero's own open call, where they would cause a panic, and affect the process's first operation
+// instead.
 func TestDiskErrorIsForTheProcess(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
@@ -200,7 +197,7 @@ func TestDiskErrorIsForTheProcess(t *testing.T) {
 	assert.NotZero(t, m.diskFault(disk.OpOpen, "m1.data/raft/log/header").Errno)
 }
 
-// A trigger may ignore some of the matching operations.
+// A trigger can skip a number of matching operations.
 func TestTriggerSkips(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A death excuses missing answers at that moment. An orderly stop excuses only what took longer
-// than the time that requests have to finish.
+// A kill excuses responses that are missing at that instant. A graceful shutdown excuses only requests that exceed the
+// shutdown timeout.
 func TestOutageAtEnd(t *testing.T) {
 	const asked = 5_000_000_000
 	for _, c := range []struct {
@@ -38,7 +38,7 @@ func TestOutageAtEnd(t *testing.T) {
 	}
 }
 
-// A member that was removed has an outage only if it has waited for requests as long as it may, or its disk has failed.
+// A removed member has an outage only if its shutdown timed out or its disk failed.
 func TestOutageOfARemovedMember(t *testing.T) {
 	w := testWorld(t, Plan{})
 	advance(t, w, 5e9)
@@ -58,7 +58,7 @@ func TestOutageOfARemovedMember(t *testing.T) {
 	assert.Len(t, w.outages, 2)
 }
 
-// While clients are cut off from a member they may lose its answers.
+// Responses can be lost while clients are cut off from a member.
 func TestOutageOfClients(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
@@ -70,7 +70,7 @@ func TestOutageOfClients(t *testing.T) {
 	assert.Equal(t, []jepsen.Outage{{Member: "m2", From: 7, To: 9}}, w.outages)
 }
 
-// A change is in progress at a stop if it began before and ended after, through the same member.
+// A write is in flight during a shutdown if it spans the shutdown request on the same member.
 func TestBusyStop(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{"m1", 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {

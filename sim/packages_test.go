@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// imported returns the packages of this module that a program consists of.
+// imported returns the packages of this module that a program depends on.
 func imported(t *testing.T, program string, env ...string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}", program)

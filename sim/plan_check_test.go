@@ -17,7 +17,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// All drawn plans are valid, whatever the options.
+// Generated plans are valid for all options.
 func TestDrawnPlansPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := Options{
@@ -38,7 +38,7 @@ func TestDrawnPlansPass(t *testing.T) {
 	})
 }
 
-// Every number of a plan has a minimum and a maximum, and the error has its name in the log.
+// Every numeric field of a plan is bounded, and the error includes its JSON name.
 func TestPlanNumbersAreBounded(t *testing.T) {
 	p := drawn(1, 3).Plan
 	require.NoError(t, p.check())
@@ -73,8 +73,7 @@ func TestPlanNumbersAreBounded(t *testing.T) {
 	require.NoError(t, p.check())
 }
 
-// Values that a member or a client would refuse, or replace by a default, are refused. Unusual ones
-// are not.
+// Values that a member or client would reject or ignore are invalid. Merely unusual values are accepted.
 func TestPlanCheck(t *testing.T) {
 	for want, spoil := range map[string]func(*Plan){
 		"nodes: 9 is out of range; expected 3 to 7":             func(p *Plan) { p.Nodes = 9 },
@@ -115,7 +114,7 @@ func TestPlanCheck(t *testing.T) {
 	}
 }
 
-// Members must catch up soon after they come back, unless the run takes from their leader what that needs.
+// Returning members must catch up quickly, unless the plan prevents it.
 func TestQuickReturns(t *testing.T) {
 	for _, c := range []struct {
 		plan Plan

@@ -13,8 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// One seed of three has priorities, with all lengths and numbers of points. The rest of its plan
-// does not depend on that.
+// One seed in three uses priorities, covering all round lengths and point counts. The rest of the plan is unaffected.
 func TestSchedulesAreDrawn(t *testing.T) {
 	const seeds = 600
 	ranked, points, short, long := 0, map[int64]bool{}, false, false
@@ -44,7 +43,7 @@ func TestSchedulesAreDrawn(t *testing.T) {
 	assert.True(t, short && long)
 }
 
-// Priorities change the run, and its decision log repeats it.
+// Priorities change the run, and its decision log reproduces it.
 func TestReplayByPriority(t *testing.T) {
 	play := func(p Priorities) (*Report, *Decisions) {
 		var log bytes.Buffer
@@ -68,7 +67,7 @@ func TestReplayByPriority(t *testing.T) {
 	assert.Equal(t, first.Line(), again.Line())
 }
 
-// A log without priorities has none, and goroutines may be late unless the log says otherwise.
+// An old log defaults to uniform scheduling with goroutine delays enabled.
 func TestOldLogsAreUniform(t *testing.T) {
 	logs, err := filepath.Glob("report/testdata/decisions/*.log")
 	require.NoError(t, err)

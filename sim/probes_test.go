@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Probes that need the whole run are found in the reports of the members.
+// Whole-run probes are derived from the members' reports.
 func TestLookBack(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.commits = []jepsen.Commit{
 		{Member: "m1", Life: 1, At: 10, Term: 2},
-		{Member: "m2", Life: 2, At: 11, Term: 2, Restored: true}, // its own snapshot
+		{Member: "m2", Life: 2, At: 11, Term: 2, Restored: true}, // local snapshot
 		{Member: "m1", Life: 1, At: 400, Term: 2, Events: []jepsen.Event{{Action: "set"}, {Action: "expire"}}},
 		{Member: "m2", Life: 2, At: 450, Term: 2, Restored: true}, // an installed snapshot soon after the expiry
-		{Member: "m2", Life: 2, At: 900, Term: 4, Restored: true}, // another, long after
+		{Member: "m2", Life: 2, At: 900, Term: 4, Restored: true}, // a second install, much later
 	}
 	roles := []jepsen.Role{
 		{Member: "m1", Life: 1, At: 5, State: "leader", Term: 2}, {Member: "m2", Life: 2, At: 20, State: "follower", Term: 2},
@@ -57,8 +57,7 @@ func TestProbesAreNamedOnce(t *testing.T) {
 	}
 }
 
-// There are two leaders if a member is elected while another live one has not reported that it
-// stepped down.
+// The probe is reached if a member is elected before a running leader has stepped down.
 func TestTwoLeaders(t *testing.T) {
 	w := testNemesis(t).s.w
 	note := func(m int, text string) {
@@ -73,8 +72,7 @@ func TestTwoLeaders(t *testing.T) {
 	assert.Equal(t, 1, w.probeCounts[probeTwoLeaders])
 }
 
-// A snapshot is saved while the store changes if its member applies a later change before the answer
-// has ended.
+// The probe is reached if the member applies a newer write before the snapshot download completes.
 func TestSaveDuringChange(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A recording does not change the run. Its contents match the numbers of the report.
+// Recording does not affect the run, and the recording is consistent with the report.
 func TestRecordingOnlyLooksOn(t *testing.T) {
 	o := toyOptions(6, "good")
 	o.Record = true
@@ -55,7 +55,7 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 	}
 }
 
-// A used recording is cleared.
+// A reused recording is cleared.
 func TestRecordingBeginsAnew(t *testing.T) {
 	rec := &Recording{Members: []string{"old"}, MessagesLeftOut: 7}
 	rec.begin([]*machine{{Machine: engine.Machine{Name: "m1"}}})
@@ -63,7 +63,7 @@ func TestRecordingBeginsAnew(t *testing.T) {
 	assert.Zero(t, rec.MessagesLeftOut)
 }
 
-// A fault that waits for an event has no hits before it. Unknown IDs are ignored.
+// An armed fault has no hits until it fires. Unknown IDs are ignored.
 func TestRecordingOfAnArmedFault(t *testing.T) {
 	rec := &Recording{}
 	rec.struck(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
@@ -75,7 +75,7 @@ func TestRecordingOfAnArmedFault(t *testing.T) {
 	assert.Zero(t, rec.Faults[0].End)
 }
 
-// caught is a connection that keeps what is written to it and never answers.
+// caught is a connection that records writes and never responds.
 type caught struct {
 	net.Conn
 	wrote []byte
@@ -90,7 +90,7 @@ func (c *caught) SetWriteDeadline(time.Time) error { return nil }
 func (c *caught) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 func (c *caught) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 
-// asked returns what the members' own transport writes for one call, after the preamble.
+// asked returns the bytes that the real transport writes for one call, excluding the preamble.
 func asked(t *testing.T, call func(raft.Transport) error) []byte {
 	t.Helper()
 	l, err := transport.NewMemory().Host("a").Listen("a:1")
@@ -108,7 +108,7 @@ func asked(t *testing.T, call func(raft.Transport) error) []byte {
 	return append(hello, c.wrote...)
 }
 
-// preambles returns what the two ends of a connection between members write first.
+// preambles returns the preambles of both ends of a peer connection.
 func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
 	t.Helper()
 	self, memory := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}, transport.NewMemory()
@@ -161,7 +161,7 @@ func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
 	return frames, s
 }
 
-// The messages of the members' transport are decoded correctly, in one piece or in many.
+// Messages from the real transport are decoded correctly, however they are fragmented.
 func TestFramesOfRaft(t *testing.T) {
 	head := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("s1"), Addr: []byte("a:1")}
 	for want, call := range map[Frame]func(raft.Transport) error{
@@ -198,8 +198,8 @@ func TestFramesOfRaft(t *testing.T) {
 	}
 }
 
-// An answer is decoded with the protocol of its connection. Forwarded requests are distinguished by
-// type and counted. Data of an unknown protocol is not decoded.
+// Responses are decoded with their connection's protocol. Forwarded requests are classified and counted. Unknown
+// protocols are not decoded.
 func TestFramesOfOthers(t *testing.T) {
 	dialled, back := &frameReader{}, &frameReader{}
 	hello, answer := preambles(t, transport.ProtoMember)
@@ -217,7 +217,7 @@ func TestFramesOfOthers(t *testing.T) {
 	assert.Equal(t, Frame{Kind: FrameUnknown}, raftFrame(99, nil))
 }
 
-// Decoding any bytes in any pieces ends, and keeps no more than the head of a frame.
+// Decoding arbitrary fragments terminates and buffers at most one frame header.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte("HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
 	f.Add([]byte("HFST\x01\x04\x00\x03012345670123456789abcdef\x01\x01"), 9)

@@ -12,8 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Only the same simulator has to repeat the run of a log. With another one the run's own verdict
-// counts.
+// Only the same simulator build must reproduce a log's hash. With another build, the run's own verdict stands.
 func TestReplayOfAnotherCommit(t *testing.T) {
 	play := func(recorded, now string) *Report {
 		o := toyOptions(6, "good")
@@ -43,7 +42,7 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 	}
 }
 
-// A run that is stopped early cannot write a log, whether it is drawn or replayed.
+// A run that is stopped early cannot write a log, even if it is a replay.
 func TestNoLogOfPartOfARun(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
@@ -57,8 +56,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 	assert.Zero(t, log.Len())
 }
 
-// A destruction that had to wait, possibly forever, can be replayed: the same preparation starts at
-// the same moment.
+// A postponed or abandoned destruction replays identically.
 func TestReplayOfADestructionPutOff(t *testing.T) {
 	wipe := func(id int, member string, down int64) Fault {
 		return Fault{ID: id, Kind: "wipe", At: 7_000_000_000, For: down, Member: member}

@@ -19,7 +19,7 @@ func toyOptions(seed uint64, mode string) Options {
 	d := decide(&Options{
 		Seed: seed, Nodes: 3, Duration: 12 * time.Second, Workloads: []string{"register"}, Faults: []string{},
 	})
-	d.Plan.Restores, d.Plan.Backups = false, false // the toy store has neither
+	d.Plan.Restores, d.Plan.Backups = false, false // the toy store supports neither
 	d.Faults = []Fault{
 		{ID: 1, Kind: "isolate", At: 3e9, For: 1_500_000_000, Member: "m1"},
 		{ID: 2, Kind: "kill", At: 6e9, For: 1e9, Member: "m1", N: 20},
@@ -27,7 +27,7 @@ func toyOptions(seed uint64, mode string) Options {
 	return Options{Module: toy, CacheDir: cacheDir, memberArgs: []string{mode}, Decisions: &d}
 }
 
-// Each way in which a store can fail has its verdict. A store that does not fail is ok.
+// Each failure mode of the toy store produces the matching verdict, and a correct store passes.
 func TestVerdicts(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for mode, want := range map[string]Verdict{
@@ -52,7 +52,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// A run is deterministic, and the trace of another seed differs at a certain step.
+// A run matches its own trace and diverges from the trace of another seed.
 func TestRunAgainst(t *testing.T) {
 	o := toyOptions(6, "good")
 	o.Record = true
@@ -72,8 +72,8 @@ func TestRunAgainst(t *testing.T) {
 	assert.Contains(t, rep.Detail, "step ")
 }
 
-// A decision log repeats its run. Without one of its faults it is another run. An edited log is
-// distinguished from a run that was not deterministic.
+// A decision log reproduces its run, and removing a fault changes the run. An edited log is not mistaken for
+// nondeterminism.
 func TestReplay(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
@@ -96,13 +96,13 @@ func TestReplay(t *testing.T) {
 	assert.Equal(t, VerdictOK, other.Verdict, other.Detail)
 	assert.NotEqual(t, first.Hash, other.Hash)
 
-	edited.Untouched = true // but its hash is that of another run
+	edited.Untouched = true // but the hash belongs to a different run
 	checkReplay, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictNondeterminism, checkReplay.Verdict)
 }
 
-// A run can be stopped at a step. Then it prints the state of all machines.
+// A run that is stopped at a step prints the state of all machines.
 func TestUntilStep(t *testing.T) {
 	var timeline bytes.Buffer
 	o := toyOptions(6, "good")
@@ -114,7 +114,7 @@ func TestUntilStep(t *testing.T) {
 	assert.Contains(t, rep.Detail, "stopped at step")
 }
 
-// A run that exceeds its real time has the verdict timeout.
+// A run that exceeds the real-time limit ends with VerdictTimeout.
 func TestWallTime(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(ErrWallTime)
@@ -128,8 +128,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// If the real time ends in the middle of a turn the process may end its turn, and none is left
-// behind.
+// If the real-time limit expires during a turn, the turn completes and no process is leaked.
 func TestWallTimeInATurn(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -144,7 +143,7 @@ func TestWallTimeInATurn(t *testing.T) {
 	assert.Equal(t, VerdictTimeout, rep.Verdict)
 }
 
-// Invalid options are refused with the reason.
+// Invalid options are rejected with a descriptive error.
 func TestBadOptions(t *testing.T) {
 	for want, o := range map[string]Options{
 		"nodes: 2":    {Nodes: 2, Duration: MinDuration, Module: toy},
@@ -158,7 +157,7 @@ func TestBadOptions(t *testing.T) {
 	}
 }
 
-// The exit statuses of the verdicts are different, also from those for failures and wrong usage.
+// Each verdict has a distinct exit status, which also differs from the statuses for failures and usage errors.
 func TestExitCodes(t *testing.T) {
 	seen := map[int]bool{1: true, 2: true}
 	for _, v := range []Verdict{VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout} {

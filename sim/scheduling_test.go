@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Half of the runs have interrupts, and each of their processes has others.
+// Half of the runs have interrupts, which differ for each process.
 func TestInterruptsAreDrawn(t *testing.T) {
 	off, drawn := 0, map[string]bool{}
 	for seed := range 100 {
@@ -25,7 +25,7 @@ func TestInterruptsAreDrawn(t *testing.T) {
 	require.Len(t, drawn, 100-off+1)
 }
 
-// Each process of a member has its own rate of delays, of every order of magnitude.
+// Each process has its own delay rate, and the rates span all orders of magnitude.
 func TestLatenessIsDrawnForEachLife(t *testing.T) {
 	drawn := map[string]bool{}
 	for incarnation := range 200 {
@@ -39,7 +39,7 @@ func TestLatenessIsDrawnForEachLife(t *testing.T) {
 	}
 }
 
-// A log with Punctual set is another run, and a replay of it is deterministic.
+// Setting Punctual changes the run, which still replays deterministically.
 func TestReplayPunctual(t *testing.T) {
 	play := func(punctual bool) (*Report, *Decisions, string) {
 		var log bytes.Buffer

@@ -32,7 +32,7 @@ func TestSlowReader(t *testing.T) {
 	assert.Equal(t, probeCounts{probeFullWindow: 1, probeReadOn: 1}, w.probeCounts)
 }
 
-// A response comes from another leader if one was elected since the request was sent.
+// The probe is reached if a leader is elected between a request and its response.
 func TestOtherLeader(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	for _, c := range []struct{ sent, answered, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {

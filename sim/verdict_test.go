@@ -50,7 +50,7 @@ func whole() jepsen.History {
 	}
 }
 
-// readBack returns one of the reads that each member gets besides those of its keys.
+// readBack returns a directory listing or watch from the final read-back.
 func readBack(kind jepsen.Kind, key string) jepsen.Operation {
 	o := op(2, 150, 160, kind, jepsen.OK, "", 0)
 	if o.Key, o.EtcdIndex, o.Missing = key, 6, true; kind == jepsen.Watch {
@@ -100,8 +100,7 @@ func TestVerdictNeedsProgress(t *testing.T) {
 	assert.Equal(t, VerdictLiveness, rep.Verdict, "but everything has to be read back")
 }
 
-// The client that reads everything back must get an answer about each key from each member that was
-// not destroyed.
+// The final read-back must succeed for every key on every surviving member.
 func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	second := func(lost string) func(*world) {
 		return func(w *world) {
@@ -130,7 +129,7 @@ func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	assert.Equal(t, VerdictLiveness, rep.Verdict)
 	assert.Contains(t, rep.Detail, "/final/0")
 
-	// All places of the member are taken by clients that never read. Without them it would be a fault.
+	// A rejection is acceptable only while clients that never read occupy all of the member's slots.
 	full := whole()
 	full[len(full)-1].EtcdIndex, full[len(full)-1].Outcome, full[len(full)-1].Error = 0, jepsen.Fail, "too many watchers"
 	rep, err = evaluated(t, full, true, nil)
@@ -158,8 +157,7 @@ func TestVerdictOfDestroyedMembers(t *testing.T) {
 	assert.Equal(t, VerdictOK, rep.Verdict, "of a lost member nothing is asked")
 }
 
-// Violations that the host saw are more serious than findings in the history. Members that are not
-// toys must have reported their log.
+// Violations detected by the host outrank findings in the history. Real members must have reported their commits.
 func TestVerdictOfViolations(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, func(w *world) { w.violate("m1: it is back from the dead") })
 	require.NoError(t, err)
@@ -171,8 +169,8 @@ func TestVerdictOfViolations(t *testing.T) {
 	require.ErrorIs(t, err, ErrUntested)
 }
 
-// Operations that were in progress when a run was stopped are missing in its history. Their effects
-// are not the store's fault, but everything before them counts.
+// The history of a stopped run lacks in-flight operations. Their effects are not violations, but the earlier history is
+// still checked.
 func TestVerdictOfAnUnfinishedRun(t *testing.T) {
 	crash := func(w *world) { w.crashes = []string{"m1: exit status 1"} }
 	h := jepsen.History{
@@ -191,7 +189,7 @@ func TestVerdictOfAnUnfinishedRun(t *testing.T) {
 	assert.Equal(t, VerdictSafety, rep.Verdict, rep.Detail)
 }
 
-// An operation that spans the end of the history is kept as one that may have happened.
+// An operation that spans the end of the history is kept with an unknown outcome.
 func TestAccountable(t *testing.T) {
 	h := jepsen.History{
 		op(0, 1, 10, jepsen.Write, jepsen.OK, "a", 5), op(1, 2, 6, jepsen.Read, jepsen.OK, "a", 5),
@@ -206,8 +204,8 @@ func TestAccountable(t *testing.T) {
 	assert.Empty(t, accountable(nil, false))
 }
 
-// The ring wraps during a watch if its member applies as many events meanwhile as the ring has,
-// whatever other members apply. Error 401 counts too.
+// A watch counts as wrapped if its own member applies a full history's worth of events during it, or if it gets error
+// 401.
 func TestWatchesUnderWhichTheRingWrapped(t *testing.T) {
 	run := &jepsen.Run{Ring: 3, Addrs: map[string]string{"a": "m1", "b": "m2"}}
 	for i, at := range []int64{10, 20, 30} {
