@@ -67,8 +67,7 @@ func TestSnapshotOverHTTP(t *testing.T) {
 	}
 }
 
-// After a swap, the client knows the current index from the response, whether the swap
-// succeeded or not.
+// The client takes the current index from a swap's response, whether or not the swap succeeded.
 func TestSwapKeepsIndex(t *testing.T) {
 	for _, step := range []struct {
 		response string
@@ -101,7 +100,7 @@ func TestReadResponse(t *testing.T) {
 	for _, row := range []struct {
 		response string
 		keep     int
-		body     string // or, after "error: ", what the error says
+		body     string // or "error: " followed by the expected message
 		last     bool
 	}{
 		{"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", 100, "hello", false},
@@ -143,7 +142,7 @@ func readText(response []byte, keep int) (head, []byte, error) {
 	return h, c.kept, err
 }
 
-// An invalid response gives an error and no panic. At most keep bytes of a body are kept.
+// An invalid response causes an error, not a panic. At most keep bytes of a body are retained.
 func FuzzReadResponse(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"), 3)
 	f.Add([]byte("HTTP/1.1 412 No\r\nTransfer-Encoding: chunked\r\n\r\n3;x\r\nhel\r\n7fffffff\r\nlo"), 100)
@@ -183,7 +182,7 @@ func TestBareServer(t *testing.T) {
 	assert.Equal(t, dumpHead(t, url), dumpHead(t, "http://"+bare.Addresses[0]))
 }
 
-// dumpHead returns the head of the response to a GET, without digits.
+// dumpHead returns the response header for a GET, with digits removed.
 func dumpHead(t *testing.T, url string) string {
 	response, err := http.Get(url)
 	require.NoError(t, err)

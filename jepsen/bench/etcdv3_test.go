@@ -48,7 +48,7 @@ func respond(frames, status, text string) http.HandlerFunc {
 	}
 }
 
-// A put has the same bytes as that of etcd's own client.
+// A put is encoded exactly as etcd's own client encodes it.
 func TestPutOnTheWire(t *testing.T) {
 	var path, kind, body string
 	a := serveV3(t, func(w http.ResponseWriter, r *http.Request) {
@@ -91,7 +91,7 @@ func TestGRPCErrors(t *testing.T) {
 	}
 }
 
-// A snapshot is the blobs in order, and must be complete.
+// A snapshot is the concatenation of its blobs, and must be complete.
 func TestSnapshotOfEtcd(t *testing.T) {
 	blob := func(content string) string { return frameOf(string(appendField(nil, 3, []byte(content)))) }
 	page, sum := strings.Repeat("p", snapshotPageBytes), strings.Repeat("s", snapshotSumBytes)

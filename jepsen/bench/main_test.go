@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 			_ = os.RemoveAll(buildDir)
 			os.Exit(code)
 		}),
-		// The thread that starts daemons exists as long as the process.
+		// The goroutine that starts daemons never exits.
 		goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"),
 		// fasthttp's clock for the Date header never stops.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
@@ -75,8 +75,7 @@ func startMember(t *testing.T) (target Target, index func() uint64) {
 	}
 }
 
-// serveText starts a server with the same response for each request. It sends the requests to
-// requests.
+// serveText starts a server that always sends the same response. It passes each request to the returned channel.
 func serveText(t *testing.T, response string) (target Target, requests chan string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -104,7 +103,7 @@ func serveText(t *testing.T, response string) (target Target, requests chan stri
 					}
 					select {
 					case requests <- text.String():
-					default: // the test does not read them
+					default: // the test is not reading requests
 					}
 					if _, err := raw.Write([]byte(response)); err != nil {
 						return
@@ -127,8 +126,7 @@ func smallLoad(w Workload) Load {
 	}
 }
 
-// flaky is a store that loses the events of some indices: it closes the connections of the
-// watchers instead.
+// flaky is a store that closes watch connections instead of delivering the events at certain indexes.
 type flaky struct {
 	mu      sync.Mutex
 	index   int

@@ -14,8 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A waiting attempt does not delay later ones. All attempts have ended when the first success is
-// returned.
+// A blocked attempt does not delay later attempts. All attempts have finished when firstSuccess returns.
 func TestFirstSuccess(t *testing.T) {
 	var running atomic.Int64
 	_, err := firstSuccess(t.Context(), time.Millisecond, func(ctx context.Context, n int) error {
@@ -34,7 +33,7 @@ func TestFirstSuccess(t *testing.T) {
 	assert.Zero(t, running.Load())
 }
 
-// The error has both what ended the search and the last error.
+// The error includes both the cancellation cause and the last attempt's error.
 func TestNoSuccess(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
@@ -49,7 +48,7 @@ func TestNoSuccess(t *testing.T) {
 	require.ErrorIs(t, err, rejected)
 }
 
-// The number of waiting attempts is limited. When one ends another starts.
+// The number of concurrent attempts is limited. When an attempt finishes, another starts.
 func TestAttemptsAreBounded(t *testing.T) {
 	var running, peak atomic.Int64
 	full := make(chan struct{})
@@ -66,7 +65,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 			for running.Load() < maxAttempts { // the last to start need not be the last to run
 				runtime.Gosched()
 			}
-			// The limit is reached. Without it more attempts would start during this time.
+			// Wait long enough for further attempts to start if the limit were not enforced.
 			<-time.After(20 * time.Millisecond)
 			close(full)
 		case maxAttempts:

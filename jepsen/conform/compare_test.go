@@ -14,8 +14,7 @@ func answered(body string) *response {
 	return &response{status: 200, header: http.Header{"X-Etcd-Index": {"12"}}, body: []byte(body), ended: true}
 }
 
-// Exactly the allowed differences are ignored. Answer a is from a server whose script began at
-// index 10. For b it is also 10 or, for the offset, 510.
+// Only the allowed differences are ignored. The script starts at index 10 on server a, and at 10 or 510 on server b.
 func TestDifference(t *testing.T) {
 	const node = `{"action":"get","node":{"key":"/r/a","value":"1","expiration":"2030-01-01T00:00:05.5Z","ttl":5,"modifiedIndex":11,"createdIndex":11}}` + "\n"
 	sorted := &Call{Method: "GET", Query: []string{"sorted=true"}}
@@ -122,7 +121,7 @@ func TestDeclined(t *testing.T) {
 	assert.NotEmpty(t, difference(&Call{Method: "GET", Watch: HistoryWatch}, answered(""), answered(above), 10, 10))
 }
 
-// Normalizing any response ends without a panic.
+// normalize must not panic on any response.
 func FuzzNormalize(f *testing.F) {
 	f.Add([]byte(`{"nodes":[{"key":"00000000000000000012","ttl":-1}],"cause":"[1 != 2]"}` + "\n{}"))
 	f.Add([]byte("not found\n"))

@@ -46,7 +46,7 @@ func replayCorpus(t *testing.T, base, differences string) {
 	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.HasTag(TagAuth, TagDestructive) }), allowed)
 }
 
-// A new single member and a follower of three give all recorded answers, except for the listed
+// A single member and a follower in a three-member cluster both match the recordings, except for the listed
 // differences.
 func TestCorpus(t *testing.T) {
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestCorpus(t *testing.T) {
 	})
 	t.Run("follower of three", func(t *testing.T) {
 		t.Parallel()
-		c := process.TestCluster(t, program, 3, "--cors", "*", "--election-timeout", "2000") // the roles must stay on a busy machine
+		c := process.TestCluster(t, program, 3, "--cors", "*", "--election-timeout", "2000") // avoid elections on a busy machine
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		f, err := c.Follower(ctx)
@@ -70,7 +70,7 @@ func TestCorpus(t *testing.T) {
 	})
 }
 
-// The recorded changes of members are answered like etcd's, on a single member and on a follower.
+// Responses to membership changes match the recordings, on a single member and on a follower.
 func TestChangesOfMembers(t *testing.T) {
 	t.Parallel()
 	changes := scenarios(t, 4, func(s *Scenario) bool { return s.HasTag(TagDestructive) })

@@ -24,7 +24,7 @@ var (
 	firstSeed = flag.Uint64("first-seed", 1, "seed of the first of them; the others follow")
 )
 
-// compare runs n scripts on both servers and returns the differences, at most shown.
+// compare runs n scripts on both servers and returns up to shown mismatches.
 func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
 	serverA, serverB := connect(t, a), connect(t, b)
 	defer serverA.Close()
@@ -45,13 +45,12 @@ func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
 			}
 		}
 	}
-	// Sometimes a second of a TTL ends between two answers. An intermittent fault would occur more
-	// often.
+	// A TTL occasionally ticks between the two responses. An intermittent bug would occur more often.
 	require.LessOrEqual(t, transients, 1+n/100, "differences that did not show again")
 	return found
 }
 
-// Holdfast gives the same answers to random scripts as etcd.
+// Holdfast and etcd respond identically to random scripts.
 func TestRandomScripts(t *testing.T) {
 	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1)
@@ -62,9 +61,8 @@ func TestRandomScripts(t *testing.T) {
 	t.Logf("%d scripts", *scripts)
 }
 
-// Two etcds with different indices are equal, so the comparison is not too strict. If a proxy
-// changes the answers of one of them this is detected, and the scripts are reduced, so it is strict
-// enough.
+// Two etcd servers with different indexes compare equal, so the comparison is not too strict. Responses altered by a
+// proxy are detected and the scripts are shrunk, so it is strict enough.
 func TestComparisonItself(t *testing.T) {
 	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
@@ -127,7 +125,7 @@ func replace(old, with string) func(*http.Response, []byte) []byte {
 	return func(_ *http.Response, b []byte) []byte { return bytes.ReplaceAll(b, []byte(old), []byte(with)) }
 }
 
-// spoiling returns a proxy that changes the answers. It does not change live watches.
+// spoiling returns a proxy that alters all responses except live watches.
 func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte) string {
 	target, err := url.Parse(to)
 	require.NoError(t, err)
@@ -162,7 +160,7 @@ func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte
 	return srv.URL
 }
 
-// A seed always gives the same script, and different seeds different ones.
+// Generate is deterministic, and different seeds produce different scripts.
 func TestGenerateIsAFunctionOfTheSeed(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {

@@ -27,12 +27,12 @@ const (
 	value = "Content-Length: 7\r\n\r\nvalue=x"
 	chunk = "Transfer-Encoding: chunked\r\n\r\n7\r\nvalue=x\r\n0\r\n\r\n"
 	watch = "GET /v2/keys/KEY?wait=true HTTP/1.1\r\nHost: h\r\n\r\n"
-	// halfClosed stands for the end of the client's data.
+	// halfClosed marks the point at which the client closes its side of the connection.
 	halfClosed = "<EOF>"
 )
 
-// rawRequests has unusual requests, most of them valid or common. Field differs has the reason from
-// docs/http-api.md if the answer differs from etcd's.
+// rawRequests lists unusual requests. If the response differs from etcd's, differs holds the reason from
+// docs/http-api.md.
 var rawRequests = []struct{ name, text, differs string }{
 	{"GET", get + "\r\n", ""},
 	{"PUT", put + value, ""},
@@ -132,8 +132,8 @@ var rawRequests = []struct{ name, text, differs string }{
 	{"half closed behind a watch over HTTP/1.0", "GET /v2/keys/KEY?wait=true HTTP/1.0\r\n\r\n" + halfClosed, ""},
 }
 
-// Both servers give the same answers to each raw request, and both close the connection or neither
-// does. The listed differences must occur.
+// Both servers respond identically to each raw request and agree on closing the connection. The listed differences must
+// occur.
 func TestRawRequests(t *testing.T) {
 	etcd := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	ours := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*").Members[0].ClientURL
@@ -150,7 +150,7 @@ func TestRawRequests(t *testing.T) {
 	}
 }
 
-// answersTo sends a request and another one behind it, and returns all answers.
+// answersTo sends a request followed by a second request, and returns all responses.
 func answersTo(t *testing.T, endpoint, text string) []string {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(endpoint, "http://"))
 	require.NoError(t, err)
@@ -174,7 +174,7 @@ func answersTo(t *testing.T, endpoint, text string) []string {
 			return append(answers, err.Error())
 		}
 		if answers = append(answers, one); again && len(answers) == 1 && !half {
-			// Not at once, because it could complete an unfinished request.
+			// Delay the second request, because it could complete a partial first request.
 			_, err = io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 			require.NoError(t, err)
 		}
@@ -187,7 +187,7 @@ var (
 	reason = regexp.MustCompile(`^(400 Bad Request): .*`)
 )
 
-// readAnswer reads one answer and returns the parts that matter to a client.
+// readAnswer reads one response and returns the parts that matter to a client.
 func readAnswer(r *bufio.Reader, method string) (answer string, again bool, err error) {
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {

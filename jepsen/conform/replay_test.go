@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// planted is a conversation with every type of check.
+// planted is a scenario that uses every type of check.
 const planted = `{"name":"x-planted","area":"x","doc":"","tags":[],"steps":[
  {"method":"GET","path":"/stream${root}","background":true,"id":"stream"},
  {"method":"GET","path":"/silent${root}","background":true,"id":"silent"},
@@ -30,18 +30,18 @@ const planted = `{"name":"x-planted","area":"x","doc":"","tags":[],"steps":[
  {"method":"GET","path":"/raw${root}","expect":{"raw":"{\"index\":${@+1}}\n","headers":{"Allow":"@set(GET, PUT)"}}},
  {"await":"stream","stream":true,"quiet_ms":50,"timeout_ms":300,"expect":{"status":200,"transfer":"chunked","events":[{"n":1},{"n":2}]}}]}`
 
-// canned is a fixed answer. In its body ROOT stands for the root of the scenario and SOON for the
-// time in five seconds.
+// canned is a fixed response. In its body, ROOT is replaced by the scenario's root and SOON by the time five seconds
+// from now.
 type canned struct {
 	status   int
 	header   map[string]string
 	body     string
-	flush    bool          // headers first, so that the body is chunked
-	keepOpen bool          // do not end the answer
-	tardily  time.Duration // before the headers
+	flush    bool          // flush the headers, so that the body is chunked
+	keepOpen bool          // never complete the response
+	tardily  time.Duration // delay before the headers
 }
 
-// rightAnswers returns the answers of a server that follows the scenario.
+// rightAnswers returns the responses that the scenario expects.
 func rightAnswers() map[string]*canned {
 	return map[string]*canned{
 		"v2":     {status: 200, header: map[string]string{"X-Etcd-Index": "7"}},
@@ -89,7 +89,7 @@ func replayPlanted(t *testing.T, answers map[string]*canned) []string {
 	return server.Replay(t.Context(), all[0])
 }
 
-// A server that follows the scenario passes. Each single fault is detected at its place.
+// A conforming server passes, and each injected deviation is reported at the right step.
 func TestPlantedFaultsAreCaught(t *testing.T) {
 	assert.Empty(t, replayPlanted(t, rightAnswers()))
 
@@ -103,7 +103,7 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		fault func(map[string]*canned)
-		want  string // in the only failure
+		want  string // substring of the only failure
 	}{
 		{"status", func(a map[string]*canned) { a["set"].status = 200 }, "status: want 201, got 200"},
 		{"index header", func(a map[string]*canned) { a["set"].header["X-Etcd-Index"] = "9" }, "X-Etcd-Index: want @+1, got @+2"},
@@ -146,8 +146,7 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 	}
 }
 
-// The allowed differences cover only what they name, and a difference that does not occur is an
-// error.
+// An allowed difference covers only the listed failures, and is an error if it does not occur.
 func TestDifferencesAreTight(t *testing.T) {
 	failing := map[string][]string{"a/a-b": {"step 1 (GET /): body.state: want x"}}
 	list := func(id string, where ...string) []Difference {
@@ -163,7 +162,7 @@ func TestDifferencesAreTight(t *testing.T) {
 	assert.Empty(t, Unexpected(failing, maybe), "what may occur need not")
 }
 
-// A scenario with a mistake is refused.
+// Invalid scenarios are rejected.
 func TestLoadRefuses(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"misspelt", strings.Replace(planted, `"expect"`, `"expects"`, 1), "expects"},

@@ -18,11 +18,11 @@ import (
 // leaks describes what a server does not release after an attack.
 type leaks struct {
 	goroutines, descriptors, bytes int
-	mute                           bool // it closes the attackers' connections without an answer
+	mute                           bool // close the attackers' connections without responding
 }
 
-// serveLeaking runs a server in this process for the measurement and the well-behaved client. It
-// leaks when it gets a request for the key "attack".
+// serveLeaking runs an in-process server for the meter and the bystander. It leaks resources on each request for the
+// key "attack".
 func serveLeaking(t *testing.T, l leaks) *stage {
 	end := make(chan struct{})
 	var leaked sync.WaitGroup

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClientAgent kills one server after the other. The clients of a client agent read and watch as if
-// nothing had happened: no event is missing, and none comes twice.
+// TestClientAgent kills the servers one at a time. Reads and watches through a client agent continue without missing or
+// duplicate events.
 func TestClientAgent(t *testing.T) {
 	program, dir := holdfast, t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")

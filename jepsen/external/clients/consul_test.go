@@ -25,7 +25,7 @@ func startNode(t *testing.T, program process.Program, dir, name string, flags ..
 	require.NoError(t, err)
 	m.Extra = flags
 	require.NoError(t, m.Start())
-	t.Cleanup(func() { _ = m.Kill() }) // it may have ended already
+	t.Cleanup(func() { _ = m.Kill() }) // it may have exited already
 	c, err := api.NewClient(&api.Config{Address: m.ClientURL})
 	require.NoError(t, err)
 	n := &consulNode{m, c, m.PeerURL[len("http://"):]}
@@ -94,7 +94,7 @@ func TestConsulClient(t *testing.T) {
 	testRemovals(t, a, b, c, ids)
 }
 
-// testRemovals removes a server that has failed, and lets another one leave.
+// testRemovals removes a failed server and makes another server leave.
 func testRemovals(t *testing.T, a, b, c *consulNode, ids map[string]string) {
 	require.ErrorContains(t, a.Agent().ForceLeave("nobody"), "No node found with name 'nobody'")
 	require.ErrorContains(t, a.Agent().ForceLeave("b"), "run 'holdfast leave' on that node")
@@ -102,7 +102,7 @@ func testRemovals(t *testing.T, a, b, c *consulNode, ids map[string]string) {
 	require.ErrorContains(t, a.Operator().RaftRemovePeerByAddress("10.0.0.1:1", nil), `address "10.0.0.1:1" was not found`)
 	require.NoError(t, b.Kill())
 	require.Eventually(t, func() bool {
-		health, err := c.Operator().AutopilotServerHealth(nil) // answered with 429
+		health, err := c.Operator().AutopilotServerHealth(nil) // the response status is 429
 		return err == nil && !health.Healthy
 	}, consulTime, 10*time.Millisecond)
 	require.NoError(t, a.Operator().RaftRemovePeerByID(ids["b"], nil))

@@ -12,7 +12,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// Members of both programs find each other through a service of either.
+// Holdfast and etcd members can each use either program as their discovery service.
 func TestDiscovery(t *testing.T) {
 	programs := []process.Program{process.TestEtcd(t), holdfast}
 	for _, service := range programs {

@@ -33,7 +33,7 @@ func TestClientV2(t *testing.T) {
 	})
 }
 
-// assertCode checks that err is an error of the store with this code.
+// assertCode checks that err is a store error with the given code.
 func assertCode(t *testing.T, code int, err error) {
 	t.Helper()
 	var refusal client.Error

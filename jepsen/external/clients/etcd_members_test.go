@@ -20,7 +20,7 @@ func changeWithGoClient(t *testing.T, endpoint string) {
 	require.NoError(t, err)
 	api, ctx := client.NewMembersAPI(c), context.Background()
 	var added *client.Member
-	// An etcd refuses to add a member until all have been connected for five seconds.
+	// etcd rejects new members until all existing members have been connected for five seconds.
 	require.Eventually(t, func() bool {
 		added, err = api.Add(ctx, "http://127.0.0.1:19999")
 		return err == nil
@@ -29,7 +29,7 @@ func changeWithGoClient(t *testing.T, endpoint string) {
 	_, err = api.Add(ctx, "http://127.0.0.1:19999")
 	assert.Error(t, err)
 	require.NoError(t, api.Update(ctx, added.ID, []string{"http://127.0.0.1:19998"}))
-	// An etcd lists what the member that is asked has applied.
+	// etcd lists members from the local state of the queried member, which can lag.
 	lists := func(count int) {
 		require.Eventually(t, func() bool {
 			members, err := api.List(ctx)

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLeaveUnderLoad lets each of four servers leave and come back, while a client writes through a client
-// agent. No write fails, and none is lost.
+// TestLeaveUnderLoad makes each of four servers leave and rejoin while a client writes through a client agent. No write
+// fails or is lost.
 func TestLeaveUnderLoad(t *testing.T) {
 	program, dir := holdfast, t.TempDir()
 	first := startNode(t, program, dir, "a", "--server", "--bootstrap")

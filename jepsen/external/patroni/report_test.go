@@ -18,8 +18,7 @@ const undisturbed = `2026-12-18 15:58:00.692 UTC [9420] LOG:  database system is
 2026-12-18 15:59:42,330 INFO: no action. I am (pg1), the leader with the lock
 `
 
-// Only lines after the given position count, and any message about a change of the primary is a
-// loss.
+// Only lines after the given offset count, and any promotion or demotion message is a failure.
 func TestSaid(t *testing.T) {
 	const start = "2026-12-18 15:58:02,344 INFO: promoted self to leader by acquiring session lock\n"
 	for _, c := range []struct {
@@ -55,8 +54,7 @@ func TestSaid(t *testing.T) {
 	}
 }
 
-// A primary that was restarted, follows another, or has another timeline was lost, even if it is
-// the primary again at the next check.
+// A restart, demotion or timeline change counts as a loss, even if the node is the primary again at the next check.
 func TestLook(t *testing.T) {
 	good := nodeStatus{State: "running", Role: "master", Timeline: 1, Started: "2026-12-18 15:58:00"}
 	require.True(t, good.primary())

@@ -30,7 +30,7 @@ func TestPrimarySurvives(t *testing.T) {
 	}
 	program, err := process.FromPath(*bin)
 	require.NoError(t, err)
-	// PostgreSQL's account cannot reach t.TempDir.
+	// The postgres user cannot access t.TempDir.
 	dir, err := os.MkdirTemp("", "holdfast-patroni-")
 	require.NoError(t, err)
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
