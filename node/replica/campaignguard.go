@@ -34,7 +34,14 @@ type campaignGuard struct {
 	last members.LogPosition // the last committed entry that other members have reported
 }
 
-var lastCommittedMethod = peer.Method[members.LogPosition, members.LogPosition]{Service: members.Service, Name: "last-committed"}
+// commitReport is the last committed position that a member knows of. It names the lineage because the handshake also
+// admits a peer that has no lineage yet, and that peer may already hold committed entries of another cluster.
+type commitReport struct {
+	Lineage kernel.Lineage
+	Last    members.LogPosition
+}
+
+var lastCommittedMethod = peer.Method[commitReport, commitReport]{Service: members.Service, Name: "last-committed"}
 
 func (c *campaignGuard) get() members.LogPosition {
 	c.mu.Lock()
@@ -42,12 +49,20 @@ func (c *campaignGuard) get() members.LogPosition {
 	return c.last
 }
 
-func (c *campaignGuard) note(at members.LogPosition) {
+// note records a report, unless it may be about another cluster.
+func (c *campaignGuard) note(r commitReport) {
+	if r.Lineage == (kernel.Lineage{}) || r.Lineage != c.cfg.Mux.Identity().Lineage {
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last.Before(at) {
-		c.last = at
+	if c.last.Before(r.Last) {
+		c.last = r.Last
 	}
+}
+
+func (c *campaignGuard) report() commitReport {
+	return commitReport{c.cfg.Mux.Identity().Lineage, c.lastCommitted()}
 }
 
 // exchange reports the last committed entry to all other members, and records theirs. A member without a lineage
@@ -59,18 +74,16 @@ func (c *campaignGuard) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.ElectionTimeout)
 	defer cancel()
 	others := members.Addrs(members.ServersOf(members.Latest(c.raft.Load())), c.cfg.ID)
-	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.lastCommitted()) {
+	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.report()) {
 		if reply.Err == nil { // a member that is down repeats the exchange when it starts
 			c.note(reply.Value)
 		}
 	}
 }
 
-func (c *campaignGuard) serveLastCommitted(_ context.Context, _ peer.Caller, theirs members.LogPosition) (members.LogPosition, error) {
-	if c.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) {
-		c.note(theirs)
-	}
-	return c.lastCommitted(), nil
+func (c *campaignGuard) serveLastCommitted(_ context.Context, _ peer.Caller, theirs commitReport) (commitReport, error) {
+	c.note(theirs)
+	return c.report(), nil
 }
 
 // lastCommitted returns the last position known to be committed, from the local log or from peer reports.

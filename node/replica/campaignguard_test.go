@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holdfast/kernel"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
@@ -12,11 +13,13 @@ import (
 
 // A member does not campaign if its log ends before an entry reported as committed. As in voting, the term is compared
 // first.
-func TestMayStand(t *testing.T) {
+func TestCheckCampaign(t *testing.T) {
 	r := newCluster(t, 1, nil).live[0]
 	require.NoError(t, r.campaigns.checkCampaign(1, 1), "it was told nothing")
-	r.campaigns.note(members.LogPosition{Index: 100, Term: 5})
-	r.campaigns.note(members.LogPosition{Index: 900, Term: 4})
+	lineage := kernel.Lineage{1}
+	r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: lineage})
+	r.campaigns.note(commitReport{lineage, members.LogPosition{Index: 100, Term: 5}})
+	r.campaigns.note(commitReport{lineage, members.LogPosition{Index: 900, Term: 4}})
 	for _, tt := range []struct {
 		term, index uint64
 		may         bool
@@ -32,21 +35,27 @@ func TestMayStand(t *testing.T) {
 	}
 }
 
-// A member reports the last entry that it knows to be committed, from its own log or from another
-// member. Without a lineage it ignores what other members report.
-func TestAnswerCommitted(t *testing.T) {
+// A member reports the last entry that it knows to be committed, from its own log or from a member of the same lineage.
+func TestCommitReportsNeedSameLineage(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	result := c.put(r, "/a", "1")
 	own := members.LogPosition{Index: uint64(result.LogIndex), Term: result.Term}
 	later := members.LogPosition{Index: 1, Term: result.Term + 1}
-	exchange := func() members.LogPosition {
-		got, err := r.campaigns.serveLastCommitted(t.Context(), peer.Caller{}, later)
+	var none kernel.Lineage
+	for _, tt := range []struct {
+		ours, theirs kernel.Lineage
+		want         members.LogPosition
+	}{
+		{none, none, own},
+		{none, kernel.Lineage{1}, own},
+		{kernel.Lineage{1}, none, own},
+		{kernel.Lineage{1}, kernel.Lineage{2}, own},
+		{kernel.Lineage{1}, kernel.Lineage{1}, later},
+	} {
+		r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: tt.ours})
+		got, err := r.campaigns.serveLastCommitted(t.Context(), peer.Caller{}, commitReport{tt.theirs, later})
 		require.NoError(t, err)
-		return got
+		require.Equal(t, commitReport{tt.ours, tt.want}, got)
 	}
-	r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99})
-	require.Equal(t, own, exchange())
-	r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: [16]byte{1}})
-	require.Equal(t, later, exchange())
 }
