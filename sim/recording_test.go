@@ -7,9 +7,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
@@ -33,7 +35,8 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 	assert.Nil(t, seen.Diverged)
 
 	assert.Equal(t, []string{"m1", "m2", "m3"}, rec.Members)
-	assert.Len(t, rec.History, seen.OK+seen.Failed+seen.Unknown)
+	counted := slices.DeleteFunc(slices.Clone(rec.History), func(o jepsen.Operation) bool { return provoked(&o) })
+	assert.Len(t, counted, seen.OK+seen.Failed+seen.Unknown)
 	assert.NotEmpty(t, rec.Messages)
 	require.NotNil(t, rec.Run)
 	require.Len(t, rec.Faults, 2)

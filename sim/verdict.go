@@ -298,8 +298,7 @@ func (rep *Report) count(history jepsen.History) {
 		if p := history[i].Client(); p < clients {
 			rep.Operations[p]++
 		}
-		// Clients provoke these rejections deliberately, so they do not reflect the cluster's availability.
-		if o := &history[i]; o.Denied() || o.Op.Manages() && o.Status/100 == 4 {
+		if provoked(&history[i]) {
 			continue
 		}
 		switch history[i].Outcome {
@@ -312,6 +311,9 @@ func (rep *Report) count(history jepsen.History) {
 		}
 	}
 }
+
+// provoked reports whether a client caused a rejection deliberately, so that it does not reflect the cluster's availability.
+func provoked(o *jepsen.Operation) bool { return o.Denied() || o.Op.Manages() && o.Status/100 == 4 }
 
 // Stats counts rare events of a run.
 type Stats struct {

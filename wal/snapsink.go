@@ -40,7 +40,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
 	}
-	k.f, k.w = f, bufio.NewWriterSize(durable.Writer{f}, 128<<10)
+	k.f, k.w = f, bufio.NewWriterSize(durable.Writer{File: f}, 128<<10)
 	return k, nil
 }
 

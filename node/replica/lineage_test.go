@@ -146,7 +146,7 @@ func TestForeignLog(t *testing.T) {
 func TestWhenANewAddressVotes(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	r := c.live[0]
-	second, third := members.Sighting{Server: Server{2, "b:1"}}, members.Sighting{Server: Server{3, "c:1"}}
+	second, third := members.Sighting{Server: Server{ID: 2, Addr: "b:1"}}, members.Sighting{Server: Server{ID: 3, Addr: "c:1"}}
 	for name, test := range map[string]struct {
 		seen              []members.Sighting
 		leaderless, votes bool
@@ -173,7 +173,7 @@ func TestVoteBelongsToAnID(t *testing.T) {
 	r := c.live[0]
 	granted := func(id uint64) bool {
 		const addr = "reused:2380"
-		r.Addresses().NoteSightings([]members.Sighting{{Server: Server{id, addr}, Vacated: true}}, nil, true)
+		r.Addresses().NoteSightings([]members.Sighting{{Server: Server{ID: id, Addr: addr}, Vacated: true}}, nil, true)
 		ln, err := c.memory.Host("reused").Listen(addr)
 		require.NoError(t, err)
 		candidate, err := raftrpc.New(raftrpc.Config{
