@@ -64,6 +64,7 @@ func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl tim
 		if _, err := auth.FindRole(a, role); err != nil {
 			return nil, err
 		}
+		t.Creator = "" // an earlier attempt may have set it
 		if a.Enabled && !m.node.IsOwner(c) {
 			who, err := m.node.identify(a, c)
 			if err != nil {
