@@ -7,16 +7,6 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-func benchRequest(method, target, body string) *fasthttp.RequestHeader {
-	var h fasthttp.RequestHeader
-	h.SetMethod(method)
-	h.SetRequestURI(target)
-	if body != "" {
-		h.SetContentType(formType)
-	}
-	return &h
-}
-
 // Answering a GET.
 func BenchmarkGet(b *testing.B) {
 	f := newFixture(b, Limits{})
