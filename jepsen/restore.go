@@ -117,13 +117,12 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 }
 
 // pairRestore matches a restore event to an operation that may have caused it, and reports whether it found one.
-// Restores are
-// serialized and take effect before they are acknowledged, so the candidate that returned first is preferred.
+// Restores are serialized and take effect before they are acknowledged, so the candidate that returned first is
+// preferred.
 //
 // A client whose backup received no response cannot identify the state that it restores, and may have been matched to
-// the wrong
-// event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the operations
-// already visited.
+// the wrong event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the
+// operations already visited.
 func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
 	best, until := -1, int64(math.MaxInt64)
 	var taken []int

@@ -55,10 +55,8 @@ var (
 )
 
 // Authorize checks that a caller has the permission AnyUser, Root or Joining. It returns the users and roles used for
-// the
-// check, or nil if they are unknown. It may be called in any state, and may wait for the leader. A client agent stores
-// no
-// users, so it must delegate authorization to a member instead.
+// the check, or nil if they are unknown. It may be called in any state, and may wait for the leader. A client agent
+// stores no users, so it must delegate authorization to a member instead.
 //
 // The error wraps ErrForbidden, ErrAccessUnknown or [auth.ErrBusy].
 func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {

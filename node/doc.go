@@ -2,13 +2,12 @@
 // member.
 //
 // A [Node] is a process in a cluster: a server that is waiting for a cluster, a client agent, or a member. [New]
-// creates
-// it, [Node.Start] starts it and [Node.Close] stops it. Once the node belongs to a cluster, [Node.Member] returns the
-// [Member] that reads and changes the store.
+// creates it, [Node.Start] starts it and [Node.Close] stops it. Once the node belongs to a cluster, [Node.Member]
+// returns the [Member] that reads and changes the store.
 //
-// Operations that need a permission take a [Caller], and are authorized against the state to which they apply. After
-// an operation that changes the store, [OutcomeOf] reports whether it was applied, was rejected without any effect, or
-// may still be applied.
+// Operations that need a permission take a [Caller], and are authorized against the state to which they apply. After an
+// operation that changes the store, [OutcomeOf] reports whether it was applied, was rejected without any effect, or may
+// still be applied.
 //
 // The subpackages implement the node. Their types appear in this package's API, but the HTTP APIs never use them to
 // access the store directly.

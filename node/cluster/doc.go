@@ -2,16 +2,12 @@
 // APIs use it through package node.
 //
 // [StartAgent] starts a node in one of three modes. A [Static] member gets its peers from a list, as in etcd. A
-// [Server]
-// is idle until it creates a cluster or a member admits it, as in Consul. A [Client] agent only tracks the servers.
-// Nodes
-// are discovered through gossip and verified with RPCs on the peer port.
+// [Server] is idle until it creates a cluster or a member admits it, as in Consul. A [Client] agent only tracks the
+// servers. Nodes are discovered through gossip and verified with RPCs on the peer port.
 //
 // A [Member] runs a replica, and publishes its name and client URLs through the log. A member that has lost its log
-// cannot
-// start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] and [Restore]
-// create
-// a single-member cluster offline.
+// cannot start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] and
+// [Restore] create a single-member cluster offline.
 //
 // # Terms
 //

@@ -20,15 +20,12 @@ import (
 )
 
 // With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree
-// Paxos
-// (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no Paxos
-// messages: each server writes its state to disk, reports it in its status, and polls the others.
+// Paxos (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no
+// Paxos messages: each server writes its state to disk, reports it in its status, and polls the others.
 //
 // A quorum consists of all responding candidates, provided that at least N respond and fewer than N known servers are
-// down.
-// With fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of the
-// other
-// through the join list or gossip, because the other quorum would count as N servers that are down.
+// down. With fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of
+// the other through the join list or gossip, because the other quorum would count as N servers that are down.
 
 // ballot orders Paxos proposals. Server is the ID of its proposer. The zero value precedes all other ballots.
 type ballot struct{ Round, Server uint64 }

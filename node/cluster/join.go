@@ -35,10 +35,8 @@ var (
 )
 
 // Join connects this node, the nodes at addr, and all nodes known to either side. The port defaults to 2380. If one
-// side
-// is a member and the other an idle server, Join adds that server and waits a few seconds for its promotion. It fails
-// if the
-// server is not added, unless the cluster has no leader, in which case the server is added later.
+// side is a member and the other an idle server, Join adds that server and waits a few seconds for its promotion. It
+// fails if the server is not added, unless the cluster has no leader, in which case the server is added later.
 //
 // If authentication is enabled, adding a server requires the root role. A member checks the caller in ctx, and an idle
 // server sends the credential to addr. If the check fails, the error wraps ErrNoConsent.

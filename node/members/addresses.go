@@ -13,15 +13,13 @@ import (
 )
 
 // Only a leader can change an address in raft's configuration. If too many members move for a leader to be elected,
-// they
-// must first reach each other without one. Package cluster locates them, and the address book routes raft's requests by
-// ID.
+// they must first reach each other without one. Package cluster locates them, and the address book routes raft's
+// requests by ID.
 //
 // A moved member is indistinguishable from a copy of a partitioned member, and the two could vote for different
-// leaders.
-// A new address is therefore used for elections only if there is no leader, and either the member has verifiably left
-// its
-// old address, a leader has already recorded the new address, or the voters that have not moved cannot form a quorum.
+// leaders. A new address is therefore used for elections only if there is no leader, and either the member has
+// verifiably left its old address, a leader has already recorded the new address, or the voters that have not moved
+// cannot form a quorum.
 
 // Sighting is an authenticated response from a member of this lineage.
 type Sighting struct {

@@ -27,9 +27,8 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 // unsafeChange returns the reason why a membership change risks losing quorum, or "" if it is safe.
 //
 // A new server starts as a learner and does not affect the quorum. Its promotion increases the quorum, however, so as
-// in
-// etcd the responding voters must also be a majority of the enlarged cluster. A cluster with a single voter is exempt
-// from this check.
+// in etcd the responding voters must also be a majority of the enlarged cluster. A cluster with a single voter is
+// exempt from this check.
 func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
 	member := c.Target()
 	id, voters := ServerID(member.ID), Voters(servers)

@@ -13,9 +13,8 @@ var errStalled = errors.New("the leader's disk is not responding; a new leader m
 // pendingStore tracks how long raft has been waiting for a log write.
 //
 // A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it
-// would
-// keep suppressing elections, and block all writes until the log times out (hashicorp/raft#503). To prevent this, the
-// leader stops sending heartbeats after an election timeout, so that the followers elect a new leader.
+// would keep suppressing elections, and block all writes until the log times out (hashicorp/raft#503). To prevent this,
+// the leader stops sending heartbeats after an election timeout, so that the followers elect a new leader.
 type pendingStore struct {
 	base  time.Time
 	since atomic.Int64 // nanoseconds since base, or 0 if no write is pending
