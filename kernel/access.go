@@ -56,7 +56,6 @@ type Role struct {
 	Read, Write []string
 }
 
-// noAccess is the Access of a new cluster.
 var noAccess = new(Access)
 
 // User returns the user with this name, or nil.
@@ -85,7 +84,7 @@ func (a *Access) WithRole(r Role) *Access {
 	return &next
 }
 
-// WithoutUser returns a copy without a user and the tokens that the user created.
+// WithoutUser returns a copy without the named user and the tokens that the user created.
 func (a *Access) WithoutUser(name string) *Access {
 	next := a.withoutTokens(func(t Token) bool { return t.Creator == name })
 	next.Users = slices.DeleteFunc(slices.Clone(a.Users), func(u User) bool { return u.Name == name })
@@ -93,8 +92,8 @@ func (a *Access) WithoutUser(name string) *Access {
 	return next
 }
 
-// WithoutRole returns a copy without a role, its tokens and its grants, so that a later role of the same name inherits
-// none of them.
+// WithoutRole returns a copy without the named role, its tokens and its grants, so that a later role of the same name
+// inherits none of them.
 func (a *Access) WithoutRole(name string) *Access {
 	next := a.withoutTokens(func(t Token) bool { return t.Role == name })
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
@@ -164,7 +163,7 @@ func (a *Authorization) Authorize(revision uint64) { a.AccessRevision = revision
 
 func (a *Authorization) revision() uint64 { return a.AccessRevision }
 
-// authorize rejects a privileged command that was authorized under other users and roles.
+// authorize rejects a privileged command if authentication is on and the command was authorized at another revision.
 func (a *Access) authorize(c Command) *Error {
 	if p, ok := c.(Privileged); ok && p.revision() != InternalRevision {
 		return a.checkRevision(p.revision())
@@ -223,7 +222,7 @@ func (a *Access) scope(roles []string, path string, patterns func(*Role) []strin
 	return s
 }
 
-// check rejects authentication without a root user, because it could never be disabled again.
+// check returns an error if authentication is on without a root user, because it could then never be disabled.
 func (a *Access) check() error {
 	if a.Enabled && a.User(RootName) == nil {
 		return fmt.Errorf("authentication without a user %s: %w", RootName, ErrMalformed)

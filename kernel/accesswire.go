@@ -95,7 +95,7 @@ func (r *reader) access() *Access {
 	return a
 }
 
-// appendAccess appends the record of users and roles. There is none if they were never changed.
+// appendAccess appends the record of users and roles, or nothing if they were never changed.
 func appendAccess(b []byte, kind byte, a *Access) []byte {
 	if a.Revision == 0 {
 		return b
@@ -103,7 +103,7 @@ func appendAccess(b []byte, kind byte, a *Access) []byte {
 	return a.append(binary.AppendUvarint(append(b, kind), a.Revision))
 }
 
-// accessRecord reads the record of appendAccess, after its kind.
+// accessRecord decodes the output of appendAccess. The caller has already read the kind byte.
 func (r *reader) accessRecord() *Access {
 	revision := r.uvarint()
 	if len(r.b) > MaxAccessBytes || revision == 0 {

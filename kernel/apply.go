@@ -11,7 +11,7 @@ type EntryResult struct {
 	Results []Result
 	// Events are in store index order. They include internal events and refreshes.
 	Events []*Event
-	// Swapped describes the CommitRestore that replaced nodes without events for them, or is nil.
+	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
 }
 
@@ -64,8 +64,8 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	return out, nil
 }
 
-// Skip advances the applied index to that of an entry without commands: a Raft configuration
-// change. Otherwise a reader waiting for that index would block forever.
+// Skip advances the applied index over an entry without commands, such as a Raft configuration change. Otherwise a
+// reader waiting for that index would block forever.
 func (s *State) Skip(index LogIndex) {
 	if index > s.appliedIndex {
 		s.appliedIndex = index

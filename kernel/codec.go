@@ -39,7 +39,7 @@ func (c *codec) limit(name string, size, limit int) {
 	}
 }
 
-// number codes an integer as an unsigned varint.
+// number encodes or decodes an integer as an unsigned varint.
 func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
 	if !c.decoding {
 		c.out = binary.AppendUvarint(c.out, uint64(*v))
@@ -50,7 +50,7 @@ func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
 	c.require(uint64(*v) == n, "number out of range")
 }
 
-// flags codes up to eight booleans in one byte, starting with the lowest bit.
+// flags encodes or decodes up to eight booleans as one byte, starting with the lowest bit.
 func (c *codec) flags(list ...*bool) {
 	var bits byte
 	if c.decoding {
@@ -67,7 +67,7 @@ func (c *codec) flags(list ...*bool) {
 	c.out = append(c.out, bits)
 }
 
-// text codes a string of at most limit bytes. name is for the error.
+// text encodes or decodes a string of at most limit bytes. name identifies the field in errors.
 func (c *codec) text(name string, v *string, limit int) {
 	if c.decoding {
 		*v = c.string(len(c.b), true)
@@ -77,7 +77,7 @@ func (c *codec) text(name string, v *string, limit int) {
 	c.limit(name, len(*v), limit)
 }
 
-// array codes a fixed number of bytes.
+// array encodes or decodes a fixed number of bytes.
 func (c *codec) array(v []byte) {
 	if c.decoding {
 		c.read(v)

@@ -26,7 +26,7 @@ type Result struct {
 type opcode uint16
 
 const (
-	familyKeys opcode = 0x0100 // the low byte is an Op, or that of opExpire
+	familyKeys opcode = 0x0100 // the low byte is an Op, except in opExpire
 	opExpire   opcode = 0x0108
 
 	opAddMember         opcode = 0x0201
@@ -49,7 +49,7 @@ const (
 	opAdvanceJob    opcode = 0x0404
 )
 
-// newCommand has a constructor for every operation except those of KeyCommand.
+// newCommand maps opcodes to constructors. KeyCommand is decoded separately.
 var newCommand = map[opcode]func() Command{
 	opExpire:            func() Command { return new(Expire) },
 	opAddMember:         func() Command { return new(AddMember) },

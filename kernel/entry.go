@@ -56,7 +56,7 @@ type entry struct {
 	commands []decodedCommand
 }
 
-// EntryCommands returns the commands of a log entry, for diagnostics. They point into b.
+// EntryCommands decodes the commands of a log entry, for diagnostics. Their strings may point into b.
 func EntryCommands(b []byte) ([]Command, error) {
 	e, err := decodeEntry(b, nil)
 	if err != nil {

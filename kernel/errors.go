@@ -60,7 +60,7 @@ var messages = map[Code]string{
 	CodeQuotaExceeded:  "Storage quota exceeded",
 }
 
-// Message returns the text of the code. For the codes of etcd it is the same as in etcd.
+// Message returns the error message for c. Codes that etcd defines use etcd's wording.
 func (c Code) Message() string { return cmp.Or(messages[c], "Unknown error") }
 
 // Error is the reason why a command or read was rejected. For a command it is part of the replicated result, and

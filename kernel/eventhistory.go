@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// eventHistory stores the most recent events, which new watches and slow watches read. Every store
-// index has exactly one event. So the history covers a range of consecutive indices, and finding
-// one costs O(1).
+// eventHistory stores the most recent events, for new and slow watches to replay. The events have consecutive store
+// indices, so a lookup by index is O(1).
 type eventHistory struct {
 	events   []*Event   // oldest first
 	size     int        // capacity

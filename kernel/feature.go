@@ -25,7 +25,7 @@ func (l Lineage) String() string { return hex.EncodeToString(l[:]) }
 
 // RaiseFeatureLevel raises the cluster's feature level; it never lowers it. The first such command also sets the lineage.
 type RaiseFeatureLevel struct {
-	// Level is from 1 to BuildFeatureLevel. A higher one is ErrNewerVersion.
+	// Level ranges from 1 to BuildFeatureLevel. A higher level results in ErrNewerVersion.
 	Level int
 	// Lineage must not be zero.
 	Lineage Lineage

@@ -10,7 +10,7 @@ import (
 // state diverges, even by one byte of a value, its hash differs from that entry on.
 type historyHasher struct{ digest xxhash.Digest }
 
-// next returns the hash of s, which has just applied entry and still has the previous hash.
+// next returns the history hash after entry. s must have applied entry, and must still hold the previous hash.
 func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	h.digest.Reset()
 	h.numbers(s.historyHash, uint64(s.appliedIndex), uint64(s.index), uint64(s.clock.now))

@@ -7,8 +7,7 @@ import (
 
 // SnapshotInfo describes the contents of a snapshot.
 type SnapshotInfo struct {
-	// AppliedIndex is the log index of the last entry that the snapshot includes. Index is its store
-	// index.
+	// AppliedIndex is the log index of the last entry in the snapshot, and Index is the store index after that entry.
 	AppliedIndex LogIndex
 	Index        StoreIndex
 	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the

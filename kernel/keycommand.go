@@ -151,7 +151,7 @@ func (*Expire) apply(s *State) Result {
 	return Result{}
 }
 
-// storedValue returns the value that a write stores. Only a set or a create can create a directory, which has no value.
+// storedValue returns the value that the command stores, or "" if it creates a directory.
 func (k *KeyCommand) storedValue() string {
 	if k.Dir && k.Op != OpUpdate && k.Op != OpCompareAndSwap {
 		return ""

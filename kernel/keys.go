@@ -91,8 +91,8 @@ func (s *State) checkParents(path string) (int64, *Error) {
 	return int64(missing*ItemOverheadBytes + missingBytes), nil
 }
 
-// createInOrder creates a key in the directory c.Path. Its name is the next store index with 20
-// digits, so the order of the names is the order of creation.
+// createInOrder creates a key in the directory c.Path. The key's name is the next store index, zero-padded to 20
+// digits, so names sort in creation order.
 func (s *State) createInOrder(c *KeyCommand) (*Event, *Error) {
 	digits := strconv.FormatUint(uint64(s.index+1), 10)
 	path := strings.TrimSuffix(c.Path, "/") + "/" + "00000000000000000000"[len(digits):] + digits
@@ -113,7 +113,7 @@ func (s *State) update(c *KeyCommand) (*Event, *Error) {
 	if old.Dir && c.Value != "" {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
-	// The API cannot authorize this, because a key may become a directory before the command is applied.
+	// The API layer cannot do this check, because a key may become a directory before the command is applied.
 	if old.Dir && !c.Recursive && s.access.Enabled {
 		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
 	}

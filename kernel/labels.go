@@ -19,7 +19,7 @@ type Label struct {
 const LabelRack = "rack"
 
 // SetLabel sets a label, or removes it if Value is empty. Name must not be empty; both are at most MaxNameBytes. The
-// command fails with CodeKeyNotFound for an unknown member, and with CodeInvalidField at MaxLabels.
+// command fails with CodeKeyNotFound for an unknown member, and with CodeInvalidField if it would exceed MaxLabels.
 type SetLabel Label
 
 func (*SetLabel) opcode() opcode          { return opSetLabel }

@@ -17,7 +17,7 @@ const (
 	MaxTTLSeconds = 100 * 365 * 24 * 3600
 	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a compare-and-swap.
 	MaxCommandBytes = MaxPathBytes + 2*MaxValueBytes + 256
-	// MaxCommandsPerEntry is the maximum size of a batch.
+	// MaxCommandsPerEntry is the maximum number of commands in a batch.
 	MaxCommandsPerEntry = 4096
 	// MaxBatchEntryBytes is the maximum size of an encoded entry. Package replica stays below it, and the limits of
 	// packages wal and raftrpc are higher.
@@ -29,7 +29,7 @@ const (
 	// MinHistoryEvents and MaxHistoryEvents are the bounds of that capacity.
 	MinHistoryEvents = 1
 	MaxHistoryEvents = 1 << 20
-	// MaxMembers includes voters and learners.
+	// MaxMembers is the maximum number of members, including learners.
 	MaxMembers = 64
 	// MaxRemovedMembers is the number of removed member IDs that are retained to prevent their reuse.
 	MaxRemovedMembers = 1024

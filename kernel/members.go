@@ -86,7 +86,8 @@ func memberResult(s *State, failure *Error) Result {
 	return s.emitInternal()
 }
 
-// MemberChange is a command that Raft's configuration must follow: [*AddMember], [*UpdateMember] or [*RemoveMember].
+// MemberChange is a command that also requires a change to the Raft configuration: [*AddMember], [*UpdateMember] or
+// [*RemoveMember].
 type MemberChange interface {
 	Privileged
 	// Target returns the ID of the member, and its new peer URLs, if any.
@@ -99,8 +100,8 @@ func ChangesMembers(b []byte) bool {
 	return op == opAddMember || op == opUpdateMember || op == opRemoveMember
 }
 
-// AddMember adds a member. It gets the next UID, unless Member.UID requests one that is not in use. The command fails with
-// CodeMemberExists if the ID is in use or was removed, and with CodeTooMany at MaxMembers.
+// AddMember adds a member. It is assigned the next UID, unless Member.UID specifies an unused one. The command fails
+// with CodeMemberExists if the ID is in use or was removed, and with CodeTooMany if it would exceed MaxMembers.
 type AddMember struct {
 	Authorization
 	Member Member

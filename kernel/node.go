@@ -43,8 +43,7 @@ func ValidPath(path string) bool {
 	return canonical && depth <= MaxDepth && len(path) <= MaxPathBytes
 }
 
-// countComponents also reports whether the path is canonical: it starts with "/", and no component is empty, "." or
-// "..".
+// countComponents returns the number of components in path, and whether path is canonical (see Node.Path).
 func countComponents(path string) (depth int, canonical bool) {
 	if path == "/" {
 		return 0, true

@@ -35,7 +35,8 @@ func (p *LogPreview) Read(entry []byte) error {
 		case *StageChunk:
 			p.stage(c)
 		case *CommitRestore:
-			// If Apply rejects the command, this member requires credentials until then.
+			// Assume that the restore succeeds. If it fails, the preview may require credentials until the entry is
+			// applied.
 			if c.Swap.Table == "" && p.staged != nil && c.RestoreID == p.restore {
 				p.s.access, p.staged = p.s.access.succeededBy(*p.staged), nil
 			}

@@ -14,8 +14,9 @@ const (
 	// MinQuotaBytes and MaxQuotaBytes are the bounds of the quota.
 	MinQuotaBytes = 1 << 10
 	MaxQuotaBytes = 1 << 40
-	// ItemOverheadBytes is what each item counts in addition to its name and value: the node itself, and its slots in
-	// the tree and in the expiry queue. The last is charged even without a time to live, so that a refresh never grows.
+	// ItemOverheadBytes is the size charged per item in addition to its name and value. It covers the node and its
+	// slots in the tree and the expiry queue. The queue slot is charged even without a TTL, so that a refresh never
+	// grows the store.
 	ItemOverheadBytes = 192
 	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
 	historyDivisor  = 4
@@ -52,7 +53,7 @@ func nodesSize(list []*Node) (size int64) {
 	return size
 }
 
-// TableSize returns how many bytes a table counts against the quota. See Swap.Table for its name.
+// TableSize returns how many bytes a table counts against the quota. See [RootTable] for how tables are named.
 func (v *View) TableSize(table string) int64 {
 	return nodesSize(v.tree.tableNodes(table))
 }
@@ -64,11 +65,11 @@ func secretsSize(list []Secret) (size int64) {
 	return size
 }
 
-// Size returns how many bytes users, roles and tokens count against the quota. Passwords, the user root and the guest
-// role are free, so that a full cluster can still change a password, and enable or disable authentication.
+// Size returns how many bytes users, roles and tokens count against the quota. Passwords, the root user and the guest
+// role are exempt, so that a full cluster can still change a password, and enable or disable authentication.
 //
-// The proposer of a ReplaceAccess checks the quota, not Apply: a LogPreview must predict the result without knowing the
-// nodes. MaxAccessBytes bounds the excess.
+// The proposer of a ReplaceAccess checks the quota instead of Apply, because a LogPreview must predict the result
+// without the nodes. MaxAccessBytes bounds any overshoot.
 func (a *Access) Size() (size int64) {
 	if a == nil {
 		return 0

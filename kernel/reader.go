@@ -72,7 +72,6 @@ func (r *reader) uint64() uint64 {
 	return v
 }
 
-// read fills v.
 func (r *reader) read(v []byte) {
 	if len(r.b) < len(v) {
 		r.fail("cut short")

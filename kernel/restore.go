@@ -24,7 +24,7 @@ func Restore(r io.Reader) (*State, error) {
 type loader struct {
 	s              *State
 	last           byte       // kind of the previous record
-	tree           nodeLoader // of the state's tree
+	tree           nodeLoader // builds the state's tree
 	nodes, events  int
 	pendingNodes   uint64 // staged nodes that are still expected
 	pendingRecords uint64 // staged secret and access records that are still expected

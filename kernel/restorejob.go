@@ -9,8 +9,8 @@ import (
 type RestoreJob struct {
 	// ID identifies the job. Each of its tables has a restore ID of its own; see [RestoreJob.RestoreID].
 	ID string
-	// Revision counts the steps of all jobs, from 1, so that a retry of a job's first step cannot succeed after a later
-	// job.
+	// Revision is incremented by every step and is not reset between jobs, so that a retry of a job's first step cannot
+	// succeed after a later job.
 	Revision uint64
 	RestoreStep
 }
@@ -43,8 +43,8 @@ func (j *RestoreJob) IsTable(id string, table int) bool {
 	return strings.HasPrefix(id, j.ID+"."+strconv.Itoa(table)+".")
 }
 
-// allows reports whether a restore with this ID may start. While the job runs, only the restores of its current
-// revision may. Otherwise, any restore may except the job's own.
+// allows reports whether a restore with this ID may start. A running job allows only the restores of its current
+// revision. A job that has ended allows all restores except its own.
 func (j *RestoreJob) allows(id string) bool {
 	own := j != nil && strings.HasPrefix(id, j.ID+".")
 	if j.Running() {
@@ -103,7 +103,7 @@ func (a *AdvanceJob) apply(s *State) Result {
 	case s.staging != nil:
 		return reject(CodeRestoreRunning, s.staging.id)
 	case j != nil && j.Revision != a.Revision:
-		return reject(CodeRestoreRunning, j.ID) // it ran after this command was proposed
+		return reject(CodeRestoreRunning, j.ID) // another job ran after this command was proposed
 	}
 	if len(next.Text) > MaxRestoreJobBytes {
 		return reject(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(MaxRestoreJobBytes)+" bytes")
@@ -112,7 +112,7 @@ func (a *AdvanceJob) apply(s *State) Result {
 	return Result{}
 }
 
-// appendJob appends the record of the job. A nil job has none.
+// appendJob appends the snapshot record of j, or nothing if j is nil.
 func (j *RestoreJob) appendJob(b []byte) []byte {
 	if j == nil {
 		return b

@@ -28,7 +28,7 @@ func (c *codec) secretName(name *string) {
 }
 
 // SetSecret creates or replaces a [Secret]. Sealed is 1 to MaxSecretBytes long. The command fails with
-// CodeQuotaExceeded, or with CodeInvalidField at MaxSecrets.
+// CodeQuotaExceeded, or with CodeInvalidField if it would exceed MaxSecrets.
 type SetSecret struct {
 	Authorization
 	Name, Sealed string
@@ -81,7 +81,7 @@ func (d *DeleteSecret) apply(s *State) Result {
 
 func compareSecret(s Secret, name string) int { return strings.Compare(s.Name, name) }
 
-// Secret returns the secret with this name.
+// Secret returns the secret with this name, or false if there is none.
 func (v *View) Secret(name string) (Secret, bool) {
 	i, exists := slices.BinarySearchFunc(v.Secrets, name, compareSecret)
 	if !exists {

@@ -25,7 +25,8 @@ func (s Settings) historyBytes() int64 {
 	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
 }
 
-// SetHistoryEvents sets Settings.HistoryEvents. It fails with CodeInvalidField outside MinHistoryEvents to MaxHistoryEvents.
+// SetHistoryEvents sets Settings.HistoryEvents. It fails with CodeInvalidField unless Events is between
+// MinHistoryEvents and MaxHistoryEvents.
 type SetHistoryEvents struct {
 	Authorization
 	Events int
@@ -47,7 +48,8 @@ func (h *SetHistoryEvents) apply(s *State) Result {
 	return Result{}
 }
 
-// SetQuota sets Settings.QuotaBytes. It fails with CodeInvalidField outside MinQuotaBytes to MaxQuotaBytes.
+// SetQuota sets Settings.QuotaBytes. It fails with CodeInvalidField unless Bytes is between MinQuotaBytes and
+// MaxQuotaBytes.
 type SetQuota struct {
 	Authorization
 	Bytes int64

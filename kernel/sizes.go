@@ -10,9 +10,9 @@ type Sizes struct {
 	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
 	HistoryBytes, HistoryBytesLimit int64
 	Usage                           Usage
-	// Members is at most MaxMembers.
+	// Members is the number of members, at most MaxMembers.
 	Members int
-	// Secrets is at most MaxSecrets.
+	// Secrets is the number of secrets, at most MaxSecrets.
 	Secrets int
 	// AccessBytes is the encoded length of users and roles, at most MaxAccessBytes.
 	AccessBytes int

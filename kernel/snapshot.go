@@ -48,7 +48,7 @@ const (
 	singleRecords = "SAJTBZ"
 )
 
-// Snapshot is an immutable copy of a state that can be written while the state changes.
+// Snapshot is a point-in-time copy of a state. It can be serialized while the state continues to change.
 type Snapshot struct {
 	tree    tree
 	events  []*Event
@@ -58,8 +58,8 @@ type Snapshot struct {
 	secrets []Secret
 	access  *Access
 	head    []byte // the encoded state record
-	job     []byte // the encoded record of the last job; empty without one
-	restore []byte // the encoded record of a restore; empty without one
+	job     []byte // the encoded record of the last job, if any
+	restore []byte // the encoded restore record, if any
 
 	stagedNodes   tree
 	stagedSecrets []Secret
@@ -154,8 +154,8 @@ const (
 	sampledEach  = 64
 )
 
-// EncodedSize returns the number of bytes that WriteTo would write. It is much faster, because it does not read the
-// values. It calls sample with encoded nodes from across the tree; sample must not retain them.
+// EncodedSize returns the number of bytes that WriteTo would write, without encoding most nodes. It calls sample with a
+// subset of the encoded nodes; sample must not retain them.
 func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 	out := &blockSizer{n: int64(len(snapshotMagic) + 1)}
 	nodes := 0
@@ -239,7 +239,7 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels), sn.access.Revision))
 }
 
-// appendEnd appends the end record, with which a reader detects missing blocks.
+// appendEnd appends the end record, whose counts let a reader detect missing blocks.
 func appendEnd(b []byte, members, removed, nodes, events, secrets, labels int, accessRevision uint64) []byte {
 	b = append(b, recordEnd)
 	for _, n := range []int{members, removed, nodes, events, secrets, labels} {

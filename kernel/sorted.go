@@ -10,7 +10,7 @@ func lookup[T, K any](list []T, key K, compare func(T, K) int) *T {
 	return nil
 }
 
-// upsert returns a copy of a sorted list in which element is inserted, or replaces the one with the same key.
+// upsert returns a copy of a sorted list with element inserted, replacing any element with the same key.
 func upsert[T, K any](list []T, element T, key K, compare func(T, K) int) []T {
 	list = slices.Clone(list)
 	i, exists := slices.BinarySearchFunc(list, key, compare)

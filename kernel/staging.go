@@ -24,20 +24,20 @@ const (
 // staging contains the nodes, secrets, users and roles of a restore that has not been swapped in.
 type staging struct {
 	id     string
-	chunks uint64            // number applied so far
-	sum    [sha256.Size]byte // over all chunks, see nextSum
+	chunks uint64            // chunks applied so far
+	sum    [sha256.Size]byte // running checksum of the chunks; see nextSum
 	// touched is the cluster time of the last chunk.
 	touched Time
 	// secrets are append-only, because snapshots share them.
 	secrets []Secret
-	access  *Access // nil if there is none
+	access  *Access // nil if no users and roles are staged
 	nodeLoader
 }
 
 // swapped is the last restore that was completed.
 type swapped struct {
 	id      string
-	Swapped // a snapshot has only its Index
+	Swapped // only Index is saved in snapshots
 }
 
 // nextSum extends the running checksum of the chunks.
@@ -52,14 +52,14 @@ func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 type nodeLoader struct {
 	tree      tree
 	deadlines *btree.BTreeG[deadline]
-	path      string     // of the last node
+	path      string     // path of the last node
 	dir       string     // the last directory that is known to exist
-	modified  StoreIndex // the highest of all nodes
+	modified  StoreIndex // highest Node.Modified so far
 }
 
 func newNodeLoader() nodeLoader { return nodeLoader{tree: newTree(), deadlines: newDeadlines()} }
 
-// next validates the next node without adding it. It returns the problem, or "".
+// next validates the next node without adding it. It returns a description of the problem, or "" if n is valid.
 func (l *nodeLoader) next(n *Node) (problem string) {
 	switch {
 	case n.Path <= l.path:
@@ -72,7 +72,7 @@ func (l *nodeLoader) next(n *Node) (problem string) {
 	return ""
 }
 
-// add validates and adds the next node. It returns the problem, or "".
+// add validates and adds the next node. It returns a description of the problem, or "" if n is valid.
 func (l *nodeLoader) add(n *Node) (problem string) {
 	if problem := l.next(n); problem != "" {
 		return problem
@@ -133,7 +133,7 @@ func (k *StageChunk) apply(s *State) Result {
 	if err := st.load([]byte(k.Records)); err != nil {
 		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
-	// What the restore replaces is not known yet, so only its own size is checked.
+	// The data to be replaced is not known until the commit, so check only the size of the staged data.
 	if size, quota := st.tree.size+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
@@ -197,8 +197,7 @@ type Restoring struct {
 	Nodes  int
 }
 
-// appendRestore appends the record of the staging area and of the last restore. A state without
-// either has none.
+// appendRestore appends the record of the staging area and the last completed restore, or nothing if neither exists.
 func appendRestore(b []byte, last *swapped, st *staging) []byte {
 	if st == nil && last.id == "" {
 		return b

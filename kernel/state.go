@@ -10,12 +10,12 @@ import (
 // views to other goroutines.
 type State struct {
 	tree         tree
-	deadlines    *btree.BTreeG[deadline] // of all nodes with a TTL
+	deadlines    *btree.BTreeG[deadline] // expiry queue of all nodes with a TTL
 	eventHistory *eventHistory
 	clock        clock
 
-	index        StoreIndex // of the last change
-	appliedIndex LogIndex   // of the last entry
+	index        StoreIndex // store index of the last change
+	appliedIndex LogIndex   // log index of the last applied entry
 	historyHash  uint64     // see HistoryHash
 
 	settings Settings
@@ -26,14 +26,14 @@ type State struct {
 	level    int      // see ClusterFeatureLevel
 	lineage  Lineage
 
-	otherSize int64 // of secrets and access; see Usage
+	otherSize int64 // size of secrets and access; see Usage
 
-	staging *staging // nil without a restore
+	staging *staging // nil unless a restore is in progress
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
 	stats  Stats
-	events []*Event // of the entry that is being applied
+	events []*Event // events of the entry being applied
 }
 
 // New returns the state of a new cluster: empty, at store index 0.
@@ -142,9 +142,9 @@ func (s *State) StagingIdle() Time {
 	return s.clock.now - s.staging.touched
 }
 
-// Replay calls f for each event from index since on, oldest first, until f returns false. If the history no longer
-// reaches back to since, it returns CodeEventCleared. As in etcd, the cause is the oldest available index and the
-// requested one.
+// Replay calls f for each event with an index of at least since, oldest first, until f returns false. It fails with
+// CodeEventCleared if since is older than the history. As in etcd, the cause contains the oldest available index and
+// the requested index.
 func (s *State) Replay(since StoreIndex, f func(*Event) bool) *Error {
 	return s.eventHistory.replay(since, f)
 }

@@ -26,7 +26,7 @@ func (st *Stats) count(c *KeyCommand, failure *Error) {
 	}
 	n.Fail++
 	if n == &st.Creates && failure.Code == CodeNotDir {
-		st.Sets.Fail++ // etcd counts a create below a key as both
+		st.Sets.Fail++ // etcd also counts a create below a key as a failed set
 	}
 }
 

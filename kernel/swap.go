@@ -113,15 +113,15 @@ func (r *CommitRestore) apply(s *State) Result {
 	return result
 }
 
-// replaceStore replaces all nodes and secrets, and continues with their cluster time. It replaces users and
-// roles only if the source ever had any; otherwise an old archive would disable authentication.
+// replaceStore replaces all nodes and secrets, and adopts the source's cluster time. It replaces users and roles only
+// if the source ever had any; otherwise an old archive would disable authentication.
 func (st *staging) replaceStore(s *State, w *Swap) {
 	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
 	if st.access != nil {
 		s.access = s.access.succeededBy(*st.access)
 	}
 	s.updateOtherSize()
-	s.settings.HistoryEvents = w.HistoryEvents // the quota stays: it depends on the memory of these members
+	s.settings.HistoryEvents = w.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
 	s.clock.restart(w.Now)
 }
 

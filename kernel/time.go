@@ -8,8 +8,8 @@ type Time int64
 // Second is one second of cluster time.
 const Second Time = 1e9
 
-// maxTime is where cluster time stops, after some 146 years. maxDeadline is the latest deadline
-// that can be set then. With both bounds, no entry can make a sum of times overflow int64.
+// Cluster time stops at maxTime, after about 146 years, and maxDeadline is the latest possible deadline. These bounds
+// keep time arithmetic from overflowing int64.
 const (
 	maxTime     Time = 1 << 62
 	maxDeadline      = maxTime + MaxTTLSeconds*Second
@@ -69,16 +69,16 @@ func (c *clock) open(s ClockSession, wallUnixNano int64) {
 	c.session, c.base, c.wall = s, c.now, wallUnixNano
 }
 
-// restart continues with the cluster time of another store. It ends the session: its entries carry the
-// time since an opening in the old cluster time.
+// restart sets cluster time to now, the time of a restored store. It ends the session, whose elapsed times are relative
+// to the old cluster time.
 func (c *clock) restart(now Time) {
 	c.wall += int64(c.now - c.base)
 	c.now, c.base = now, now
 	c.session = ClockSession{ArchiveRestores: c.session.ArchiveRestores + 1}
 }
 
-// advance sets cluster time to elapsed after the opening of the session. Before the first session
-// cluster time does not advance.
+// advance moves cluster time forward to elapsed after the start of session s. It does nothing unless s is the open
+// session.
 func (c *clock) advance(s ClockSession, elapsed Time) {
 	if s == c.session && s.Term != 0 {
 		c.now = max(c.now, c.base+min(elapsed, maxTime-c.base))

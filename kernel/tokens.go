@@ -30,7 +30,7 @@ func (a *Access) WithToken(t Token, now uint64) *Access {
 	return next
 }
 
-// WithoutToken returns a copy without a token.
+// WithoutToken returns a copy without the token with this ID.
 func (a *Access) WithoutToken(id string) *Access {
 	return a.withoutTokens(func(t Token) bool { return t.ID == id })
 }
@@ -41,7 +41,7 @@ func (a *Access) withoutTokens(revoke func(Token) bool) *Access {
 	return &next
 }
 
-// NextExpiry returns the earliest expiration after now, both in Unix seconds, or 0 if there is none.
+// NextExpiry returns the earliest token expiration after now, or 0 if there is none. Both times are in Unix seconds.
 func (a *Access) NextExpiry(now uint64) (at uint64) {
 	for i := range a.Tokens {
 		if e := a.Tokens[i].Expires; e > now && (at == 0 || e < at) {

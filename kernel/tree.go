@@ -68,9 +68,8 @@ func (t tree) resolve(path string, index StoreIndex) (*Node, *Error) {
 	return nil, &Error{CodeKeyNotFound, path, index}
 }
 
-// nearestAncestor returns the deepest existing node above path, or nil for the root, and the number and total length of the
-// missing paths in between. The search goes upwards, because the parent exists in most cases, and all ancestors
-// of an existing node are directories.
+// nearestAncestor returns the deepest existing ancestor of path (nil for the root), and the number and total length of
+// the missing paths in between. It searches upward, because the parent usually exists.
 func (t tree) nearestAncestor(path string) (ancestor *Node, missing, missingBytes int) {
 	for p := parentOf(path); p != "/"; p = parentOf(p) {
 		if n := t.get(p); n != nil {

@@ -9,11 +9,11 @@ import (
 // modified.
 type View struct {
 	tree tree
-	// Index, AppliedIndex and ClockSession are as of the time of the view.
+	// Index, AppliedIndex and ClockSession are the state's values when the view was created.
 	Index        StoreIndex
 	AppliedIndex LogIndex
 	ClockSession ClockSession
-	// Clock converts deadlines for clients.
+	// Clock converts deadlines from cluster time to TTLs and wall-clock times.
 	Clock Clock
 	// Members is sorted by ID.
 	Members []Member
@@ -29,7 +29,7 @@ type View struct {
 	Job *RestoreJob
 	// Secrets is sorted by name.
 	Secrets []Secret
-	// Access is never nil.
+	// Access holds the users, roles and tokens. It is never nil.
 	Access *Access
 	// Labels is sorted by member and name.
 	Labels []Label
@@ -49,8 +49,8 @@ func (s *State) View() *View {
 	}
 }
 
-// Get returns the node at a canonical path. The root is a directory without indices. The error is CodeKeyNotFound with
-// the first missing path, or CodeNotDir with the key that is in place of a directory.
+// Get returns the node at a canonical path. The root is a directory without indices. It fails with CodeKeyNotFound if a
+// component is missing, and with CodeNotDir if an ancestor is a key. The cause is that component's path.
 func (v *View) Get(path string) (*Node, *Error) {
 	if path == "/" {
 		return &Node{Path: "/", Dir: true}, nil
@@ -58,7 +58,7 @@ func (v *View) Get(path string) (*Node, *Error) {
 	return v.tree.resolve(path, v.Index)
 }
 
-// MemberRemoved is [State.MemberRemoved] at the time of the view.
+// MemberRemoved is like [State.MemberRemoved].
 func (v *View) MemberRemoved(id uint64) bool { return slices.Contains(v.removed, id) }
 
 // Len returns the number of nodes, without the root.
