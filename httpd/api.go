@@ -15,8 +15,9 @@ type API struct {
 	Routes []Route
 	// OpsRoutes are served on the operations port, which allows only public reads.
 	OpsRoutes []Route
-	// Deny responds to a request whose credentials are missing or wrong (status 401), or that lacks a permission (403). It
-	// may choose another status. With DeniesUnknown it also responds if the node cannot check permissions (503).
+	// Deny responds to a request whose credentials are missing or wrong (status 401), or that lacks a permission (403).
+	// It may choose another status. If DeniesUnknown is set, Deny is also called when the node cannot check permissions
+	// (503).
 	Deny          func(ctx *fasthttp.RequestCtx, r *Request, status int)
 	DeniesUnknown bool
 	// Etcd selects etcd's conventions: a path may contain "#", and status 403 does not mean that access was denied.
@@ -92,7 +93,8 @@ type Endpoint[F any] struct {
 	Serve        F
 }
 
-// FindEndpoint returns the function and the argument for a request. If there is none, allowed lists the methods of the path.
+// FindEndpoint returns the handler and the path argument for a request. If no endpoint matches, allowed lists the
+// methods that the path supports.
 func FindEndpoint[F any](endpoints []Endpoint[F], method, path []byte) (serve F, argument string, allowed []string) {
 	for _, e := range endpoints {
 		argument, matches := strings.CutPrefix(string(path), e.Path)

@@ -88,7 +88,7 @@ func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 	return line
 }
 
-// add writes a line, and logs a failure. a may be nil.
+// add writes a line to the audit log and logs a warning if that fails. a may be nil.
 func (a *audit) add(line auditLine) {
 	if a == nil {
 		return

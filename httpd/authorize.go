@@ -34,10 +34,10 @@ func IsDenial(err error) bool {
 	return errors.Is(err, node.ErrForbidden) || errors.Is(err, node.ErrAccessUnknown) || errors.Is(err, auth.ErrBusy)
 }
 
-// MarkDenied makes the audit log record the request as denied, although the status of its response is not 401.
+// MarkDenied makes the audit log record the request as denied, even if the response status is not 401.
 func (r *Request) MarkDenied() { r.denied = true }
 
-// Deny replaces the response with the API's response to an error of [node.Node.Authorize].
+// Deny replaces the response with the API's error response for err, an error from [node.Node.Authorize].
 func (r *Request) Deny(ctx *fasthttp.RequestCtx, err error) {
 	r.denied = true
 	ctx.Response.ResetBody()

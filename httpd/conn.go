@@ -28,12 +28,13 @@ type serverConn struct {
 	client fair.Client
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
-	// idleSince is connections.lastNumber when the connection began to wait for its client, or notIdle. It orders
-	// connections without reading the clock.
+	// idleSince is the value of connections.lastNumber when the connection became idle, or notIdle. It orders
+	// connections by idle time without reading the clock.
 	idleSince atomic.Uint64
 	// evicted is set before the connection is closed to admit another one. It may still have a request in its buffer.
 	evicted atomic.Bool
-	// writesKey is set if the most recent request is a key write, which always completes within the request timeout.
+	// writesKey is set if the most recent request is a key write. Such a request always completes within the request
+	// timeout.
 	writesKey atomic.Bool
 	closed    sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
@@ -159,8 +160,8 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	if err := c.shutdownError(); err != nil {
 		return 0, err
 	}
-	// fasthttp allocates the whole announced length of a body or chunk, and then reads into it. Only the size of p
-	// reveals that, so it is counted here, before the client can make the connection wait.
+	// fasthttp allocates the full declared length of a body or chunk before reading it. The capacity of p is the only
+	// sign of that allocation, so account for it before the read can block.
 	if cap(p) > MaxHeadBytes {
 		c.allocated = max(c.allocated, c.received+cap(p))
 	}

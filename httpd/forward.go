@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// forwardTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer than a
-	// member without a leader takes to respond.
+	// forwardTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer
+	// than the time after which a leaderless member responds with an error.
 	forwardTimeout = 7 * time.Second
 	// authorizeTimeout limits how long a client agent waits for a member to authorize a request.
 	authorizeTimeout = 4 * time.Second
@@ -41,7 +41,8 @@ type forwarder struct {
 	conns    *connections
 	networks proxy.Networks
 	vouchers *fair.Queue
-	// client must not be called before the node has started, because its limits depend on the kind of node.
+	// client returns the proxy client. It must not be called before the node has started, because the client's limits
+	// depend on the kind of node.
 	client func() *proxy.Client
 }
 

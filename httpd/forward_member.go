@@ -146,8 +146,8 @@ func parseIdentity(text string) (id transport.ClusterIdentity, ok bool) {
 	return id, err == nil
 }
 
-// noResponse wraps the error of a request that another member has served, but whose response cannot
-// be given to the client. A read has changed nothing; the outcome of a write is unknown.
+// noResponse wraps err for a request that another member served, but whose response cannot be relayed. A read gets
+// proxy.ErrNoMember, because it is safe to retry, and a write gets proxy.ErrNoResponse.
 func noResponse(ctx *fasthttp.RequestCtx, err error) error {
 	if ctx.IsGet() || ctx.IsHead() {
 		return errors.Join(proxy.ErrNoMember, err)

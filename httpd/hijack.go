@@ -16,7 +16,7 @@ type hijackedConn struct {
 	*serverConn
 	// buffered is what the client has sent after its request.
 	buffered []byte
-	// One goroutine reads. Writers hold the lock of the watch.
+	// readDeadline is used only by the reading goroutine. Writers must hold clientWatch.mu.
 	readDeadline, writeDeadline deadline
 	tryWriter                   *transport.TryWriter
 }
@@ -66,7 +66,7 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 	c = &hijackedConn{serverConn: from.serverConn, tryWriter: transport.NewTryWriter(from.serverConn.Conn)}
 	var buffer [1024]byte
 	for {
-		n, err := wrapped.Read(buffer[:]) // from fasthttp's buffer only
+		n, err := wrapped.Read(buffer[:]) // reads only from fasthttp's buffer and never blocks
 		c.buffered = append(c.buffered, buffer[:n]...)
 		if err != nil || n == 0 {
 			c.buffered = append(append(c.buffered, from.normalized...), from.buffered...)
@@ -88,7 +88,7 @@ func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 	})
 }
 
-// runHijacked calls run. After a panic only this connection is closed.
+// runHijacked calls run and recovers from a panic, so that only this connection is closed.
 func (s *Server) runHijacked(c *hijackedConn, run func(*hijackedConn) bool) (again bool) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -118,7 +118,7 @@ func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n in
 	return c.tryWriter.TryWrite(p)
 }
 
-// readUntil sets the deadline of readMore.
+// readUntil sets the read deadline for later calls to readMore.
 func (c *hijackedConn) readUntil(until time.Time) error {
 	if c.readDeadline.wanted = until; !c.readDeadline.needsSyscall(c.server.deadlineSlack) {
 		return nil

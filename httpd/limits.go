@@ -25,7 +25,7 @@ const (
 	// lock out operators.
 	MaxOpsConns = 64
 	// maxQueued limits the requests that are waiting for /metrics, the state hash or a voucher check.
-	// maxQueuedPerClient limits one client's share of the first two, so that the client still has connections for
+	// maxQueuedPerClient limits one client's share of the queues created by NewQueue, which leaves connections for
 	// health checks.
 	maxQueued          = 1024
 	maxQueuedPerClient = MaxOpsConns / 4
@@ -85,7 +85,7 @@ const (
 	// pipelineBuffer is the initial size of the buffer for the next request during a watch. It
 	// grows for longer requests, up to maxPipelined.
 	pipelineBuffer = 512
-	// nextHeadBytes is the longest head of a watch that is parsed on a hijacked connection. A
-	// longer one goes through fasthttp, which costs more.
+	// nextHeadBytes is the maximum header size of a watch request that is parsed directly on a hijacked connection.
+	// Longer requests take the slower path through fasthttp.
 	nextHeadBytes = 4096
 )

@@ -95,12 +95,12 @@ func (p *port) victim(client fair.Client) (victim *serverConn) {
 // notIdle is serverConn.idleSince during a request or a watch.
 const notIdle = math.MaxUint64
 
-// setIdle records that the connection now waits for its client to send or to read.
+// setIdle records that the connection is now waiting for its client to send or read data.
 func (c *serverConn) setIdle() { c.idleSince.Store(c.server.lastNumber.Load()) }
 
-// setOrigin attributes a connection to the client on whose behalf a proxy sends the current request. It returns
-// false if the connection has displaced another one although that client already has the most. Otherwise a
-// client agent, which reopens evicted watches, would evict them in an endless cycle.
+// setOrigin attributes a connection to the client on whose behalf a proxy sends the current request. It returns false
+// if the connection was evicted, or if it displaced another connection although that client already has the most
+// connections. Without this check, a client agent would evict and reopen its watches in an endless cycle.
 func (c *serverConn) setOrigin(origin []byte) bool {
 	if string(origin) == c.client.Origin {
 		return true
@@ -164,7 +164,7 @@ func (s *connections) removeWatch(w *clientWatch) {
 	}
 }
 
-// watchCount returns the number of waiting watches of w's kind.
+// watchCount returns the counter for w's kind of watch: streams or long polls.
 func (s *connections) watchCount(w *clientWatch) *atomic.Int64 {
 	if w.stream {
 		return &s.streams

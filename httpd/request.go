@@ -71,7 +71,8 @@ func (r *Request) authorization() []byte {
 	return append([]byte("Bearer "), token...)
 }
 
-// KeyCaller returns the caller for an operation on keys. It is cheaper than Caller.
+// KeyCaller returns the caller for a key operation. Unlike Caller, it omits the connection details, which makes it
+// cheaper.
 func (r *Request) KeyCaller() node.Caller {
 	return node.Caller{Authorization: r.authorization(), Certified: r.certified, Client: r.client}
 }
@@ -102,7 +103,8 @@ func isSameHost(c net.Conn) bool {
 	return isTCP && (from.IP.IsLoopback() || to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP))
 }
 
-// Access returns the users and roles that the request was authorized against, or otherwise the applied ones.
+// Access returns the users and roles that the request was authorized against. If it has not been authorized, Access
+// returns the member's current users and roles.
 func (r *Request) Access() *kernel.Access {
 	switch {
 	case r.access != nil:

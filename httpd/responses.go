@@ -91,7 +91,8 @@ type Body struct {
 	Write func(io.Writer) error
 	// Closer, if not nil, is closed when the response has been sent or abandoned.
 	Closer io.Closer
-	// Timeout limits the total time; the default is 15 minutes. Limits.WriteTimeout limits each piece.
+	// Timeout limits the total time to send the body; the default is 15 minutes. Limits.WriteTimeout also applies to
+	// each write.
 	Timeout time.Duration
 }
 
@@ -103,7 +104,7 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 		ctx.Response.SetBodyStream(b, -1)
 		return
 	}
-	// HTTP/1.0 has no chunks, so the response ends with the connection.
+	// HTTP/1.0 has no chunked encoding, so the response is delimited by closing the connection.
 	head, headOnly := appendHead(nil, ctx), ctx.IsHead()
 	r.server.hijack(ctx, func(c *hijackedConn) bool {
 		defer b.Close()

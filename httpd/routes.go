@@ -33,7 +33,7 @@ const (
 	isOptions                 // OPTIONS of any path
 	hostRejected              // see BrowserPolicy.Hosts
 	forgedWrite               // see BrowserPolicy.Origins
-	foreignSender             // forwarded by a node whose requests this one does not serve
+	foreignSender             // proxied by a node that checkSender rejects
 	pathNotClean              // the client is redirected to the clean path
 	routed                    // r.Route is the route, or nil if the path has none
 )
@@ -90,7 +90,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if c, ok := ctx.Conn().(*fasthttpConn); ok && !ctx.IsGet() && (r.Route == nil || r.Route.Write != node.PerKey) {
 		c.writesKey.Store(false)
 	}
-	switch result { // etcd responds to these before its handlers run, so their headers are absent
+	switch result { // as in etcd, these responses have no CORS headers
 	case uriTooLong:
 		Error(ctx, fasthttp.StatusRequestURITooLong, "414 URI too long; shorten the key or the query")
 		ctx.SetConnectionClose()
@@ -125,7 +125,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	route := r.Route
 	if r.Member == nil {
-		// A node that has joined in the meantime is treated as idle, because the request has no member.
+		// If the node joined a cluster after the request arrived, treat it as idle, because r.Member is nil.
 		switch state := s.node.State(); {
 		case route != nil && (route.Local&state != 0 || state == node.Joined && route.Local&node.Idle != 0):
 		case state != node.ClientAgent:
@@ -150,7 +150,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		route.Serve(ctx, r)
 		return
 	}
-	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) { // other APIs may use fasthttp's parser, which drops a "#"
+	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) { // other APIs may use fasthttp's parser, which truncates the path at "#"
 		malformed(ctx)
 		return
 	}

@@ -84,7 +84,7 @@ type Server struct {
 	started               time.Time
 }
 
-// New returns a server without routes for a node, which need not have started yet. See Mount and Serve.
+// New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
 func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
 		connections: newConnections(cfg.Limits.withDefaults(), cfg.Log), node: n,
@@ -116,7 +116,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 		HeaderReceived: s.headReceived,
 		ConnState:      onConnState,
 		Logger:         discardLogger{},
-		// Our own limits apply first. The handler of an evicted connection may still be running.
+		// Allow more than the connection limits, because the handlers of evicted connections may still be running.
 		Concurrency:                  2 * (s.limits.MaxConns + MaxOpsConns),
 		ReadBufferSize:               MaxHeadBytes,
 		MaxRequestBodySize:           MaxBodyBytes,
@@ -163,8 +163,8 @@ type discardLogger struct{}
 // Printf implements fasthttp.Logger.
 func (discardLogger) Printf(string, ...any) {}
 
-// Serve serves clients until Shutdown, and then returns nil, or until the listener fails. It closes the
-// listener. It may be called for several listeners.
+// Serve accepts client connections on ln until Shutdown is called or ln fails. It closes ln, and returns nil after a
+// shutdown. It may be called for several listeners.
 func (s *Server) Serve(ln net.Listener) error {
 	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s.connections, &s.clientPort})
 }
@@ -193,7 +193,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 	return func(ctx *fasthttp.RequestCtx) {
 		c, ok := ctx.Conn().(*fasthttpConn)
 		if ok {
-			c.writesKey.Store(!ctx.IsGet()) // until the router has found another route
+			c.writesKey.Store(!ctx.IsGet()) // handle clears this if the request is not for a key
 		}
 		defer func() {
 			if fault := recover(); fault != nil {
@@ -210,15 +210,16 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 				c.respondBy = now.Add(responseGrace)
 				// fasthttp buffers the response to a pipelined request while the next request is incomplete, unless the
 				// handler sets a deadline. The response to a write must not depend on a request that may never arrive.
-				_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // this connection's method returns no error
+				_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // fasthttpConn.SetWriteDeadline never fails
 			}
 			if ok && !ctx.Hijacked() {
 				c.setIdle()
 			}
 			counts.count(ctx)
-			ctx.Request.ReleaseBody(maxKeptBody) // the body is no longer counted once the response is being sent
+			ctx.Request.ReleaseBody(maxKeptBody) // clientMemory stops counting the body when the response is sent
 		}()
-		// An evicted connection may not be closed yet, so the client could still receive fasthttp's default response, 200.
+		// Set an error status, because an evicted connection may still be open and fasthttp would respond with 200 by
+		// default.
 		if ok && (!c.beginRequest() || !c.setOrigin(proxy.OriginOf(&ctx.Request.Header))) {
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()

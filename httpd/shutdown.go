@@ -43,8 +43,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// beginStop closes the listeners and ends the watches. Clients and proxies fail over on a refused connection for any
-// request, whereas few do so on an error response.
+// beginStop closes the listeners and ends the watches. Refusing connections is better than responding with errors,
+// because few clients and proxies fail over after an error response.
 func (s *connections) beginStop() {
 	s.mu.Lock()
 	for _, ln := range s.listeners {

@@ -16,11 +16,11 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// An upload is a PUT to a route with Upload. Its body can be larger than memory, so fasthttp must not read it. hideBody
-// removes the body from the header, and the handler reads it from the hijacked connection.
+// An upload is a PUT to a route that sets Route.Upload. Its body can be larger than memory, so fasthttp must not read
+// it. hideBody sets the content length to 0, and the handler reads the body from the hijacked connection.
 
-// headerUpload contains the framing of a hidden body: its length, or "chunked". A client's header of this
-// name is replaced.
+// headerUpload holds the original framing of an upload's body: its length, or "chunked". Any value sent by the client
+// is overwritten.
 const headerUpload = "X-Holdfast-Upload"
 
 const chunkedUpload = "chunked"
@@ -114,8 +114,8 @@ type Upload interface {
 	Close()
 }
 
-// Receive calls read with the body of a request to a route with Upload, usually after the handler has returned. read returns
-// the status and the text of the response.
+// Receive calls read with the body of an upload, usually after the handler has returned, and responds with the status
+// and text that read returns. It then closes upload.
 func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.Reader) (status int, text string)) {
 	s := r.server
 	if !s.isUpload(r.Header) { // the path was escaped, so fasthttp has read the body

@@ -99,8 +99,8 @@ func BadEscape(s []byte) string {
 	}
 }
 
-// AppendUnescaped appends s with its escapes decoded. They must be valid. In a query a plus is a
-// space, in a path it is not.
+// AppendUnescaped appends s to dst and decodes its percent escapes, which must be valid. If query is true, "+" is
+// decoded as a space.
 func AppendUnescaped(dst, s []byte, query bool) []byte {
 	if !query && bytes.IndexByte(s, '%') < 0 {
 		return append(dst, s...) // fast path: nothing to decode

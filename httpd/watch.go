@@ -27,7 +27,7 @@ type EventFormat interface {
 // Watch is a started watch that is ready to be sent to a client.
 type Watch struct {
 	Watcher *watch.Watcher
-	// Stream is set unless the response ends with the first event.
+	// Stream keeps the response open after the first event.
 	Stream bool
 	Format EventFormat
 }
@@ -72,7 +72,7 @@ type clientWatch struct {
 	woken     bool // the reading goroutine was woken because the watch ended
 }
 
-// watchState is the state of a clientWatch. It only increases.
+// watchState is the state of a clientWatch. A watch never returns to an earlier state.
 type watchState uint8
 
 const (
@@ -82,8 +82,8 @@ const (
 	watchClosed                    // the connection is closed, or its reader is about to close it
 )
 
-// serve serves a watch, and the watches that follow it on the same connection. It returns true if the
-// client has sent another request after them.
+// serve serves a watch and any further watches on the same connection. It returns true if the client then sent a
+// request that fasthttp must serve.
 func (w *clientWatch) serve(c *hijackedConn) (again bool) {
 	for w != nil {
 		if !w.serveOne(c) {
@@ -135,7 +135,7 @@ func (w *clientWatch) close() {
 // finished reports whether the watch has stopped writing.
 func (w *clientWatch) finished() bool { return w.state >= watchDone }
 
-// Receive implements watch.Receiver. After a panic only this connection is closed.
+// Receive implements watch.Receiver. It recovers from a panic by closing the connection.
 func (w *clientWatch) Receive(events []*watch.SharedEvent, ended, mayWait bool) (done bool) {
 	if mayWait {
 		w.mu.Lock()
@@ -297,7 +297,7 @@ func (w *clientWatch) endBody() {
 	w.server.removeWatch(w)
 	w.state = watchEnding
 	if !w.chunked || w.out == nil && len(w.unwritten) > 0 {
-		return // the pending event already includes the terminator
+		return // no terminator is needed, or the pending event already includes it
 	}
 	if w.out == nil {
 		w.out = newBuffer()
@@ -341,7 +341,7 @@ func (w *clientWatch) flush(mayWait bool) (done bool, err error) {
 	return true, nil
 }
 
-// flushUntil writes w.out before the deadline, and within WriteTimeout.
+// flushUntil writes and releases w.out. The write fails at until or after WriteTimeout, whichever comes first.
 func (w *clientWatch) flushUntil(until time.Time) error {
 	if next := time.Now().Add(w.server.limits.WriteTimeout); next.Before(until) {
 		until = next
@@ -409,7 +409,7 @@ func encodeChunked(format EventFormat, e *kernel.Event) []byte {
 	return append(b, after...)[from:]
 }
 
-// chunkedOf returns the encoding of an event that all watches share.
+// chunkedOf returns an event's chunked encoding, which is computed once and shared by all watches.
 func chunkedOf(event *watch.SharedEvent, format EventFormat) chunkedEvent {
 	return event.Encoded(func(e *kernel.Event) []byte { return encodeChunked(format, e) })
 }
@@ -426,7 +426,7 @@ func EventsBody(events []*watch.SharedEvent, format EventFormat) Body {
 	}}
 }
 
-// withEnd returns the event as a chunk, and the end of the body.
+// withEnd returns the event as a chunk, followed by the body terminator.
 func (e chunkedEvent) withEnd() []byte { return e }
 
 // chunk returns the event as a chunk.

@@ -45,8 +45,8 @@ func (w *clientWatch) endHalfClosed() (again bool) {
 	return done && again
 }
 
-// checkRead runs before each read. If done is true, readConn must return the value of again. Otherwise checkRead
-// records whether another request has begun, and sets the read deadline.
+// checkRead runs before each read. If done is true, readConn must stop and return the second result. Otherwise
+// checkRead records whether another request has begun, and sets the read deadline.
 func (w *clientWatch) checkRead() (done, again bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +72,8 @@ func (w *clientWatch) checkRead() (done, again bool) {
 	default:
 		w.pipelined = len(c.buffered) > 0
 	}
-	// Hold the lock, so that this cannot overwrite the wakeReader call at the end of the watch.
+	// Set the deadline with the lock held, so that it cannot overwrite the deadline that wakeReader sets when the watch
+	// ends.
 	if c.readUntil(idleSince.Add(w.server.limits.IdleTimeout)) != nil {
 		return true, false
 	}

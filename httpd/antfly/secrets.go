@@ -63,7 +63,7 @@ func deleteSecret(c call) {
 	c.respond(fasthttp.StatusNoContent, nil, c.member.DeleteSecret(c.work, c.caller, c.argument), secretAdvice)
 }
 
-// rotateSecrets is an extension of Antfly's API.
+// rotateSecrets serves POST /secrets/rotate, which is not part of Antfly's API.
 func rotateSecrets(c call) {
 	n, err := c.member.RotateSecrets(c.work, c.caller)
 	c.respond(fasthttp.StatusOK, map[string]int{"secrets": n}, err, secretAdvice)

@@ -19,7 +19,7 @@ type status struct {
 	SwarmMode   bool         `json:"swarm_mode"` // there is exactly one voter
 	Causes      []string     `json:"causes"`     // the parts of the message
 	Members     []member     `json:"members"`
-	// Confirmed is [health.Report.Confirmed].
+	// Confirmed is copied from [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the most recent table restore. It is null if there was none, or if authentication is enabled.
 	Restore *backup.RestoreProgress `json:"restore"`
@@ -53,7 +53,7 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	}
 }
 
-// newStatus describes the cluster. v is the member's applied state, or nil.
+// newStatus builds the response to GET /status. v is the member's applied state, or nil.
 func newStatus(health health.Report, v *kernel.View) status {
 	s := status{
 		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// StoreError is an error response in the etcd v2 format. The request did not modify the store.
+// StoreError is an error response in the etcd v2 format. Unless it is wrapped in an UnknownOutcomeError, the request
+// did not modify the store.
 type StoreError struct {
 	Code     int    `json:"errorCode"` // etcd v2 error code, 100..499; 0 under /v2/members
 	Message  string `json:"message"`

@@ -41,7 +41,8 @@ func (c *Client) Consul(ctx context.Context, method, path string, query url.Valu
 	return r.Body, err
 }
 
-// limit applies the timeout of a management request.
+// limit returns a context with the timeout for a management request: the client's timeout for a GET, and SlowTimeout
+// otherwise.
 func (c *Client) limit(ctx context.Context, method string) (context.Context, context.CancelFunc) {
 	if method == http.MethodGet {
 		return context.WithTimeout(ctx, c.timeout)

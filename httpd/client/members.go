@@ -55,7 +55,7 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	return err
 }
 
-// PromoteMember returns an error if the member is not a voter yet.
+// PromoteMember requests the promotion of a learner. It returns an error if the member is not a voter yet.
 func (c *Client) PromoteMember(ctx context.Context, id string) error {
 	_, err := c.writeJSON(ctx, http.MethodPost, "/v2/members/"+id+"/promote", nil)
 	return err

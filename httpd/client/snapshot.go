@@ -104,7 +104,7 @@ func contentsOf(h http.Header) *kernel.Contents {
 	return &c
 }
 
-// progress calls made after each read that returns data, to reset the stall timeout.
+// progress is a reader that calls its made function after each read that returns data, to reset the stall timeout.
 type progress struct {
 	ctx  context.Context
 	r    io.Reader

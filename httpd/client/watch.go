@@ -28,7 +28,7 @@ type Watcher struct {
 // after afterIndex, or at the current index if afterIndex is 0. No request is sent until Next is called.
 func (c *Client) Watch(key string, recursive bool, afterIndex uint64) *Watcher {
 	if recursive {
-		key += "/" // see KeyPath
+		key += "/" // a permission such as "/app/*" covers /app/ but not /app
 	}
 	w := &Watcher{client: c, key: key, recursive: recursive}
 	if afterIndex > 0 {

@@ -158,7 +158,7 @@ func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name str
 	}
 }
 
-// gauge is one value of the metrics.
+// gauge is a gauge in the response of /v1/agent/metrics.
 type gauge struct {
 	Name   string
 	Value  float64

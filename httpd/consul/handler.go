@@ -23,7 +23,8 @@ const (
 
 type handler struct{ node *node.Node }
 
-// endpoint serves one path. argument is the rest of a path that ends with a slash.
+// endpoint is the handler for one path. If the registered path ends with a slash, argument is the rest of the request
+// path.
 type endpoint func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, argument string)
 
 var endpoints = []httpd.Endpoint[endpoint]{

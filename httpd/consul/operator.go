@@ -68,7 +68,7 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, r *httpd.Request, _ str
 	send(ctx, map[string]any{"Servers": list, "Index": 0})
 }
 
-// find returns the node with the given member ID, or the zero Node.
+// find returns the node with the given member ID. If there is none, it returns an empty Node with status Failed.
 func find(nodes []cluster.Node, id uint64) cluster.Node {
 	if i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.Member == id }); i >= 0 {
 		return nodes[i]

@@ -35,7 +35,8 @@ func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// isConsistentRead reports whether any member can serve a request for /v1/snapshot.
+// isConsistentRead reports whether a request for /v1/snapshot is a download without the stale parameter, which any
+// member can serve.
 func isConsistentRead(ctx *fasthttp.RequestCtx) bool {
 	return ctx.IsGet() && !ctx.QueryArgs().Has("stale")
 }

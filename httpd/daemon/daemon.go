@@ -33,7 +33,8 @@ type Config struct {
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
 	// Leave is closed to make the node leave its cluster and stop. It has no effect once Run's context is done.
 	Leave <-chan struct{}
-	// Waiting is called when an idle server or a client agent serves all its ports, and Started when a member does.
+	// Waiting is called once an idle server or a client agent is serving all its ports. Started is called once the node
+	// is a member.
 	Waiting func()
 	Started func(*node.Member)
 	Log     *logs.Logger
@@ -52,7 +53,7 @@ func Run(ctx context.Context, cfg Config) error {
 	case err == nil:
 		err = run(ctx, &cfg, p)
 	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
-		err = nil // it was stopped while it was starting
+		err = nil // the node was stopped during startup
 	}
 	if aborted := cfg.Server.Shutdown(context.Background()); aborted != nil { // not a failure of the node
 		cfg.Log.Warnf("%v", aborted)
@@ -62,7 +63,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return err
 }
 
-// start starts the node and opens its ports.
+// start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
+// ports.
 func start(ctx context.Context, cfg *Config, p *ports) error {
 	probes, err := cfg.ClientPorts()
 	if err == nil {
@@ -80,7 +82,7 @@ func start(ctx context.Context, cfg *Config, p *ports) error {
 	return err
 }
 
-// run returns when the node should stop.
+// run blocks until the node should stop. It returns the failure that caused the stop, if any.
 func run(ctx context.Context, cfg *Config, p *ports) error {
 	var leaving sync.WaitGroup
 	defer leaving.Wait()
@@ -103,9 +105,9 @@ func run(ctx context.Context, cfg *Config, p *ports) error {
 			}
 			continue
 		case <-leave:
-			if ctx.Err() == nil { // canceling ctx may also close Leave; that must not leave the cluster
+			if ctx.Err() == nil { // canceling ctx may also close Leave, but the node must then stay in its cluster
 				leave = nil
-				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) }) // it logs its error, and always closes Done
+				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) }) // Leave logs its error and always closes Done
 				continue
 			}
 		}

@@ -85,13 +85,13 @@ func errorOf(err error) *kernel.Error {
 	return newError(codeRaftInternal, cmp.Or(node.Temporary(err), err).Error())
 }
 
-// authStatus is the HTTP status of each reason for which a change of users or roles is rejected.
+// authStatus maps the reason for a rejected user or role change to an HTTP status.
 var authStatus = map[auth.Reason]int{
 	auth.Invalid: fasthttp.StatusBadRequest, auth.NotFound: fasthttp.StatusNotFound, auth.Conflict: fasthttp.StatusConflict, auth.Protected: fasthttp.StatusForbidden,
 }
 
-// succeeded reports whether a management operation has succeeded. Otherwise it maps the error to a response. Status 500
-// means that the outcome is unknown, and any other status that nothing was done.
+// succeeded reports whether a management operation succeeded. If not, it sends the error response. Status 500 means
+// that the outcome is unknown; any other status means that nothing was changed.
 func succeeded(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) bool {
 	rejected, isRejected := errors.AsType[*kernel.Error](err)
 	invalid, isInvalid := errors.AsType[*auth.Error](err)
@@ -163,7 +163,7 @@ func appendError(dst []byte, e *kernel.Error) []byte {
 	dst = strconv.AppendInt(dst, int64(e.Code), 10)
 	dst = append(dst, `,"message":`...)
 	dst = appendString(dst, message(e.Code))
-	// etcd omits the cause for an operation on the root.
+	// etcd omits the cause of a "Not a file" error for the root.
 	if e.Cause != "" && (e.Code != kernel.CodeNotFile || e.Cause != "/") {
 		dst = append(dst, `,"cause":`...)
 		dst = appendString(dst, e.Cause)

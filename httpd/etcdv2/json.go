@@ -65,8 +65,8 @@ func appendString(dst []byte, s string) []byte {
 	}
 }
 
-// nonASCII returns the size of the first character of s, which is not ASCII, and its escape if it
-// needs one. JavaScript treats U+2028 and U+2029 as line ends.
+// nonASCII returns the size of the non-ASCII character at the start of s, and its escape sequence if it needs one.
+// U+2028 and U+2029 are escaped because JavaScript treats them as line terminators.
 func nonASCII(s string) (size int, escape string) {
 	r, size := utf8.DecodeRuneInString(s)
 	switch {

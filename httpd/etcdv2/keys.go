@@ -20,8 +20,7 @@ const (
 	// maxBuffered is the longest listing that is sent in one piece. A longer one is streamed, so that listing the whole store
 	// needs no more memory than listing a small directory.
 	maxBuffered = 256 << 10
-	// lengthBytes is the longest body that is sent with a Content-Length. Like net/http in etcd, we send longer bodies
-	// chunked.
+	// lengthBytes is the longest body that is sent with a Content-Length. Longer bodies are chunked, as in etcd.
 	lengthBytes = 2048
 )
 

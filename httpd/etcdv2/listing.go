@@ -22,7 +22,7 @@ type lister struct {
 	err       error
 }
 
-// list encodes the whole response to a GET. The limit is in bytes.
+// list encodes the whole response to a GET. limit is the number of bytes to buffer before flushing.
 func (w *lister) list(n *kernel.Node, limit int) {
 	w.limit = limit
 	w.out = append(w.out, `{"action":"get","node":`...)
@@ -30,7 +30,7 @@ func (w *lister) list(n *kernel.Node, limit int) {
 	w.out = append(w.out, '}', '\n')
 }
 
-// node encodes n. It returns false if the listing cannot be continued.
+// node encodes n and, if withNodes is set, its children. It returns false if the listing must stop.
 func (w *lister) node(n *kernel.Node, withNodes bool) bool {
 	w.out = appendNodeOpen(w.out, n, w.view.Clock, false)
 	if n.Dir && withNodes && !w.nodes(n.Path) {

@@ -21,7 +21,7 @@ type member struct {
 }
 
 func newMember(m *kernel.Member) member {
-	// Lists are never null.
+	// Copy into empty slices, so that the lists are never encoded as null.
 	return member{
 		ID: strconv.FormatUint(m.ID, 16), Name: m.Name,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),

@@ -181,8 +181,8 @@ func isForm(contentType []byte) bool {
 
 const formType = "application/x-www-form-urlencoded"
 
-// trimFold returns a media type as etcd's members API compares it: unchanged if it has no
-// parameters, otherwise without them, trimmed and in lower case.
+// trimFold normalizes a content type as etcd's members API does. If there are parameters, it strips them and returns
+// the trimmed, lowercase media type. Otherwise it returns contentType unchanged.
 func trimFold(contentType string) string {
 	if i := strings.IndexByte(contentType, ';'); i >= 0 {
 		return strings.TrimSpace(strings.ToLower(contentType[:i]))

@@ -44,7 +44,8 @@ type Usage struct {
 	// Total describes the requested key or directory, and Children its largest children, the largest first.
 	Total    UsageEntry   `json:"total"`
 	Children []UsageEntry `json:"children"`
-	// Omitted is the sum of the OmittedChildren children that exceed the limit.
+	// Omitted is the total usage of the children that were left out because of the limit parameter. OmittedChildren is
+	// their number.
 	Omitted         UsageEntry `json:"omitted"`
 	OmittedChildren int64      `json:"omitted_children"`
 }
@@ -106,7 +107,8 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 	}
 }
 
-// usageOf visits each descendant of a node once, and keeps at most twice limit children in memory.
+// usageOf returns the space usage of a node and of its largest children. It visits each descendant once and keeps at
+// most 2*limit children in memory.
 func usageOf(v *kernel.View, node *kernel.Node, limit int) *Usage {
 	u := &Usage{Quota: Quota{v.Usage.Size, v.Usage.Quota}, Total: UsageEntry{Key: node.Path, Dir: node.Dir}, Children: []UsageEntry{}}
 	if node.Path != "/" {

@@ -122,7 +122,7 @@ type followerStats struct {
 	} `json:"counts"`
 }
 
-// leaderStats returns the counters for the followers. Only a leader has them.
+// leaderStats returns the per-follower counters. It returns false if this member is not the leader.
 func leaderStats(m *node.Member) (any, bool) {
 	status := m.Status()
 	if status.State != "leader" {

@@ -88,7 +88,7 @@ func putUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	}
 	if before, after := changeAccess(ctx, r, update.Apply); after != nil {
 		sendJSON(ctx, user{User: name, Roles: after.User(name).Roles})
-		if before.User(name) == nil && len(in.Roles) == 0 { // with roles, etcd responds with 200
+		if before.User(name) == nil && len(in.Roles) == 0 { // etcd responds with 200 if the new user has roles
 			ctx.SetStatusCode(fasthttp.StatusCreated)
 		}
 	}

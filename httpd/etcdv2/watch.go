@@ -18,7 +18,8 @@ import (
 	"holdfast/node/watch"
 )
 
-// headerDirOnly tells a member that continues a watch, and cannot check permissions yet, to hide a key at the watched path.
+// headerDirOnly is set in the response to a proxied watch if the client may see only a directory at the watched path.
+// The member that continues the watch cannot check permissions yet.
 const headerDirOnly = "X-Holdfast-Directory-Only"
 
 // serveWatch serves a GET with wait=true.
@@ -69,9 +70,8 @@ func (h *handler) AppendHeaders(dst []byte, w *watch.Watcher) []byte {
 	return httpd.AppendHeader(dst, headerRaftTerm, w.Term)
 }
 
-// proxyWatch starts a watch on a member that has not caught up. Another member returns the past events, and if there are any,
-// they are the response. Otherwise the watch waits here, from the index that the other member has reached, and no longer
-// depends on that member.
+// proxyWatch starts a watch on a member that has not caught up. It requests the past events from another member and
+// relays them if there are any. Otherwise the watch waits locally, starting after the other member's current index.
 func (h *handler) proxyWatch(ctx *fasthttp.RequestCtx, r *httpd.Request, q node.WatchQuery) (responded bool) {
 	if proxy.IsProxied(r.Header) {
 		return r.Proxy(ctx, nil)
@@ -101,7 +101,8 @@ func (h *handler) proxyWatch(ctx *fasthttp.RequestCtx, r *httpd.Request, q node.
 	return true
 }
 
-// sendPastEvents responds to the proxyWatch of another member with the events up to now, and closes the watcher.
+// sendPastEvents responds to a watch that another member has proxied (see proxyWatch). It sends only past events and
+// closes the watcher.
 func (h *handler) sendPastEvents(ctx *fasthttp.RequestCtx, r *httpd.Request, w *watch.Watcher, dirOnly bool) {
 	events, _ := w.Take()
 	w.Close()
@@ -124,7 +125,7 @@ func forwardKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// cursor implements httpd.Cursor.
+// cursor implements httpd.Cursor by tracking the waitIndex of a forwarded watch.
 type cursor struct {
 	next   uint64 // the index at which the watch resumes
 	stream bool

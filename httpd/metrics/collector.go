@@ -20,7 +20,7 @@ type family struct {
 	unit      float64
 }
 
-// emit is called with each value of a family and the values of its labels.
+// emit receives one sample of a family and its label values.
 type emit func(value float64, labels ...string)
 
 func counter(name, help string, read func(s *scrape) uint64) family {
@@ -35,8 +35,8 @@ func histogram(name, help string, unit float64, read func(s *scrape) node.Histog
 	return family{name: name, help: help, unit: unit, histogram: func(s *scrape, emit func(node.Histogram, ...string)) { emit(read(s)) }}
 }
 
-// bounded returns the families of a queue or table: its current size and its limit. A unit is
-// appended to both names.
+// bounded returns two gauges for a queue or table: its current size and its limit. If unit is not empty, it is appended
+// to both names.
 func bounded(name, unit, help string, read func(s *scrape) node.Gauge) []family {
 	if unit != "" {
 		unit = "_" + unit

@@ -130,7 +130,7 @@ var watchFamilies = slices.Concat(
 		func(s *scrape) node.Gauge { return s.member.EventQueue }),
 )
 
-// timestamp returns a gauge of seconds since 1970, which is 0 for the zero time.
+// timestamp returns a gauge that reports a time in Unix seconds, or 0 for the zero time.
 func timestamp(name, help string, read func(s *scrape) time.Time) family {
 	return family{name: name, help: help, kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) { emit(float64(max(read(s).UnixMilli(), 0)) / 1000) }}
 }

@@ -53,7 +53,7 @@ func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.Requ
 type scrape struct {
 	http              httpd.Stats
 	health            health.State
-	member            *node.Metrics // nil without a replica
+	member            *node.Metrics // nil if the node is not a member
 	version, revision string
 	sources           Sources
 }

@@ -12,9 +12,9 @@ import (
 	"holdfast/transport/fair"
 )
 
-// Config selects the optional paths.
+// Config configures the optional metrics and profiling endpoints.
 type Config struct {
-	// Metrics serves /metrics, and Pprof /debug/pprof/. If either is nil, its path is not found.
+	// Metrics serves /metrics, and Pprof serves /debug/pprof/. If a handler is nil, its path returns 404.
 	Metrics, Pprof fasthttp.RequestHandler
 	// ClientMetrics serves /metrics on the client port as well.
 	ClientMetrics bool
@@ -57,7 +57,7 @@ func queued(serve fasthttp.RequestHandler) httpd.Handler {
 	}
 }
 
-// serveLiveness responds with 200 until the member begins to stop.
+// serveLiveness responds with 200, or with 503 once the member is stopping.
 func serveLiveness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if r.Member != nil {
 		select {
@@ -70,7 +70,7 @@ func serveLiveness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendText(ctx, fasthttp.StatusOK, "ok\n")
 }
 
-// checkReady returns nil if this node serves reads and writes and, if it is a member, votes.
+// checkReady returns nil if this node can serve reads and writes. A member must also be a voter.
 func (h handler) checkReady(r *httpd.Request) error {
 	if err := h.node.CheckReady(); err != nil || h.node.State() != node.ClientAgent {
 		return err

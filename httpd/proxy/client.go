@@ -61,9 +61,9 @@ type Client struct {
 	closed  bool
 	origins fair.Shares[struct{}] // inflight and waiting requests
 	last    string                // the member that responded most recently
-	// failed maps the members to try last to the earliest time at which they may be dialed again. It is shared by all
-	// clients, so only a failed dial sets a time: rejections, closed connections and timeouts could be caused by a
-	// single bad request.
+	// failed holds the members that are tried last, each with the earliest time at which it may be dialed again. Only a
+	// failed dial sets a time, because rejections, closed connections and timeouts could be caused by a single bad
+	// request.
 	failed map[string]time.Time
 	open   []*conn // all connections, in dial order
 	idle   []*conn // idle connections, longest idle first
@@ -122,7 +122,8 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 	return nil, fmt.Errorf("%w (%w)", ErrNoMember, why)
 }
 
-// acquire waits for a slot. It returns the function that frees it, or nil if the client cannot have one.
+// acquire waits for a request slot and returns a function that releases it. It returns nil if the client has reached
+// MaxPerOrigin or ctx is done.
 func (p *Client) acquire(ctx context.Context, from fair.Client) (release func()) {
 	p.mu.Lock()
 	if p.origins.Held(from) >= p.cfg.MaxPerOrigin {

@@ -11,9 +11,9 @@ import (
 
 // Networks connect to members by their client URLs.
 type Networks struct {
-	// HTTP is for URLs with the scheme http.
+	// HTTP dials http:// URLs.
 	HTTP transport.Network
-	// HTTPS is for URLs with the scheme https, and adds TLS. It may be nil.
+	// HTTPS dials https:// URLs with TLS. It may be nil.
 	HTTPS transport.Network
 }
 

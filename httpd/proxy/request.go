@@ -33,12 +33,13 @@ type Request struct {
 	Header *fasthttp.RequestHeader
 	// URI is the URI for the request line. It can differ from the client's.
 	URI []byte
-	// Body is the whole body.
+	// Body is the complete request body, unless BodyHeader is set.
 	Body []byte
-	// BodyHeader is the header that describes a body that the caller sends after Head. Then Body is nil.
+	// BodyHeader is the Content-Length or Transfer-Encoding line for a body that the caller streams after Head. If it
+	// is set, Body must be nil.
 	BodyHeader string
-	// Sender is the value of MarkHeader. It identifies the cluster of the member that proxies the
-	// request, and must not be empty.
+	// Sender is the value of MarkHeader: the cluster identity of the proxying member, or AgentSender. It must not be
+	// empty.
 	Sender string
 	// Cluster identifies the cluster of a client agent, and is empty for members. Servers of other clusters reject the request.
 	Cluster string
@@ -68,7 +69,7 @@ func VoucherOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canoni
 // SenderOf returns the value of a request's MarkHeader, nil if it has none.
 func SenderOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalMarkHeader) }
 
-// IsProxied reports whether a request comes from another member that proxies it.
+// IsProxied reports whether a request was proxied by a member or a client agent.
 func IsProxied(h *fasthttp.RequestHeader) bool { return len(SenderOf(h)) > 0 }
 
 // FromMember reports whether a request was proxied by a member rather than by a client agent.
@@ -130,8 +131,7 @@ func (r *Request) append(dst []byte) []byte {
 	return append(append(dst, "\r\n"...), r.Body...)
 }
 
-// isHopByHop reports whether a header concerns a single connection, or how a body is sent on it.
-// Such headers are not copied.
+// isHopByHop reports whether a header applies only to one hop and must not be forwarded.
 func isHopByHop(name string) bool {
 	return slices.ContainsFunc(hopByHopHeaders, func(h string) bool { return strings.EqualFold(h, name) })
 }
@@ -140,7 +140,7 @@ var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
 	fasthttp.HeaderContentLength, MarkHeader, clusterHeader, voucherHeader, originHeader,
-	// The node that a browser connects to applies its own policy.
+	// Only the node that a browser connects to checks the host and the origin.
 	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
 	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders, fasthttp.HeaderAccessControlAllowMethods,
 }

@@ -53,8 +53,8 @@ func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// act starts or validates an action. An idle node accepts actions without credentials, so it must exclude web pages: a form
-// cannot send JSON, and a script's request has an Origin header.
+// act starts or validates an action. Because an idle node accepts actions without credentials, act rejects requests
+// from web pages: forms cannot send JSON, and scripts send an Origin header.
 func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
 	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != httpd.TypeJSON {
 		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema", "the request body must be JSON; set Content-Type: application/json")
@@ -98,7 +98,7 @@ func sendError(ctx *fasthttp.RequestCtx, err error) {
 	}
 }
 
-// read returns the handler of a path that describes the cluster.
+// read returns a read-only handler that sends the result of describe as JSON, or 503 if the node is not a member.
 func read(describe func(*kernel.View) any) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		switch {
@@ -112,8 +112,8 @@ func read(describe func(*kernel.View) any) httpd.Handler {
 
 // deny responds to a request that is not allowed.
 //
-// Scripts that bootstrap a node send no credentials. The response therefore includes the state, so that they can follow an
-// action until it completes, and a POST receives the 409 that tells them that there is nothing left to do.
+// Bootstrap scripts send no credentials, so the response includes the bootstrap state for them to poll. A POST to a
+// node that is already bootstrapping or bootstrapped receives 409.
 func (h handler) deny(ctx *fasthttp.RequestCtx, r *httpd.Request, status int) {
 	b := h.node.Bootstrap()
 	body := map[string]any{"error_code": "unauthorized", "description": map[int]string{

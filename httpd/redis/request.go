@@ -11,8 +11,8 @@ import (
 	"holdfast/node/bootstrap"
 )
 
-// ignored maps each documented field that has no effect to the reason. Any other unrecognized field is reported as
-// unknown.
+// ignored maps each documented field that Holdfast ignores to an explanation. Any other unrecognized field is reported
+// as unknown.
 var ignored = map[string]string{
 	"cluster.wait_command": "Holdfast does not wait for a separate start command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
 	"credentials.client_cert": "member certificates are configured with --peer-cert-file", "credentials.client_key": "member keys are configured with --peer-key-file",
