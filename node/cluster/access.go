@@ -22,8 +22,8 @@ func (a *Agent) IdleAccess() *kernel.Access {
 // JoinsAtStart reports whether this node was configured with addresses to join.
 func (a *Agent) JoinsAtStart() bool { return len(a.cfg.Join)+len(a.cfg.RetryJoin) > 0 }
 
-// isNewJoiner reports whether this is an idle server with join addresses and no users of its own. Such a server belongs
-// to the operator of the target cluster, but cannot verify that operator's credentials.
+// isNewJoiner reports whether this is an idle server with join addresses and authentication disabled. Such a server
+// cannot verify the credentials of the target cluster's users.
 func (a *Agent) isNewJoiner() bool {
 	access := a.IdleAccess()
 	return access != nil && !access.Enabled && a.JoinsAtStart()

@@ -28,7 +28,8 @@ func (m *Member) lists(id uint64) bool {
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
 }
 
-// catchUp waits until this member has the cluster's current members and permissions.
+// catchUp waits until this member has applied all committed entries, so that its member table and permissions are
+// current.
 func (m *Member) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -40,7 +41,8 @@ func (m *Member) catchUp(ctx context.Context) error {
 
 var errNotReady = errors.New("the cluster is not ready")
 
-// expects reports whether a server with an ID and a peer address has been added, or is in the initial configuration.
+// expects reports whether the member table lists a server with this ID and peer address. While the table is empty, it
+// checks the initial configuration instead.
 func (m *Member) expects(id uint64, addr string) bool {
 	table, _, _ := m.replica.Cluster()
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
@@ -111,7 +113,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 // changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
 // *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
-	if _, version, _ := m.replica.Cluster(); version == "" { // setUp could never re-add a removed initial member
+	if _, version, _ := m.replica.Cluster(); version == "" { // wait for setUp, which could not re-add a removed initial member
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
 	result, err := m.replica.Propose(ctx, change)

@@ -14,6 +14,10 @@ import (
 
 // Agent is a running node and its view of the other nodes. It is a member, an idle server or a client agent. Its
 // methods are safe for concurrent use.
+//
+// An idle server becomes a member in two goroutines. The goroutine that obtains an identity (in Enter, requestAdmission
+// or startAsFounder) calls claim and sends the identity on admitted. The goroutine that is blocked in [Agent.Wait]
+// receives the identity and calls become, which starts the member.
 type Agent struct {
 	*viewTracker
 	cfg     Config
@@ -34,19 +38,19 @@ type Agent struct {
 	former    uint64
 	contacted atomic.Bool // a node has responded at an address that the operator specified
 
-	changed  chan struct{} // signaled when the node list changes
-	admitted chan memberIdentity
-	done     chan struct{} // closed when the process should exit
+	changed  chan struct{}       // signaled when the node list changes
+	admitted chan memberIdentity // passes an idle server's new identity to Wait; buffered, sent on at most once
+	done     chan struct{}       // closed when the process should exit
 	leaving  sync.Once
 	leaveErr error // set before done is closed
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
-	// background is canceled by Close.
+	// background is the context of the agent's goroutines. Close cancels it.
 	background context.Context //nolint:containedctx // for Go
 
 	joins atomic.Pointer[JoinHandler]
 
-	found  atomic.Bool // set once an idle server has been assigned an identity
+	found  atomic.Bool // set by claim: an identity is being assigned; unrelated to status.Found
 	mu     sync.Mutex
 	member *Member
 	self   Node // last published metadata
@@ -60,7 +64,8 @@ const (
 	memberInterval = 500 * time.Millisecond
 	// aloneTicks is the number of idleIntervals after which a server logs that it has no peers.
 	aloneTicks = 5
-	// idleSurveyTicks and clientSurveyTicks are the number of idleIntervals between surveys while nothing changes.
+	// idleSurveyTicks and clientSurveyTicks are the number of idleIntervals between surveys (status queries to other
+	// nodes) while the node list is unchanged.
 	idleSurveyTicks   = 5
 	clientSurveyTicks = 10
 	// quietRejections is the number of identical rejections after which an idle server logs the reason. Early
@@ -112,7 +117,7 @@ func (a *Agent) start(ctx context.Context) error {
 	return nil
 }
 
-// open starts the member if there is one, and otherwise only opens the peer port.
+// open opens the peer port, and starts the member unless this node is a client agent or an idle server.
 func (a *Agent) open(ctx context.Context) (err error) {
 	switch a.cfg.Mode {
 	case Static:
@@ -143,7 +148,8 @@ func (a *Agent) openServer(ctx context.Context) error {
 		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
 	}
 	if restart && id.JoinAddr != "" && id.JoinAddr != a.cfg.peerAddr() {
-		// The cluster cannot reach this server, and its log may not list any member to notify of the move.
+		// The cluster cannot reach the new address, and this server's log may list no member to notify, so the server
+		// must join again.
 		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
 		a.former = id.Member
 	} else if restart && !id.Removed {
@@ -236,8 +242,9 @@ func (a *Agent) Member() *Member {
 	return a.member
 }
 
-// Wait blocks until an idle server has joined a cluster, and returns its member. It returns nil if ctx is canceled or
-// the node leaves first, which is always the case for a client agent.
+// Wait blocks until an idle server is assigned an identity, then starts its member and returns it. An idle server
+// cannot become a member unless Wait is called. Wait returns nil if ctx is canceled or the node leaves first, which is
+// always the case for a client agent.
 func (a *Agent) Wait(ctx context.Context) (*Member, error) {
 	if m := a.Member(); m != nil {
 		return m, nil

@@ -38,7 +38,8 @@ type Entry struct {
 	failed bool // the last attempt failed; wait for another Enter or Join
 }
 
-// Enter makes an idle server a member, and returns once it is a voter.
+// Enter makes an idle server a member, and returns once it is a voter. The member is started by [Agent.Wait], which
+// must run in another goroutine.
 func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if a.gossip == nil {
 		return nil, errors.Join(errNoGossip, e.close())
@@ -48,10 +49,10 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	}
 	id, err := a.prepareEntry(&e)
 	if err == nil && e.Through == "" {
-		a.admitted <- id
+		a.admitted <- id // Wait receives id in another goroutine and calls become
 		return a.awaitVote(ctx, e.Timeout)
 	}
-	a.found.Store(false)
+	a.found.Store(false) // release the claim; requestAdmission claims again once a member admits this server
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +119,5 @@ func (a *Agent) OpenRecovery(ctx context.Context, dir string) (*Recovery, error)
 	return openRecovery(ctx, dir, a.cfg.Network, io.Discard, true)
 }
 
-// claim reserves the exclusive right to assign this idle server an identity. It returns false if that right is already
-// taken.
+// claim reserves the single send on a.admitted by setting a.found. It returns false if another caller holds the claim.
 func (a *Agent) claim() bool { return a.found.CompareAndSwap(false, true) }

@@ -84,7 +84,8 @@ type Config struct {
 	// QuotaBytes is the initial quota of a new cluster. It defaults to DefaultQuotaBytes, and then to
 	// kernel.DefaultQuotaBytes.
 	QuotaBytes, DefaultQuotaBytes int64
-	// Replica configures the replica. Only its timeouts, sizes and Warnings are used.
+	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
+	// identity, directory, network, logger and persistence callbacks.
 	Replica replica.Config
 	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
 	// DefaultBootstrapTimeout.

@@ -46,7 +46,8 @@ func (c *contacts) anyCluster() (id uint64) {
 	return id
 }
 
-// leadTo reports whether a contact has reported a cluster, or might belong to it.
+// leadTo reports whether a contact has reported the given cluster. It is always true if a contact is a client agent,
+// whose cluster is unknown.
 func (c *contacts) leadTo(cluster uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,12 +30,12 @@ const (
 	lockFile  = "LOCK"
 )
 
-// OwnerFile returns the path of the file with which an operator who has lost the root password proves write access to
-// the data directory. See package node/auth.
+// OwnerFile returns the path of the owner file in dir. An operator who has lost the root password writes this file to
+// prove access to the data directory. See package node/auth.
 func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile) }
 
-// checkEntries returns an error if dir is unreadable, or looks like a mistaken --data-dir because it contains unrelated
-// files and has never been used by a node.
+// checkEntries returns an error if dir is unreadable, or if it contains unrelated files and no node has used it, which
+// suggests a wrong --data-dir.
 func checkEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -10,7 +10,7 @@ import (
 
 // deadServers removes members that have been unreachable from the leader for too long.
 type deadServers struct {
-	unresponsiveSince map[uint64]time.Time // as first observed by this leader
+	unresponsiveSince map[uint64]time.Time // when this leader first saw each member unresponsive
 	rejected          map[uint64]string    // last logged reason why a removal failed
 }
 
@@ -18,7 +18,7 @@ type deadServers struct {
 func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
 
 // remove removes the members that have not responded for Config.DeadServerAfter, except members that have never
-// started. The replica rejects any removal that would lose quorum.
+// started. It does nothing on a follower. The replica rejects any removal that would lose quorum.
 func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 	limit := time.Duration(m.deadServerAfter.Load())
 	if limit <= 0 {

@@ -42,7 +42,8 @@ type acceptor struct {
 	Voters []replica.Server
 }
 
-// step returns the server's next state, given the states of the rest of a quorum, and reports whether its Voters are chosen.
+// step returns the server's next Paxos state, given the states of the other servers in a quorum. chosen reports whether
+// the whole quorum has accepted next.Voters.
 func (p acceptor) step(others []acceptor) (next acceptor, chosen bool) {
 	latest := p
 	for _, o := range others {
@@ -88,9 +89,9 @@ func (p acceptor) cluster() uint64 {
 type founder struct {
 	cfg    *Config
 	prober *prober
-	// found returns the ID of the cluster that the server has found, or 0.
+	// found returns the ID of an existing cluster that a member has reported to this server, or 0.
 	found func() uint64
-	// claim reserves the right to send the server's identity to admitted. wake requests another step soon.
+	// claim is Agent.claim, and must succeed before a send on admitted. wake requests another step soon.
 	claim    func() bool
 	admitted chan<- memberIdentity
 	wake     func()
@@ -155,9 +156,9 @@ func (f *founder) logWait(reason error) {
 
 var errTooFew = errors.New("waiting for more servers")
 
-// quorum returns the states of the other candidates, or an error if they are not a quorum. Only direct responses count:
-// gossip can prevent a quorum, but cannot create one. No condition times out, because that could create a second
-// cluster.
+// quorum returns the states of the other idle servers with --bootstrap-expect, or an error if they do not form a quorum
+// with this server. Only direct responses count: gossip can prevent a quorum, but cannot create one. There is no
+// timeout, because proceeding without a quorum could create a second cluster.
 func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	expect := f.cfg.BootstrapExpect
 	if id := cmp.Or(f.found(), f.prober.contacts.anyCluster()); id != 0 {
@@ -198,8 +199,8 @@ func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
-// startAsFounder starts this server as a member if it is in the accepted configuration, and reports whether it is. The
-// configuration must have been chosen.
+// startAsFounder reports whether this server is in the accepted configuration, which must have been chosen. If so, it
+// sends the server's identity to Agent.Wait, which starts the member.
 func (f *founder) startAsFounder() bool {
 	own := f.ownAcceptor()
 	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {

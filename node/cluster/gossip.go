@@ -38,7 +38,7 @@ type GossipConfig struct {
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 	// Check returns an error if the two sides of a join must not be merged.
 	Check func(ours, theirs []Node) error
-	// Changed is called whenever the node list changes. It does not block.
+	// Changed is called whenever the node list changes. It must not block.
 	Changed func()
 	Logf    func(format string, args ...any)
 }

@@ -16,8 +16,9 @@ import (
 // identifier determines the IDs of a member before its replica starts. Discovery sets cfg.Initial.
 type identifier struct{ cfg *Config }
 
-// identify determines this member's identity from found, or else from its data directory, flags or peers. restart
-// reports whether it was loaded from the directory.
+// identify returns this member's identity. found is the identity assigned to a formerly idle server. If found is nil or
+// has no member ID, the identity comes from the data directory, flags or peers. restart reports whether it was loaded
+// from the directory.
 func (d identifier) identify(ctx context.Context, found *memberIdentity) (id memberIdentity, restart bool, err error) {
 	if found != nil && found.Member != 0 {
 		return *found, false, nil

@@ -63,9 +63,10 @@ func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) 
 	return t.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
 }
 
-// requestAdmission makes one attempt to obtain an identity for this idle server: from a member, or by creating the
-// cluster with --bootstrap-expect. through is an address that an operator has specified with the credential, or "".
-// Credentials are sent only to the addresses that were specified with them, never to one that gossip suggests.
+// requestAdmission makes one attempt to obtain an identity for this idle server, from a member or by creating the
+// cluster with --bootstrap-expect, and sends the identity to Wait. It queries the address through, or the join list if
+// through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
+// gossip.
 func (a *Agent) requestAdmission(ctx context.Context, through string, credential Credential) error {
 	return a.exclusively(ctx, func() error {
 		if a.found.Load() {
@@ -102,14 +103,15 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		case err == nil && id.Member == 0:
 			return fmt.Errorf("%s returned no member ID", member.dialed)
 		case err == nil && a.claim():
-			a.admitted <- id
+			a.admitted <- id // Wait receives id in another goroutine and calls become
 		}
 		return err
 	})
 }
 
-// findMembers queries the given entries, the contacts, and the servers that they or gossip suggest. The result omits
-// clusters that this idle server is not allowed to join. If unverified is set, the entries are not trusted.
+// findMembers queries the join addresses in entries, the contacts, and the servers that they or gossip suggest. The
+// result omits clusters that this idle server is not allowed to join. If unverified is set, being listed in entries
+// does not make a node trusted.
 func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
 	own := a.founder.ownAcceptor()
 	for _, v := range own.Voters {
@@ -162,8 +164,8 @@ func adviseConsent(err error, addr string) error {
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
 }
 
-// chooseMember returns the leader or else a random member among the nodes that responded, or nil. With preferNamed it chooses
-// among the named nodes if one of them is a member.
+// chooseMember returns the leader, or else a random member, among the nodes that responded. It returns nil if none is a
+// member. If preferNamed is set, members at the addresses in r.named take precedence.
 func (r *round) chooseMember(preferNamed bool) *status {
 	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
 	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
@@ -186,7 +188,8 @@ func (a *Agent) memberID() uint64 {
 	return a.founder.ownAcceptor().ID
 }
 
-// become starts the member on a formerly idle server. Any earlier member's data is set aside.
+// become starts the member of a formerly idle server with the identity that Wait received from a.admitted. Any earlier
+// member's data is set aside.
 func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) {
 	if id.Member != 0 { // otherwise the identity is already in the data directory
 		kept, err := setAside(a.cfg.DataDir)

@@ -108,7 +108,7 @@ func (in *initializer) membersCommand(ctx context.Context, level int, known []ke
 		return &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
 	}
 	if !creating {
-		return nil // after initialization, the table drives the configuration
+		return nil // from now on, raft's configuration follows the member table
 	}
 	for _, v := range in.replica.Servers() {
 		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {

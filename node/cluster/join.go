@@ -90,7 +90,7 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	if err := a.chooseCluster(ctx, r, direct); err != nil {
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
-	// Once a node has contacted its cluster, its join list may be out of date.
+	// Do not introduce a member that has already reached its cluster, because its join list may be out of date.
 	introduce := direct || a.cfg.Mode != Client && (a.Member() == nil || !a.contacted.Load())
 	addrs := slices.Sorted(maps.Keys(r.found))
 	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
@@ -119,8 +119,8 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	return peers, nil
 }
 
-// chooseCluster makes a non-member adopt the cluster of the named nodes. Only an explicit join command replaces a
-// cluster that was found earlier.
+// chooseCluster records the cluster that the nodes at the join addresses report as the one that this non-member has
+// found. Only an explicit join command (direct) replaces a cluster that was found earlier.
 func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error {
 	v := a.view.Load()
 	if a.Member() != nil || v.cluster != 0 && !direct {
@@ -146,8 +146,8 @@ func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error 
 	return nil
 }
 
-// connect joins the gossip of a node that has responded, unless it belongs to another cluster. With introduce, an idle server
-// records this node as a contact.
+// connect exchanges gossip with the node that reported s, unless that node belongs to another cluster. If introduce is
+// set and that node is an idle server, connect also registers this node as its contact.
 func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) error {
 	self := a.status()
 	ours := self.Node
@@ -179,8 +179,8 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 	return nil
 }
 
-// settle makes one attempt to add whichever of this node and peer is an idle server. peer was resolved from addr. It
-// reports whether the join is complete.
+// settle makes one attempt to complete a join: if either this node or peer is an idle server, it is added to the
+// other's cluster. peer was resolved from addr. done reports whether the join is complete.
 func (a *Agent) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
 	m := a.Member()
 	switch {
@@ -219,8 +219,8 @@ func (m *Member) isVoter(id uint64) bool {
 	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
 }
 
-// checkRemoved stops this member and returns an error if it was removed before it received its own entry. Its log may
-// then list no peer for the replica to query, so checkRemoved queries the member at addr.
+// checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a
+// member that was removed before it applied its own addition, whose log may list no peer for the replica to query.
 func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	if addr == "" || m.lists(m.id) {
 		return nil
@@ -283,9 +283,9 @@ func (a *Agent) keepJoined(ctx context.Context) {
 	}
 }
 
-// lostNodes returns the expected peers that gossip does not report as running. On a member, these are other members.
-// member is the address of a random running member, or "". complete reports whether a member sees all members, or a
-// client agent sees at least one.
+// lostNodes returns the servers to reconnect to: on a member, the other members that gossip does not report as alive;
+// otherwise, the failed servers. member is the address of a random running member, or "". complete reports whether a
+// member sees all members, or a client agent sees at least one.
 func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
 	self, gossiped := a.status(), a.gossip.Nodes()
 	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
@@ -308,8 +308,8 @@ func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
 	return lost, member, len(servers) > 0 && len(lost) == 0
 }
 
-// reconnect reconnects to the lost nodes that are back. Addresses can be reused, so any other node that responds is
-// ignored.
+// reconnect rejoins the gossip of each lost node that responds again. A different node at the same address is ignored,
+// because addresses can be reused.
 func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -332,8 +332,8 @@ func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 	}
 }
 
-// ErrNotJoined is the error of [GossipConfig.Check] for nodes of a cluster that an idle server was not joined to. It also occurs
-// briefly while a cluster forms.
+// ErrNotJoined means that an idle server rejected a node because no operator has joined the server to that node's
+// cluster. It also occurs briefly while a cluster forms.
 var ErrNotJoined = errors.New("this server is not configured to join that cluster")
 
 // checkGossip implements [GossipConfig.Check].

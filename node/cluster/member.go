@@ -60,8 +60,8 @@ func prepare(cfg Config) (locks, error) {
 	return lockData(cfg.DataDir)
 }
 
-// startMember starts a member in a prepared directory. A formerly idle server passes its peer port and new identity as
-// mux and id. On failure, the lock is released.
+// startMember starts a member in a prepared directory. mux is an already open peer port and id an already assigned
+// identity; either may be nil. On failure, the lock is released.
 func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity) (*Member, error) {
 	if cfg.BootstrapTimeout <= 0 {
 		cfg.BootstrapTimeout = DefaultBootstrapTimeout
@@ -156,7 +156,8 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 			return errors.Join(err, m.replica.Close())
 		}
 	}
-	// The ID in this file must not outlive the log, or the member could vote twice in a term.
+	// Delete the bootstrap state. If the log were lost later, the server would reuse the member ID in that file and
+	// could vote twice in a term.
 	if err := removeAll(acceptorPath(m.cfg.DataDir)); err != nil {
 		return errors.Join(adviseDisk(err), m.replica.Close())
 	}
@@ -225,8 +226,8 @@ func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
 
-// awaitFirstEntry stops a new member if no peer responds for BootstrapTimeout before the member has received a
-// configuration. If the member and those peers were all removed, it would otherwise wait forever.
+// awaitFirstEntry stops a new member that has not received a configuration yet if no peer responds for
+// BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
 func (m *Member) awaitFirstEntry(ctx context.Context) {
 	responds := func(peer InitialMember) bool {
 		addr, err := hostPort(peer.PeerURL)

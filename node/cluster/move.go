@@ -51,8 +51,8 @@ func (m *Member) announceMove(ctx context.Context) {
 	}
 }
 
-// locateMembers searches for members that have moved. It probes while there is no leader, and after a move is
-// announced.
+// locateMembers searches for members whose address has changed, until ctx is canceled. It probes while there is no
+// leader, and after a member announces a new address.
 func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	var listed []string
 	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
@@ -70,8 +70,9 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	}
 }
 
-// probeMembers returns the responding members, the members whose configured address is used by another node, the
-// addresses in their member lists, and whether any member has a leader. addrs, gossip and flags are only hints.
+// probeMembers queries addrs and the addresses from flags, gossip and raft's configuration. It returns the members that
+// responded, the members whose configured address another node now uses, the addresses in the responders' member lists,
+// and whether any responder has a leader.
 func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
 	for _, i := range p.cfg.Initial {
@@ -109,7 +110,7 @@ func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (s
 		for _, n := range s.Members {
 			listed = append(listed, n.PeerAddr)
 		}
-		// A member at its configured address takes precedence over a copy.
+		// If two nodes report the same member ID, prefer the node at the configured address.
 		old, known := configured[s.Member]
 		if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
 			at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered

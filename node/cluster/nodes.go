@@ -85,7 +85,7 @@ func (n *Node) in(list []Node) *Node {
 	return nil
 }
 
-// observe copies the fields that the log does not contain.
+// observe copies the fields that are not stored in the log, such as Status, from another description of the node.
 func (n *Node) observe(from *Node) {
 	n.Status, n.Bootstrap, n.Expect, n.Build = from.Status, from.Bootstrap, from.Expect, from.Build
 }

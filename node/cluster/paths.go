@@ -190,8 +190,8 @@ func linkTarget(path string) string {
 	return path
 }
 
-// checkLinks returns an error if raft/ is a dangling link, which would make the server look new. It re-creates tmp/,
-// and raft/ after an interrupted setAside.
+// checkLinks returns an error if raft/ is a dangling link, which would make the server look new. It re-creates a
+// missing tmp/, and a raft/ that an interrupted setAside left missing.
 func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	to := linkTarget(link)

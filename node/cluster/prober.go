@@ -64,9 +64,9 @@ func (p *prober) lookup(ctx context.Context, entry string) (addrs []string, err 
 
 // round is the result of querying every address of a join list.
 type round struct {
-	// named holds the resolved addresses of the entries.
+	// named holds the resolved addresses of the join list. The nodes at these addresses are the named nodes.
 	named []string
-	// found holds the responses of other nodes, keyed by dialed address.
+	// found holds the status of every other node that responded, member or not, keyed by dialed address.
 	found map[string]*status
 	// failed holds the errors, keyed by address, or by entry if resolution failed.
 	failed map[string]error

@@ -198,8 +198,8 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	return nil
 }
 
-// queryServers returns the addresses of the servers that respond as members of this cluster, and of a different lineage
-// with the same cluster ID.
+// queryServers queries servers and returns two lists of addresses: running members of this cluster, and foreign
+// members, which have the same cluster ID but a different lineage.
 func (r *Recovery) queryServers(ctx context.Context, network transport.Network, servers []replica.Server) (running, foreign []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

@@ -55,12 +55,13 @@ type joinRequest struct {
 type status struct {
 	Node
 	Gossip bool // whether gossip is enabled
-	// Found and FoundLineage identify the cluster that the node belongs to or has found. Members lists its members.
+	// Found and FoundLineage identify the node's own cluster if it is a member. Otherwise they identify the cluster
+	// that it has found (see clusterView), and Node.Cluster is 0. Members lists that cluster's members.
 	Found        uint64
 	FoundLineage kernel.Lineage
 	Members      []Node
 	// Replaces is an idle server's [Entry.Replaces], and Former is Agent.former. Waits is set after a failed Enter, and
-	// prevents the server from being added. Starting is set once the server has an identity.
+	// prevents the server from being added. Starting is set once an identity is being assigned; see Agent.claim.
 	Replaces, Former uint64
 	Waits, Starting  bool
 	HasData          bool     // an idle server holds data from a cluster
@@ -253,7 +254,8 @@ func (a *Agent) status() *status {
 		if s.NoLeader {
 			s.Registered = m.replica.Addresses().Registration()
 		}
-		// A joining member has all earlier permissions once it has applied its own client URLs.
+		// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
+		// changes.
 		own := s.in(s.Members)
 		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
 	}

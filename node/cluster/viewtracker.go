@@ -16,7 +16,8 @@ import (
 
 var errForeignServer = errors.New("it belongs to a different or recovered cluster; to use that cluster, restart this client agent")
 
-// clusterView is what members have reported to a node that is not a member. It is replaced, never modified.
+// clusterView describes the cluster that a client agent or idle server has found: it has learned of the cluster from
+// another node, but is not a member. A view is replaced, never modified.
 type clusterView struct {
 	cluster uint64 // 0 before the first response
 	lineage kernel.Lineage
@@ -77,8 +78,9 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 	}
 }
 
-// refreshServers updates a client agent's server list, and reports whether any member responded. It accepts data only
-// from the first cluster that the agent found, or from the cluster of joined, a node that an operator has just joined.
+// refreshServers updates a client agent's server list, and reports whether any member responded. It ignores all
+// clusters but the first that the agent found. joined, if not nil, is a node that an operator has just joined, and
+// selects the cluster.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = t.exclusively(ctx, func() error {
 		v, gossiped := *t.view.Load(), t.prober.gossip.Nodes()
