@@ -73,11 +73,10 @@ func (l *Log) store(entries []*raft.Log) error {
 }
 
 // append writes and syncs entries, starting at offset size of the segment whose first index is first. It returns their
-// positions, one segment value per file.
+// positions, grouped by segment.
 //
-// tidwall/wal starts a new segment after the record that reaches SegmentBytes, and append ends its batch at that
-// record. Thus each full segment and the directory are synced before the next file is written, which lets Open treat
-// any invalid record before the last file as corruption.
+// A batch never spans segments: each full segment and the directory are synced before the next file is written. Open
+// can therefore treat any invalid record before the last file as corruption.
 func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, error) {
 	l.storeCall++
 	part := segment{first: first}
@@ -133,7 +132,7 @@ func (l *Log) fillSegment(next uint64) error {
 	if err := durable.SyncDir(l.dir); err != nil {
 		return err
 	}
-	// tidwall/wal keeps the full segment in memory, but this package never reads from it.
+	// Release tidwall/wal's in-memory copy of the full segment, which is never read.
 	if err := l.appender.ClearCache(); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}

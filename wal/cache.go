@@ -14,7 +14,7 @@ type cache struct {
 	max     int
 	bytes   int
 	entries map[uint64]raft.Log
-	order   []uint64 // indices in the order in which they were added; those before head were evicted
+	order   []uint64 // indices in insertion order; order[:head] has been evicted
 	head    int
 }
 

@@ -23,8 +23,8 @@ func (l *Log) GetCommitIndex() (uint64, error) {
 	return min(l.commit.Load(), last), nil
 }
 
-// commitLag encodes the commit index relative to an entry's index, as the difference plus one. 1 means that the entry
-// itself was committed. 0 means unknown: there was no commit index, or the difference overflows.
+// commitLag encodes the commit index as index - commit + 1, so 1 means that the entry itself is committed. It returns 0
+// (unknown) if commit is 0 or the result overflows.
 func commitLag(index, commit uint64) uint32 {
 	n := index - min(index, commit) + 1
 	if commit == 0 || n > math.MaxUint32 {

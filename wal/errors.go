@@ -13,7 +13,7 @@ var (
 	ErrFailed = errors.New("log cannot be used after a failed write")
 	// ErrWriteTimeout is wrapped by the error of a write that exceeded its timeout. The write may still complete.
 	ErrWriteTimeout = errors.New("disk operation did not complete")
-	// ErrClosed is returned by every call after Close.
+	// ErrClosed is returned by reads and writes after Close.
 	ErrClosed = errors.New("log is closed")
 	// ErrGap is returned by StoreLogs for entries that do not follow the last one. Nothing was
 	// written.
@@ -33,7 +33,7 @@ var (
 // CorruptionError describes damaged data on disk. It wraps ErrCorrupt.
 type CorruptionError struct {
 	File   string
-	Offset int64 // of the first damaged byte, or 0 for the whole file
+	Offset int64 // start of the damage, or 0 for the whole file
 	Cause  string
 }
 

@@ -11,7 +11,7 @@ import (
 	"holdfast/wal/faults"
 )
 
-// This file is compiled only into programs in which disk faults are injected.
+// init installs the disk fault injector if the environment contains a plan.
 func init() {
 	inject := faults.FromEnvironment()
 	if inject == nil {

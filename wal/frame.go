@@ -56,7 +56,7 @@ func (k frameKey) headerSum(hdr []byte, segment uint64, pos int64) uint32 {
 
 type frameHeader struct {
 	index, term uint64
-	storeCall   uint64 // number of the StoreLogs call that wrote it
+	storeCall   uint64 // sequence number of the StoreLogs call that wrote the frame
 	typ         raft.LogType
 	at          time.Time
 	durable     watermark // what was durable when this record was written
@@ -81,7 +81,7 @@ func (h frameHeader) entry(frame []byte) raft.Log {
 	return e
 }
 
-// appendFrame appends the frame of e, which will be at byte pos of the segment.
+// appendFrame appends the frame of e to dst. pos is the offset that the frame will have in its segment.
 func appendFrame(dst []byte, k frameKey, segment uint64, pos int64, e *raft.Log, storeCall uint64, durable watermark, commitLag uint32) []byte {
 	start := len(dst)
 	le := binary.LittleEndian

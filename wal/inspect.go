@@ -20,7 +20,7 @@ type Report struct {
 	Segments         int    // number of segment files
 	Bytes            int64  // total size of the records
 	InterruptedWrite string // describes a torn write that the next start will truncate, if any
-	Reset            uint64 // first index after the next start completes a pending reset, or 0
+	Reset            uint64 // first index of the log after a pending reset, or 0 if none is pending
 	Term             uint64 // CurrentTerm of the stable store
 	Snapshots        []string
 	Notes            []string // what the next start would repair

@@ -28,8 +28,8 @@ const (
 
 	// readAheadBytes is the minimum size of a read from a segment. Lagging followers read sequentially.
 	readAheadBytes = 64 << 10
-	// maxReservedBytes is the largest buffer that is allocated in advance for the last segment. If
-	// the segment is larger, the buffer grows.
+	// maxReservedBytes limits the buffer that is preallocated for the last segment. The buffer can still grow beyond
+	// it.
 	maxReservedBytes = 8 << 20
 	// scratchBytes is the largest encoding buffer that is kept for the next StoreLogs call.
 	scratchBytes = 4 << 20

@@ -25,15 +25,16 @@ var (
 
 // Options configures a Log. Every field is optional, but production code should set Fatal.
 type Options struct {
-	// SegmentBytes is the size at which a segment file is full: 1 to MaxSegmentBytes, or 0 for
-	// DefaultSegmentBytes. It may be different at the next Open.
+	// SegmentBytes is the size at which a segment file is full: 1 to MaxSegmentBytes, or 0 for DefaultSegmentBytes. It
+	// can be changed for an existing log.
 	SegmentBytes int
 	// SyncDeadline is the timeout of a write, sync or truncation; 0 means DefaultSyncDeadline. It has no effect under
 	// wasip1, where a blocked system call blocks the whole program.
 	SyncDeadline time.Duration
-	// Fatal is called once, before the first write that fails or times out returns. It should exit the process: a hung
+	// Fatal, if not nil, is called once, when a write first fails or times out. It should exit the process: a hung
 	// write may still complete, and a member without a usable log would keep responding to heartbeats. It is called
-	// with the log locked, so it must not close the log. If Fatal is nil, all later calls return the error.
+	// with the log locked, so it must not close the log. If the process keeps running, all later calls return the
+	// error.
 	Fatal func(error)
 	// CacheBytes limits the cache of decoded entries; 0 means DefaultCacheBytes.
 	CacheBytes int
@@ -93,9 +94,9 @@ type Log struct {
 	writeMu    sync.Mutex
 	mu         sync.RWMutex
 
-	// Guarded by writeMu. Its holder delegates each write to another goroutine (see writeOrFail and worker), which has
-	// exclusive use of these fields, except worker, until it is done. If the write times out, failure is set before
-	// writeMu is released, so the fields are never used again.
+	// Guarded by writeMu. The lock holder runs each write on another goroutine (see writeOrFail), which owns these
+	// fields, except worker, until the write returns. If the write times out, failure is set before writeMu is
+	// released, so the fields are never used again.
 	appender      appender
 	tailFile      *tailFile
 	watermarkFile *watermarkFile
@@ -107,7 +108,7 @@ type Log struct {
 
 	// Guarded by mu.
 	segs        []*segment // never empty; only the last segment may have no entries
-	truncations uint64     // number of truncations: positions from before the last one may be invalid
+	truncations uint64     // incremented by each truncation, which invalidates every diskRange
 	cache       *cache
 
 	commit   atomic.Uint64 // see StageCommitIndex
@@ -142,9 +143,8 @@ func Open(dir string, o Options) (*Log, error) {
 	return l, nil
 }
 
-// HadWatermark reports whether a valid watermark file was found when the log was opened, or the log was
-// empty. Without that file there is less evidence to distinguish a damaged record from an interrupted
-// write.
+// HadWatermark reports whether Open found a valid watermark file or an empty log. Without that file, corruption of the
+// last batch cannot be distinguished from a torn write.
 func (l *Log) HadWatermark() bool { return l.hadWatermark }
 
 // load reads the log's files, and repairs them if needed.
@@ -161,8 +161,8 @@ func (l *Log) load() (*logScan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Reading the log has no timeout, because it depends on the size. The writes that follow are small, so a hung disk
-	// is reported instead of blocking the start forever.
+	// The scan above has no timeout, because its duration depends on the log size. The writes below are small, so they
+	// can time out instead of blocking startup on a hung disk.
 	if scan.header.resetTo != 0 {
 		if err := runWithTimeout(l.opts.SyncDeadline, func() error { return finishReset(l.dir, scan.header) }); err != nil {
 			return nil, fmt.Errorf("finish reset: %w", err)
@@ -281,8 +281,8 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// OnSync registers a function that StoreLogs calls after each sync, with the index of the last stored entry. It must be
-// called before any other method.
+// OnSync registers a function that each successful StoreLogs calls with the index of the last stored entry. OnSync must
+// be called before any other method.
 func (l *Log) OnSync(f func(lastIndex uint64)) { l.onSync = f }
 
 // IsMonotonic implements raft.MonotonicLogStore. It makes Raft clear the log when it installs a snapshot.

@@ -70,7 +70,8 @@ func (l *Log) locate(index uint64) (e raft.Log, cached bool, p diskRange, found 
 	return e, false, s.rangeOf(i, l.truncations), true
 }
 
-// find returns the segment that contains an entry, and the entry's position in it.
+// find returns the segment that contains the entry at index, and the entry's position in it. The segment is nil if
+// there is no such entry.
 func find(segs []*segment, index uint64) (*segment, int) {
 	n := sort.Search(len(segs), func(i int) bool { return segs[i].first > index }) - 1
 	if n < 0 || index >= segs[n].next() {
@@ -112,8 +113,8 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	}
 }
 
-// cacheEntries adds entries to the cache, unless the log was truncated since they were located. It
-// reports whether it did. truncations is the number of truncations at that time.
+// cacheEntries caches entries and returns true, unless the log was truncated after they were located. truncations is
+// the value of l.truncations when they were located.
 func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -126,8 +127,8 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	return true
 }
 
-// readEntries reads an entry and reads ahead. It holds no lock, and opens the file on each call; the read-ahead
-// amortizes that cost.
+// readEntries reads the entry at index, and any following entries within readAheadBytes. It holds no lock, and opens
+// the file on each call; the read-ahead amortizes that cost.
 func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log, error) {
 	f, err := os.Open(segmentPath(dir, p.segment))
 	if err != nil {

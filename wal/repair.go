@@ -21,18 +21,17 @@ type logScan struct {
 	watermarkCause string // why there is no valid watermark file; empty if there is one
 
 	segs      []*segment
-	lasts     []frameHeader // last record of each segment, for Inspect
-	storeCall uint64        // highest number of a StoreLogs call
+	lasts     []frameHeader // header of the last record in each segment, for Inspect
+	storeCall uint64        // highest StoreLogs sequence number found
 	// commit is the highest commit index that is stored in a record.
 	commit uint64
-	// durable is the latest watermark, from the watermark file or a record.
+	// durable is the latest watermark within the last segment, from the watermark file or a record.
 	durable watermark
 	// tailCause describes the invalid bytes after the last valid record. It is empty if there are none, or only zeros.
 	// fileSize is the length of the last segment file.
 	tailCause string
 	fileSize  int64
-	// zeroBytes is the number of zeros after the last record. They were preallocated, or are left
-	// from an interrupted write. There is no need to distinguish the two.
+	// zeroBytes is the number of zeros after the last record, left by preallocation or an interrupted write.
 	zeroBytes int64
 }
 
@@ -106,8 +105,8 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	return scan.classifyTail(dir, &s)
 }
 
-// checkTail looks for proof that the bytes after the last valid record had been synced. On a running member, records
-// that were written since the scan would look like such a proof, so checkTail resumes the scan until it finds no new
+// checkTail sets s.proof if a later record proves that the bytes after the last valid record were synced. On a running
+// member, newly written records would look like such proof, so checkTail resumes the scan until it finds no new
 // records.
 func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	for s.stopCause != "" {
@@ -129,8 +128,8 @@ func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	return nil
 }
 
-// classifyTail decides whether the bytes after the last valid record, at offset o, are corrupt or a torn write. They
-// are corrupt if a watermark, in the watermark file or a later record, is beyond o. A valid later record alone proves
+// classifyTail decides whether the bytes after the last valid record are corruption or a torn write. They are
+// corruption if a watermark, from the watermark file or a later record, covers them. A valid later record alone proves
 // nothing, because the sectors of an unsynced write can reach the disk in any order.
 func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 	path, o := segmentPath(dir, s.first), s.size
@@ -214,8 +213,8 @@ func rewrite(f *os.File, from, to int64) error {
 	return nil
 }
 
-// startSegment creates an empty segment file durably. The previous one must be durable already. If
-// an interrupted start has left such a file, it is used.
+// startSegment durably creates an empty segment file, or reuses one left by an interrupted call. The previous segment
+// must already be durable.
 func startSegment(dir string, first uint64) error {
 	f, err := durable.Create(segmentPath(dir, first), 0)
 	if err != nil {
@@ -227,8 +226,9 @@ func startSegment(dir string, first uint64) error {
 	return durable.SyncDir(dir)
 }
 
-// finishReset completes the reset that is recorded in the header: it removes all files, creates an empty segment, and
-// then clears resetTo. It is idempotent, because all other files are ignored until resetTo is cleared.
+// finishReset completes the reset recorded in the header: it removes the segments and the watermark file, creates an
+// empty segment, and then clears resetTo. It is idempotent, because all other files are ignored until resetTo is
+// cleared.
 func finishReset(dir string, h logHeader) error {
 	firsts, err := listSegments(dir)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 type segment struct {
 	first uint64
 	offs  []uint32 // position of the record (length and frame) of entry first+i
-	size  int64    // size of these records
+	size  int64    // total size of the records
 }
 
 // next returns the index after the segment's last entry.
@@ -67,9 +67,9 @@ type segmentScan struct {
 	segment
 	fileSize  int64
 	stopCause string      // why there is no valid record at offset size; empty if the file ends there
-	zeroTail  bool        // the file contains only zeros from there on
-	proof     int64       // offset of a record that proves that these bytes had been synced, or 0; see checkTail
-	last      frameHeader // last valid record, or zero
+	zeroTail  bool        // the file contains only zeros from offset size on
+	proof     int64       // offset of a record proving that the invalid bytes were synced, or 0; see checkTail
+	last      frameHeader // header of the last valid record, or zero
 }
 
 // scanSegment reads and verifies a segment file, buffering one record at a time. Corruption is reported in the result;

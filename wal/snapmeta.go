@@ -31,7 +31,7 @@ var crc64Table = crc64.MakeTable(crc64.ECMA)
 // snapMeta is a snapshot's metadata. The file contains a checksum followed by JSON.
 type snapMeta struct {
 	raft.SnapshotMeta
-	StateCRC64 uint64 // ECMA, of the whole state
+	StateCRC64 uint64 // CRC-64 (ECMA) of the state file
 }
 
 func (m *snapMeta) encode() ([]byte, error) {
@@ -75,8 +75,8 @@ type snapID struct{ term, index, counter uint64 }
 
 func (id snapID) String() string { return fmt.Sprintf("%d-%d-%d", id.term, id.index, id.counter) }
 
-// newer reports whether id is the newer of two snapshots. The counter breaks ties: Raft's recovery writes a snapshot
-// with the same index and term, but a different configuration.
+// newer reports whether id is newer than o. The counter breaks ties, because Raft's recovery writes a snapshot with the
+// same index and term but a different configuration.
 func (id snapID) newer(o snapID) bool {
 	if id.index != o.index {
 		return id.index > o.index
@@ -116,7 +116,7 @@ type cachedMeta struct {
 	meta snapMeta
 }
 
-// decode returns a copy of the decoded metadata.
+// decode is like decodeSnapMeta, but returns a copy of the cached result if b is unchanged. k may be nil.
 func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	if k == nil {
 		return decodeSnapMeta(b)
@@ -136,7 +136,7 @@ func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	return m, cause
 }
 
-// keepOnly removes all snapshots but those in found.
+// keepOnly evicts the metadata of snapshots that are not in found.
 func (k *metaCache) keepOnly(found []foundSnapshot) {
 	if k == nil || len(k.of) <= len(found) {
 		return
@@ -150,7 +150,7 @@ func (k *metaCache) keepOnly(found []foundSnapshot) {
 	k.of = kept
 }
 
-// read is readSnapMeta with the cache.
+// read is like readSnapMeta, but uses the cache.
 func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	path := filepath.Join(dir, snapMetaFile)
 	b, err := readBounded(path, snapHeadBytes+MaxSnapshotMetaBytes)

@@ -27,7 +27,7 @@ type Snapshots struct {
 	changes atomic.Uint64
 
 	mu       sync.Mutex
-	counter  uint64 // of the newest snapshot that was ever started
+	counter  uint64 // highest snapID.counter in use
 	logf     func(format string, args ...any)
 	reported map[string]bool // damaged snapshots that were logged already
 	metas    metaCache
@@ -89,7 +89,7 @@ func scanSnapshots(dir string) ([]foundSnapshot, error) {
 	return (*metaCache)(nil).findSnapshots(dir, files)
 }
 
-// scan returns the same as scanSnapshots, and all entries of the directory. The caller holds s.mu.
+// scan is like scanSnapshots, but uses the cache and also returns the directory entries. The caller holds s.mu.
 func (s *Snapshots) scan() ([]foundSnapshot, []os.DirEntry, error) {
 	files, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -145,7 +145,8 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 // cache the result of List for as long as this number is unchanged.
 func (s *Snapshots) Changes() uint64 { return s.changes.Load() }
 
-// Damaged returns an error for each damaged snapshot, newest first.
+// Damaged returns an error for each snapshot with corrupt metadata or a missing or wrongly sized state file, newest
+// first. It does not verify state checksums.
 func (s *Snapshots) Damaged() ([]error, error) {
 	found, err := scanSnapshots(s.dir)
 	if err != nil {
@@ -217,7 +218,7 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	case err == io.EOF && r.left > 0:
 		return n, &CorruptionError{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left)}
 	case err == io.EOF:
-		err = nil // returned by the next call
+		err = nil // the next call returns io.EOF
 	}
 	return n, err
 }
@@ -243,7 +244,7 @@ func (s *Snapshots) removeOld() error {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	intact := 0
-	var oldest snapID // the oldest that is kept
+	var oldest snapID // oldest snapshot to keep
 	for _, f := range found {
 		if f.fault == nil && intact < s.keep {
 			intact++

@@ -33,12 +33,12 @@ const (
 // unreadable record is an error.
 type Stable struct {
 	path        string
-	deadline    time.Duration // for a write
+	deadline    time.Duration // write timeout
 	interrupted bool          // the result of Interrupted
 
 	mu     sync.Mutex
-	number uint64            // of the record, incremented with each write
-	values map[string][]byte // as on disk
+	number uint64            // sequence number of the record, incremented by each write
+	values map[string][]byte // the durable values
 	// pendingVoteTerm is a LastVoteTerm that is not written yet. Raft sets LastVoteTerm and then LastVoteCand. If each
 	// were persisted separately, a crash in between would pair the new term with the previous candidate, and Raft would
 	// grant that candidate its vote without comparing logs. So both are written together.
@@ -47,7 +47,7 @@ type Stable struct {
 }
 
 // OpenStable opens the store in dir, creating both if necessary. A corrupt record results in a *CorruptionError. Every
-// write, including the one in OpenStable, fails after DefaultSyncDeadline, so that a hung disk does not block Raft
+// write, including the one in OpenStable, times out after DefaultSyncDeadline, so that a hung disk does not block Raft
 // silently.
 func OpenStable(dir string) (*Stable, error) { return loadStable(dir, DefaultSyncDeadline) }
 
@@ -133,7 +133,7 @@ func (s *Stable) SetUint64(key []byte, val uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, val))
 }
 
-// GetUint64 returns the durable number of a key, or 0 and ErrNotFound.
+// GetUint64 returns the number stored under key, or 0 and ErrNotFound.
 func (s *Stable) GetUint64(key []byte) (uint64, error) {
 	val, err := s.Get(key)
 	if err != nil {

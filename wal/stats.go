@@ -7,13 +7,12 @@ import (
 
 // Stats describes the content of a log and what was written to it.
 type Stats struct {
-	// FirstIndex and LastIndex are those of the entries in the log, 0 if it is empty. Segments is
-	// the number of segment files and Bytes their size.
+	// FirstIndex and LastIndex are the indices of the oldest and newest entries, or 0 if the log is empty. Segments is
+	// the number of segment files, and Bytes is the total size of their records.
 	FirstIndex, LastIndex uint64
 	Segments              int
 	Bytes                 uint64
-	// EntriesWritten and BytesWritten count what StoreLogs has stored since Open. The bytes are
-	// those of the records in the files.
+	// EntriesWritten and BytesWritten count what StoreLogs has stored since Open. BytesWritten includes record headers.
 	EntriesWritten, BytesWritten uint64
 	// CacheBytes is the size of the cached entries, CacheLimitBytes its limit.
 	CacheBytes, CacheLimitBytes int

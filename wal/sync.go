@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// syncData makes a file's content durable. Only the system call differs between systems, so the simulator runs the same
-// handling of errors as the daemon.
+// syncData makes a file's contents durable. Only fdatasync is platform-specific, so the simulator exercises the same
+// error handling as the daemon.
 func syncData(f *os.File) error {
 	c, err := f.SyscallConn()
 	if err != nil {

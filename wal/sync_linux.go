@@ -5,6 +5,6 @@ import (
 	"syscall"
 )
 
-// fdatasync writes only the metadata that is needed to read the content: the length if it has changed, but not the
-// modification time.
+// fdatasync flushes the file's data and the metadata needed to read it, such as the length but not the modification
+// time.
 func fdatasync(_ *os.File, fd uintptr) error { return syscall.Fdatasync(int(fd)) }

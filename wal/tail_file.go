@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// The preallocated space is as large as the segment's records, within these bounds.
+	// Each preallocation doubles the file size, but adds at least minPreallocatedBytes and at most
+	// maxPreallocatedBytes.
 	minPreallocatedBytes = 64 << 10
 	maxPreallocatedBytes = 1 << 20
 )
 
-// zeros is a block of the preallocated space.
+// zeros is the block that is written to preallocate space.
 var zeros [64 << 10]byte
 
 // tailFile is the last segment file, with zeros preallocated after its records.
@@ -33,7 +34,7 @@ type tailFile struct {
 	end int64 // length of the file: records, then zeros
 }
 
-// openTailFile opens the last segment. size is the length of its records and of the file.
+// openTailFile opens the last segment, which must have size bytes of records and no preallocated space.
 func openTailFile(dir string, first uint64, size int64) (*tailFile, error) {
 	f, err := os.OpenFile(segmentPath(dir, first), os.O_WRONLY, fileMode)
 	if err != nil {

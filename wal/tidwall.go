@@ -14,7 +14,7 @@ import (
 // only the optimization is lost.
 type tidwallLog struct {
 	*tidwall.Log
-	buffer []byte // used for the last segment, and then for the next one
+	buffer []byte // holds the last segment; reused for each new segment
 }
 
 func openTidwallLog(dir string, o *tidwall.Options) (appender, error) {
@@ -22,7 +22,7 @@ func openTidwallLog(dir string, o *tidwall.Options) (appender, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The record that fills a segment exceeds its size.
+	// Leave headroom, because the last record can extend past SegmentSize.
 	l := &tidwallLog{t, make([]byte, 0, min(o.SegmentSize+o.SegmentSize/8, maxReservedBytes))}
 	l.reserve()
 	return l, nil
@@ -37,8 +37,7 @@ func (l *tidwallLog) ClearCache() error {
 	return nil
 }
 
-// reserve moves the last segment into the preallocated buffer. No other segment may use that buffer
-// any more.
+// reserve moves the last segment into the preallocated buffer, which no other segment may still be using.
 func (l *tidwallLog) reserve() {
 	if records := tailBuffer(l.Log); records != nil && cap(*records) < cap(l.buffer) {
 		*records = append(l.buffer[:0], *records...)

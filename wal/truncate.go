@@ -50,8 +50,7 @@ func (l *Log) deleteToEnd(lo, hi uint64) error {
 	return l.dropPrefix(hi)
 }
 
-// Reset empties the log. The next entry to be stored has the index next, or a later one if raft
-// installs a snapshot beyond it.
+// Reset empties the log. The next entry stored must have an index of at least next.
 func (l *Log) Reset(next uint64) error {
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
@@ -86,7 +85,8 @@ func (l *Log) reset(next uint64) error {
 	})
 }
 
-// updateSegments changes what readers see. It is called before the files are changed.
+// updateSegments runs change under l.mu, and invalidates the cache and any reads in progress. Call it before modifying
+// the files.
 func (l *Log) updateSegments(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,10 +95,9 @@ func (l *Log) updateSegments(change func()) {
 	l.cache.clear()
 }
 
-// dropPrefix removes the segments that contain no entry after hi. It removes the oldest first and
-// syncs the directory after each. So after a crash only some of the oldest segments are missing.
-// Writes continue meanwhile: they change only the last segment, which stays. tidwall/wal never
-// reads the other segments again, so it need not be closed.
+// dropPrefix removes the segments that contain no entry after hi, except the last segment. It removes the oldest first
+// and syncs the directory after each, so a crash cannot leave a gap. Appends can continue, and tidwall/wal can stay
+// open, because both use only the last segment.
 func (l *Log) dropPrefix(hi uint64) error {
 	var gone []uint64
 	l.mu.Lock()

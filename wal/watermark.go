@@ -27,9 +27,8 @@ func (w watermark) covers(segment uint64, offset int64) bool {
 }
 
 // Each record contains the watermark as of the time it was written. The newest watermark is in the file "hint", which
-// is overwritten in place after each sync of the log, but is not synced itself. After a power failure it may be stale
-// or unreadable, which is safe: it only proves less. A watermark beyond the end of the log would prevent the member
-// from starting, hence moveWatermarkBack.
+// is overwritten after each sync of the log but is not synced itself. A stale or unreadable file is safe, and only
+// weakens corruption detection. A watermark beyond the end of the log would prevent startup; see moveWatermarkBack.
 const (
 	watermarkFileName  = "hint"
 	watermarkMagic     = "HFH\x01"
@@ -79,7 +78,6 @@ func readWatermark(dir string, k frameKey) (w watermark, storeCall uint64, cause
 	return w, storeCall, cause, nil
 }
 
-// watermarkFile is the open watermark file.
 type watermarkFile struct {
 	f *os.File
 	k frameKey

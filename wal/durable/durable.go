@@ -19,8 +19,8 @@ var ErrMounted = errors.New("the file is a mount point and cannot be replaced; m
 // fault injection replace Do, and only while no operation is running.
 var Do = func(op, path string, do func() error) error { return do() }
 
-// ReplaceFile atomically creates or replaces a file. After a power failure at any point, the file has either its old
-// contents or all of data, and path+TempSuffix may be left behind. After an error, it may have either.
+// ReplaceFile atomically creates or replaces the file at path. After an error or a power failure, the file has either
+// its old contents or all of data. A power failure may also leave path+TempSuffix behind.
 func ReplaceFile(path string, data []byte) error {
 	f, err := Create(path+TempSuffix, os.O_TRUNC)
 	if err != nil {
@@ -110,7 +110,7 @@ func Create(path string, flag int) (f *os.File, err error) {
 	return f, err
 }
 
-// Writer writes to a file at its current offset.
+// Writer writes to a file through [Do].
 type Writer struct{ File *os.File }
 
 // Write implements [io.Writer].
@@ -122,7 +122,7 @@ func (w Writer) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// WriteAt is [os.File.WriteAt].
+// WriteAt calls [os.File.WriteAt] through [Do].
 func WriteAt(f *os.File, b []byte, offset int64) error {
 	return Do("write", f.Name(), func() error {
 		_, err := f.WriteAt(b, offset)
@@ -130,28 +130,28 @@ func WriteAt(f *os.File, b []byte, offset int64) error {
 	})
 }
 
-// Sync is [os.File.Sync].
+// Sync calls [os.File.Sync] through [Do].
 func Sync(f *os.File) error { return Do("sync", f.Name(), f.Sync) }
 
-// Truncate is [os.File.Truncate].
+// Truncate calls [os.File.Truncate] through [Do].
 func Truncate(f *os.File, size int64) error {
 	return Do("truncate", f.Name(), func() error { return f.Truncate(size) })
 }
 
-// Mkdir is [os.Mkdir].
+// Mkdir calls [os.Mkdir] through [Do], with mode 0700.
 func Mkdir(path string) error {
 	return Do("mkdir", path, func() error { return os.Mkdir(path, 0o700) })
 }
 
-// Rename is [os.Rename].
+// Rename calls [os.Rename] through [Do].
 func Rename(from, to string) error {
 	return Do("rename", to, func() error { return os.Rename(from, to) })
 }
 
-// Remove is [os.Remove].
+// Remove calls [os.Remove] through [Do].
 func Remove(path string) error { return Do("remove", path, func() error { return os.Remove(path) }) }
 
-// RemoveAll is [os.RemoveAll].
+// RemoveAll calls [os.RemoveAll] through [Do].
 func RemoveAll(path string) error {
 	return Do("remove", path, func() error { return os.RemoveAll(path) })
 }

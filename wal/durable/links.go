@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// maxLinks matches the limit of Linux.
+// maxLinks is the maximum number of symbolic links to follow, as in Linux.
 const maxLinks = 40
 
 // ResolveLinks is like [filepath.EvalSymlinks], but the final file need not exist. Use it before replacing a file that a
@@ -21,7 +21,7 @@ func ResolveLinks(name string) (string, error) {
 		}
 		next, err := os.Readlink(name)
 		if err != nil {
-			return name, nil // no link, and no file yet
+			return name, nil // not a link, and the file does not exist yet
 		}
 		if !filepath.IsAbs(next) {
 			dir, err := filepath.EvalSymlinks(filepath.Dir(name))

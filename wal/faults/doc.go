@@ -1,22 +1,19 @@
-// Package faults injects disk faults into a real daemon. It is compiled only into programs that are built
-// with the tag "faults". There it does nothing unless the environment variable HOLDFAST_FAULTS contains a
-// [Plan].
+// Package faults injects disk faults into a real daemon. It is linked only into builds with the "faults" tag, and does
+// nothing unless the environment variable HOLDFAST_FAULTS contains a [Plan].
 //
-// # What it does
+// # Overview
 //
-//   - [Injector.Do] executes an operation on a file or directory. If a rule of the plan applies to the
-//     operation, the process is killed by SIGKILL before or after it, or the operation fails with ENOSPC
-//     or EIO, hangs, or is omitted.
-//   - If the plan asks for a record, the injector records what would certainly survive a power cut: for
-//     each file the content, and for each directory the entries, that it had when its last successful
-//     sync was called. [ReadRecord] reads the record, also after the process was killed at any time.
-//   - Each injected fault is logged before it happens ([Record.Acts]).
+//   - [Injector.Do] runs an operation on a file or directory. A matching rule can kill the process with SIGKILL before
+//     or after the operation, or make the operation fail with ENOSPC or EIO, hang, or do nothing.
+//   - If Plan.Record is set, the injector records the contents of each file and directory as of its last successful
+//     sync. [ReadRecord] can read this record no matter when the process was killed.
+//   - Each fault is logged before it is injected ([Record.Acts]).
 //
-// A sync that does not go through the injector is not recorded. So everything in the record certainly
-// survives a power cut. Other data may survive, too.
+// Recorded data is guaranteed to survive a power failure. Other data may also survive, because syncs that bypass the
+// injector are not recorded.
 //
-// # Limits of this package
+// # Limitations
 //
-// It damages no files. jepsen/campaign uses the record and the data directory to choose what a power cut
-// leaves. Each sync copies the whole file, so use it only with small segments.
+// The package does not corrupt files; jepsen/campaign simulates a power failure from the record and the data directory.
+// Each sync copies the whole file, so use small segments.
 package faults

@@ -16,7 +16,7 @@ type Injector struct {
 	appendMu sync.Mutex // held while tidwall/wal appends
 
 	mu     sync.Mutex // locked after appendMu
-	counts []int      // number of matching operations, by rule
+	counts []int      // number of matching operations for each rule
 	record *recorder
 }
 
@@ -39,8 +39,8 @@ var FromEnvironment = sync.OnceValue(func() *Injector {
 	return i
 })
 
-// New creates an injector. If the plan asks for a record, it starts one, and counts all files in
-// the plan's root as durable.
+// New creates an injector. If plan.Record is set, it starts a record in which all existing files under plan.Root count
+// as durable.
 func New(plan Plan) (*Injector, error) {
 	i := &Injector{plan: plan, counts: make([]int, len(plan.Rules))}
 	if plan.Record == "" {
@@ -51,21 +51,19 @@ func New(plan Plan) (*Injector, error) {
 	return i, err
 }
 
-// Plan returns the plan.
+// Plan returns the plan that the injector executes.
 func (i *Injector) Plan() Plan { return i.plan }
 
-// Do executes the operation op on the file or directory at path, by calling do, unless a rule
-// applies to it. When a sync or syncdir has succeeded, Do records what the file or directory
-// contained before the call.
+// Do runs do, which performs the operation op on path, and injects the fault of the first rule that applies. After a
+// successful sync or syncdir, it records the contents that the file or directory had before the call.
 func (i *Injector) Do(op, path string, do func() error) error {
 	return i.do(op, path, do, i.killOutsideAppend)
 }
 
-// Append is Do for an append to the last segment of the log, at path. tidwall/wal makes the append.
-// If that fills the segment, tidwall/wal also syncs it and creates the next one. filled reports
-// whether it did; undo removes the new segment. A rule that applies on another goroutine kills the
-// process only before or after all of this, because the sync within tidwall/wal is recorded only at
-// the end.
+// Append is like Do, for an append by tidwall/wal to the last segment, at path. If the append fills the segment,
+// tidwall/wal also syncs it and creates the next one. filled reports whether that happened, and undo removes the new
+// segment. Kills triggered by other goroutines wait for Append to return, because that sync is recorded only at the
+// end.
 func (i *Injector) Append(path string, do func() error, filled func() (bool, error), undo func() error) error {
 	i.appendMu.Lock()
 	defer i.appendMu.Unlock()
@@ -115,7 +113,7 @@ func (i *Injector) do(op, path string, do func() error, kill func()) error {
 	return save()
 }
 
-// relative returns a path relative to the root, and reports whether it is inside.
+// relative returns path relative to the plan's root, and reports whether path is under the root.
 func (i *Injector) relative(path string) (name string, inside bool) {
 	name, err := filepath.Rel(i.plan.Root, path)
 	if err != nil {
@@ -141,15 +139,14 @@ func (i *Injector) nextAction(op, path string) Action {
 	return ""
 }
 
-// killOutsideAppend ends the process as soon as no append is in progress.
+// killOutsideAppend kills the process as soon as no append is in progress.
 func (i *Injector) killOutsideAppend() {
 	i.appendMu.Lock()
 	i.kill(nil)
 }
 
-// kill ends the process as a power cut does. It holds the lock, so that no file of the record is
-// written only in part. err is the error of the preparations: it causes a panic, because the
-// process would otherwise end in a state that the plan does not ask for.
+// kill sends SIGKILL to the process, holding i.mu so that the record is not left partly written. If err, the result of
+// preparing for the kill, is not nil, kill panics instead.
 func (i *Injector) kill(err error) {
 	i.mu.Lock()
 	if err == nil {
@@ -161,7 +158,7 @@ func (i *Injector) kill(err error) {
 	select {}
 }
 
-// capture reads what a sync is about to make durable. save records it.
+// capture reads the data that a sync is about to make durable, and returns a function that records it.
 func (i *Injector) capture(op, path string) (save func() error, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -11,17 +11,16 @@ import (
 // Environment is the name of the environment variable that contains the plan, in JSON.
 const Environment = "HOLDFAST_FAULTS"
 
-// MaxRules is the largest number of rules in a plan.
+// MaxRules is the maximum number of rules in a plan.
 const MaxRules = 64
 
-// Plan says which faults to inject. The sizes are those of replica.Config; 0 keeps the daemon's
-// own. Smaller ones soon give a log with several segments and snapshots, on which more can go
-// wrong.
+// Plan specifies the faults to inject. Its size and snapshot fields override those in replica.Config unless they are 0.
+// Small values produce several segments and snapshots quickly.
 type Plan struct {
-	// Root is the absolute path of the data directory, as the daemon gets it.
+	// Root is the absolute path of the data directory, as passed to the daemon.
 	Root string `json:"root"`
-	// Record is the absolute path of the directory for the record, outside of Root. Its old content
-	// is deleted. If Record is empty, nothing is recorded.
+	// Record is the absolute path of the directory in which synced data is recorded, or "" to disable recording. It
+	// must be outside Root. Its previous contents are deleted.
 	Record string `json:"record,omitempty"`
 	// Rules are checked in order. The first rule that applies to an operation determines its
 	// action.
@@ -33,14 +32,14 @@ type Plan struct {
 	TrailingBytes       uint64 `json:"trailing_bytes,omitempty"`
 }
 
-// Rule applies an action to certain operations.
+// Rule selects operations and specifies the fault to inject into them.
 type Rule struct {
 	// Op is the operation: create, mkdir, write, append (records of the log), sync, fill (the sync
 	// of a full segment by tidwall/wal), syncdir, truncate, rename or remove. If it is empty, all
 	// operations match.
 	Op string `json:"op,omitempty"`
-	// Path is a pattern for path.Match. It is compared with the path relative to Root, for a rename
-	// with the new path. If it is empty, all paths match.
+	// Path is a path.Match pattern for the path relative to Root. A rename is matched by its destination. An empty
+	// pattern matches all paths.
 	Path string `json:"path,omitempty"`
 	// Nth selects one of the matching operations, counted from 1. 0 selects all.
 	Nth int `json:"nth,omitempty"`
@@ -49,15 +48,15 @@ type Rule struct {
 	Do     Action `json:"do"`
 }
 
-// Action is what happens to an operation.
+// Action is a fault to inject into an operation.
 type Action string
 
 // The possible actions.
 const (
 	Kill      Action = "kill"       // SIGKILL before the operation
 	KillAfter Action = "kill-after" // SIGKILL after the operation
-	NoSpace   Action = "ENOSPC"     // fail with this error
-	IOError   Action = "EIO"        // fail with this error
+	NoSpace   Action = "ENOSPC"     // fail with ENOSPC
+	IOError   Action = "EIO"        // fail with EIO
 	Hang      Action = "hang"       // never return
 	Omit      Action = "omit"       // do nothing and report success
 )
@@ -89,7 +88,7 @@ func parsePlan(text string) (p Plan, err error) {
 	return p, nil
 }
 
-// applies reports whether the rule applies to an operation. It counts the operations that match.
+// applies reports whether the rule applies to an operation. It increments *count if op and name match.
 func (r Rule) applies(op, name string, count *int) bool {
 	if r.Op != "" && r.Op != op {
 		return false

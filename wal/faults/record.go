@@ -15,9 +15,8 @@ import (
 	"syscall"
 )
 
-// The record is a directory. The file f<inode> contains what a file contained when it was last
-// synced. The file d<inode> contains the entries of a directory, as JSON that maps names to inodes.
-// The file acts has a line for each rule that was applied.
+// A record is a directory. The file f<inode> holds a file's contents as of its last sync. The file d<inode> holds a
+// directory's entries, as a JSON map from names to inodes. The file acts has one line per injected fault.
 const (
 	filePrefix = "f"
 	dirPrefix  = "d"
@@ -29,8 +28,7 @@ const (
 // process.
 type recorder struct {
 	dir string
-	// files keeps all recorded files open. Otherwise the inode of a deleted file could be reused by
-	// a new one, which would be taken for the old one.
+	// files keeps all recorded files open, so that their inode numbers are not reused after deletion.
 	files map[uint64]*os.File
 }
 
@@ -82,7 +80,7 @@ func (r *recorder) open(path string) (inode uint64, f *os.File, err error) {
 // Inode returns a file's inode number.
 func Inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
-// file reads a file. save records the content as durable.
+// file reads the file at path, and returns a function that records its contents as durable.
 func (r *recorder) file(path string) (save func() error, err error) {
 	inode, f, err := r.open(path)
 	if err != nil {
@@ -95,7 +93,7 @@ func (r *recorder) file(path string) (save func() error, err error) {
 	return func() error { return r.put(filePrefix, inode, content) }, nil
 }
 
-// directory reads a directory. save records its entries as durable.
+// directory reads the directory at path, and returns a function that records its entries as durable.
 func (r *recorder) directory(path string) (save func() error, err error) {
 	inode, _, err := r.open(path)
 	if err != nil {
@@ -135,7 +133,7 @@ func (r *recorder) put(prefix string, inode uint64, content []byte) error {
 	return nil
 }
 
-// logAction writes a line to the file acts. It is called before the action.
+// logAction appends a line to actsFile. It is called before the fault is injected.
 func (r *recorder) logAction(line string) {
 	f, err := os.OpenFile(filepath.Join(r.dir, actsFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err == nil {
@@ -143,11 +141,11 @@ func (r *recorder) logAction(line string) {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		panic(fmt.Errorf("record: %w", err)) // a fault that is not recorded would make the test worthless
+		panic(fmt.Errorf("record: %w", err)) // an unrecorded fault would invalidate the test
 	}
 }
 
-// Record contains what certainly survives a power cut.
+// Record holds the data that is guaranteed to survive a power failure.
 type Record struct {
 	// Files maps inodes to the content that the file had when it was last synced. Files that were
 	// never synced are missing.
@@ -159,7 +157,7 @@ type Record struct {
 	Acts []string
 }
 
-// ReadRecord reads the record of a process that has ended.
+// ReadRecord reads the record in dir. The process that wrote it must have exited.
 func ReadRecord(dir string) (*Record, error) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -177,7 +175,7 @@ func ReadRecord(dir string) (*Record, error) {
 		}
 		inode, err := strconv.ParseUint(e.Name()[1:], 10, 64)
 		if err != nil {
-			continue // an incomplete new version of another file
+			continue // a leftover temporary file
 		}
 		if strings.HasPrefix(e.Name(), filePrefix) {
 			r.Files[inode] = content
