@@ -202,7 +202,7 @@ func serversText(list []jepsen.Server) string {
 	return text
 }
 
-// highestTerm returns the term of the latest leader.
+// highestTerm returns the highest term in which a member last reported being leader, or 0.
 func (lc *logChecker) highestTerm() (term uint64) {
 	for _, m := range lc.w.machines {
 		term = max(term, m.configurations.leads)

@@ -33,7 +33,7 @@ var ErrDecisions = errors.New("invalid decision log")
 
 const decisionsFormat = "holdfast-sim decisions 2"
 
-// Limits of a decision log.
+// Size limits of a decision log.
 const (
 	maxDecisionLine = 1 << 20
 	maxFaults       = 250_000 // enough for a day at the highest fault rate

@@ -8,8 +8,8 @@ import (
 	"holdfast/jepsen"
 )
 
-// logState writes the state of every machine to the timeline when a run is stopped early. It includes the host's view,
-// the member's own reports and information from its messages.
+// logState writes the state of every machine to the timeline when a run is stopped early: its process, faults, role,
+// log, vote and links.
 func (w *world) logState() {
 	for _, m := range w.machines {
 		w.log(m.Name, "state", m.status())

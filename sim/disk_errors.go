@@ -16,8 +16,8 @@ func isSegment(file string) bool {
 	return strings.HasSuffix(dir, "/raft/log/") && strings.Trim(name, "0123456789") == ""
 }
 
-// checkLogFailure checks that a member stops using its log after a failed write or sync. Without this check, the data
-// loss would be visible only after a well-timed power cut, which is rare.
+// checkLogFailure checks that a member stops using its log after a failed write or sync. The history checkers would
+// notice a violation only after a well-timed power cut.
 func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):

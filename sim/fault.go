@@ -36,7 +36,7 @@ func (f *Fault) GoesForLeader() bool {
 // A kind describes a type of fault and how to inject it.
 type kind struct {
 	name  string
-	about string // the meaning of N
+	about string // describes the meaning of Fault.N for this kind
 	// weight is the kind's frequency relative to the other kinds in a run's mix.
 	weight int64
 	// shortest and longest bound Fault.For.
@@ -65,7 +65,7 @@ type kind struct {
 	needsBackups bool
 	// needsUsers marks a fault that requires the "rights" workload.
 	needsUsers bool
-	// formation is nonzero for a fault that requires a run with a formation.
+	// formation is nonzero for a fault that requires a run with a formation (see Formation).
 	formation formationUse
 }
 
@@ -227,8 +227,8 @@ func Schedule(o Options, p *Plan) []Fault {
 	return out
 }
 
-// drawPace returns the mean interval before the n-th fault. It alternates 50 faults at the run's pace with 20 at the
-// slowest pace, because a cluster that never recovers produces few responses to check.
+// drawPace returns the mean interval before the n-th fault. Of every 70 faults, the last 20 (30 with spare machines)
+// use the slowest pace, because a cluster that never recovers produces few responses to check.
 func drawPace(d draws, n uint64, p *Plan) int64 {
 	const fastest, slowestThemed, slowest = 450_000_000, 1_100_000_000, 2_100_000_000
 	switch {
@@ -242,9 +242,9 @@ func drawPace(d draws, n uint64, p *Plan) int64 {
 	return d.between(forFaults, 0, 0, fastest, slowest)
 }
 
-// withClosing appends the closing fault, which is useful only if the cluster can tolerate losing another member. A
-// destruction that would leave a bare quorum is therefore moved after it, or dropped if the clients stop with the
-// closing fault.
+// withClosing appends the closing fault to destructions. The closing fault needs a cluster that can lose another
+// member, so a disk destruction that would leave a bare quorum is moved after it. If the clients stop with the closing
+// fault, that destruction is dropped instead.
 func withClosing(destructions []Fault, closing Fault, p *Plan) []Fault {
 	if n := len(destructions); n > 0 && n == (p.Nodes-1)/2 {
 		last := int64(destroyLast)
@@ -262,9 +262,9 @@ func withClosing(destructions []Fault, closing Fault, p *Plan) []Fault {
 	return append(destructions, closing)
 }
 
-// drawClosing generates the last fault of a run. Usually a deposed leader returns; a long absence and a hung leader
-// disk each occur in one of eight runs. If the clients stop at that point, the returning member must catch up without
-// new entries. A theme may specify "absence" or "stale-leader" as kind.
+// drawClosing generates the closing fault, which is the last fault of a run. It tests that a member catches up when it
+// returns. If kind is empty, the fault usually deposes the leader; "absence" and "hung-leader" are each chosen in up to
+// one in eight runs.
 func drawClosing(d draws, p *Plan, kind string) Fault {
 	pick := func(which uint64, of int64) int64 { return d.between(forFaults, closingID, which, 0, of) }
 	if which := pick(9, 8); kind == "" && (which == 0 || which == 1 && !p.silent()) {
@@ -332,8 +332,7 @@ func drawDestructions(d draws, mix []mixed, p *Plan) []Fault {
 // destructionID is the first ID for destructive faults. It exceeds the IDs of regular faults.
 const destructionID = 1_000_000
 
-// The percentage of runs whose mix includes a kind. Kinds that rarely have an effect, such as bit rot, are included
-// more often.
+// Values of kind.share. Kinds that rarely have an effect, such as bit rot, are included in more runs.
 const (
 	usualShare = 45
 	oftenShare = 65

@@ -20,7 +20,7 @@ type formation struct {
 	lives []*nodeLife
 	// busy is set while a procedure is running, and stays set if the procedure lost a server permanently.
 	busy bool
-	// secured is set while authentication, which create_cluster enables, may still be enabled.
+	// secured is set until the operator has disabled the authentication that create_cluster enables.
 	secured bool
 	// dnsOutages is the number of active DNS outages.
 	dnsOutages int
@@ -32,8 +32,8 @@ type formation struct {
 // node is the configuration of a machine in a run with a formation.
 type node struct {
 	flags note.NodeFlags
-	meant string // see jepsen.NodeLife
-	// joins causes the node to receive the current join list on every start.
+	meant string // label of the unrelated cluster that the node belongs to; empty for the main cluster
+	// joins makes the node start with --retry-join set to the current servers.
 	joins bool
 	// held prevents the node from starting. lost means that it is not expected to serve again.
 	held, lost bool
@@ -169,8 +169,8 @@ func (f *formation) lookupHost(name string) (ips []string) {
 	return ips
 }
 
-// request starts an operator that retries an HTTP request until it succeeds or patience elapses. Procedures use
-// operator 0.
+// request makes operator number who retry an HTTP request until it succeeds or patience elapses, and passes the result
+// to then. Procedures use operator 0.
 func (f *formation) request(who int, to []*machine, c operator.Change, patience time.Duration, then func(done bool)) {
 	c.Op = operator.Request
 	task := operator.Task{Changes: []operator.Change{c}, Patience: patience}
@@ -188,7 +188,7 @@ func (f *formation) request(who int, to []*machine, c operator.Change, patience 
 	})
 }
 
-// await polls holds and calls then once it returns true.
+// await polls holds until it returns true, and then calls then.
 func (f *formation) await(holds func() bool, then func()) {
 	if holds() {
 		then()
@@ -199,7 +199,8 @@ func (f *formation) await(holds func() bool, then func()) {
 
 func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d), do) }
 
-// introduce sends requests that connect servers without a join list, until all of them are voters.
+// introduce joins servers that have no join list by sending them operator requests. It repeats until all servers are
+// voters.
 func (f *formation) introduce() {
 	servers, again := f.servers(), func(bool) { f.after(300*time.Millisecond, f.introduce) }
 	first, viaHTTP := servers[0], f.w.plan.Formation.Mode == formHTTP

@@ -12,8 +12,8 @@ import (
 	"holdfast/sim/operator"
 )
 
-// noted handles a note in a run with a formation and reports whether it consumed the note. Notes are withheld from the
-// majority and configuration checks, which assume a single cluster with fixed addresses.
+// noted handles a note in a run with a formation and reports whether it consumed the note. It consumes the notes for
+// the majority and configuration checks, because those checks assume a single cluster with fixed addresses.
 func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, err error) {
 	n := p.m.node
 	switch kind {

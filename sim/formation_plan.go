@@ -38,7 +38,8 @@ type Formation struct {
 	AdvertiseNames bool `json:"advertise_names,omitempty"`
 	// PreferAgents makes clients send most requests through client agents.
 	PreferAgents bool `json:"prefer_agents,omitempty"`
-	// The gossip interval, and the time after which gossip reports a silent node as failed.
+	// GossipNanos is the gossip interval. FailAfterNanos is the time after which an unresponsive node is reported as
+	// failed.
 	GossipNanos    int64 `json:"gossip"`
 	FailAfterNanos int64 `json:"fail_after"`
 }
@@ -118,7 +119,7 @@ var formationFaults = []string{
 	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers",
 }
 
-// fits reports whether the kind can be used in a run with or without a formation.
+// fits reports whether the kind can be used in a run. The argument specifies whether the run has a formation.
 func (k *kind) fits(formation bool) bool {
 	return formation == (k.formation != notFormation) || formation && slices.Contains(formationFaults, k.name)
 }

@@ -61,7 +61,7 @@ func (c *health) excuses(e engine.Exit, at int64) bool {
 	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.excuse != "" && at <= c.excuseUntil)
 }
 
-// SyncNanos returns the duration of an fsync, adjusted for disk faults.
+// SyncNanos returns the duration of an fsync, given its duration took on a healthy disk.
 func (p *process) SyncNanos(took int64) int64 {
 	c := &p.m.cond
 	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
@@ -119,9 +119,9 @@ type trigger struct {
 
 const anyOp = disk.Op(0)
 
-// A target is a template for a trigger: the file, the operation, and upper bounds for the matches to skip and the host
-// calls before the kill. For a vote, the calls span either the whole update or the gap between its two records. For a
-// log write, they span little more than the write itself, so that a power cut tears it.
+// A target is a template for a trigger. skip and calls are upper bounds for the trigger's fields of the same names. For
+// a vote, calls covers either the whole update or the gap between its two records. For a log write, it covers little
+// more than the write, so that a power cut tears the write.
 type target struct {
 	path        string
 	op          disk.Op
@@ -129,7 +129,8 @@ type target struct {
 	tears       bool // match only writes that cross a sector boundary
 }
 
-// A kill preserves all written data, so its targets are multi-file updates and votes. A power cut can also tear writes.
+// Targets of aimed kills and aimed power cuts. A kill preserves all written data, so it mainly targets votes and
+// multi-file updates. A power cut mainly targets log writes, which it can tear.
 var (
 	killTriggers = []target{
 		{stableFiles, anyOp, 0, 48, false}, {stableFiles, disk.OpRename, 1, 12, false}, {stableFiles, disk.OpRename, 1, 12, false},
@@ -143,7 +144,7 @@ var (
 	}
 )
 
-// Paths of a member's term and vote, log, and snapshots.
+// Path substrings that identify a member's stable store (term and vote), log and snapshots.
 const (
 	stableFiles   = "/stable/"
 	logFiles      = "/log/"

@@ -11,8 +11,8 @@ import (
 // with probability 1/n.
 var drawnLimitShares = []int64{2, 4, 12}
 
-// Entities for random choices about limits. Each limit's value is keyed by its name, so adding a limit does not affect
-// the others.
+// Entity numbers for the random choices about limits. Each limit's value is keyed by its name, so adding a limit does
+// not affect the others.
 const (
 	drawLimitsAtAll = iota
 	drawLimitShare

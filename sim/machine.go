@@ -70,7 +70,7 @@ func (m *machine) environment() (env []string) {
 	set(member && !plan.Punctual, build.InterruptsEnv, d.interrupts(who))
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))
-	// A drill must be able to verify the passwords on the disk that it recovers.
+	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
 	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{{Limit: passwordMemory, Value: plan.limit(passwordMemory)}}))
 	set(member && plan.WorkTakesTime, build.WorkEnv, d.workPrices(who))
 	return env

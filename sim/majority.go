@@ -20,8 +20,8 @@ type logChecker struct {
 // logEntry identifies an entry of the Raft log.
 type logEntry struct{ index, term uint64 }
 
-// termMatch holds, for each machine, the last entry of a term that it stored during that term. This is an upper bound
-// on the leader's match index.
+// termMatch holds, for each machine, the index of the last entry from term that the machine stored before moving to a
+// later term. This is an upper bound on the leader's match index.
 type termMatch struct {
 	term uint64
 	last [64]uint64
@@ -55,8 +55,8 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 }
 
 // checkMajority is called when an entry is first applied. It checks that a majority of the voters have stored the entry
-// (section 5.3 of the Raft paper). Otherwise a power cut or a new leader could lose the entry, but too rarely for the
-// history checkers to catch.
+// (section 5.3 of the Raft paper). The history checkers would notice a violation only if the entry were then lost,
+// which is rare.
 func (lc *logChecker) checkMajority(p *process, e logEntry) {
 	switch ok, had := lc.configurations.stored(lc.w, lc.holders[e]); {
 	case !ok:

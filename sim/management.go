@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel"
 )
 
-// After a revoke-kill, the member is down for revokeDown and isolated for revokeAlone, which is long enough for its
-// wait for a leader to time out.
+// revokeKill keeps a member down for revokeDown and isolated for revokeAlone, which is long enough for the member to
+// time out waiting for a leader.
 const (
 	revokeDown  = 100_000_000
 	revokeAlone = 2_500_000_000
@@ -39,7 +39,8 @@ func revokeKill(n *nemesis, f *Fault) (string, func()) {
 	return "after it enables authentication or revokes a token with the root role", func() { undo() }
 }
 
-// revokes reports whether a change enables authentication, or affects a token or a user with the root role.
+// revokes reports whether an access change enables authentication, deletes a token with the root role, or modifies or
+// deletes a user with that role.
 func revokes(before, after *kernel.Access) bool {
 	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
 		return t.Role == kernel.RootName && after.Token(t.ID) == nil
@@ -48,8 +49,8 @@ func revokes(before, after *kernel.Access) bool {
 	}))
 }
 
-// countManagementProbes counts non-root management requests that were handled, with authentication enabled, by a member
-// with stale permissions or during a restore.
+// countManagementProbes counts management requests by non-root users that reached a joining or restarting member or
+// overlapped a restore, and delayed uploads that were denied.
 func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
 	restores := slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool { return o.Op != jepsen.Restore || o.Outcome != jepsen.OK })
 	for _, o := range slices.Concat(run.History, run.Management) {

@@ -33,8 +33,8 @@ type membership struct {
 	together bool
 	// joins is the number of times the machine was added to the running cluster.
 	joins int
-	// strays is how long the machine runs a member of another cluster before its next new member starts. endStray, if
-	// set, ends that period.
+	// strays is how long, in nanoseconds, a member of another cluster runs on the machine before the next added member
+	// starts. endStray, if set, stops that foreign process.
 	strays   int64
 	endStray func()
 }
@@ -94,7 +94,8 @@ func (s *scenario) removed(m *machine) {
 	own.formerID, own.id, own.outside, own.left = own.id, "", true, s.w.Now()
 }
 
-// checkRemovedExit checks that a member that exits because it was removed is no longer needed as a voter.
+// checkRemovedExit reports a violation if a member exited because of its removal while it was still a voter in the
+// committed configuration.
 func (s *scenario) checkRemovedExit(m *machine) {
 	if m.printed(replica.ErrRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
 		s.w.violate("%s: exited after its removal from the member table, but is still a voter in the committed configuration", m.Name)

@@ -27,7 +27,7 @@ const (
 	upgradeLongest  = 1_000_000_000
 )
 
-// Counters for random choices about upgrades. Cluster-wide choices use machine 0.
+// Draw numbers that distinguish the random choices about upgrades. Cluster-wide choices are keyed by machine 0.
 const (
 	drawUpgradeShare = iota
 	drawUpgradeAt

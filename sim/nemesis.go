@@ -32,8 +32,8 @@ type nemesis struct {
 	changes []*memberChange // membership changes in progress
 	// restoreFault is the ID of the fault that is waiting for a restore, or 0.
 	restoreFault int
-	// inTable holds the IDs in the member table, and voters the voter IDs in the last committed configuration.
-	// tableTerm is the term of the last table change, or 0 once a configuration follows it.
+	// inTable holds the IDs in the member table, and voters holds the voter IDs in the last committed configuration.
+	// tableTerm is the term of the last table change; it is reset to 0 when a leader stores the next configuration.
 	inTable, voters []string
 	tableTerm       uint64
 }
@@ -81,7 +81,7 @@ type setting struct{ kind, member, other string }
 func (n *nemesis) strike(f Fault) { n.attempt(f, f.At) }
 
 // attempt injects a fault that was originally due at time first. A destructive fault is postponed until the cluster can
-// tolerate it. The log records the original time, so that a replay repeats the postponement.
+// tolerate it. The decision log records the original time, so that a replay repeats the postponement.
 func (n *nemesis) attempt(f Fault, first int64) {
 	w := n.s.w
 	k := faultKind(f.Kind)
@@ -169,7 +169,8 @@ func (n *nemesis) healAll() {
 	}
 }
 
-// member returns the fault's target machine, or nil if it is down, about to be killed or destroyed.
+// member returns the fault's target machine, or nil if its process is down or about to be killed, or its disk is
+// destroyed.
 func (n *nemesis) member(f *Fault) *machine {
 	m := n.machine(f.Member)
 	if m == nil || m.proc == nil || m.proc.KillPending() || m.cond.destroyed != "" {
@@ -229,8 +230,8 @@ func (n *nemesis) aimedCut(f *Fault) (string, func()) {
 	return n.aimed(f, cutTriggers, func(m *machine) { m.powerCut(chance) })
 }
 
-// aimed sets a trigger on the target. The trigger never expires, because the most important files are written only
-// during elections, which are rare.
+// aimed sets one of the given triggers on the fault's target. The trigger stays set beyond the fault's duration,
+// because the most important files are written only during elections, which are rare.
 func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string, func()) {
 	m := n.member(f)
 	if m == nil {

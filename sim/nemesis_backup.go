@@ -54,7 +54,8 @@ func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("the disk has %d bytes free when a backup is accessed", disk.N), nil
 }
 
-// bytesLeft is the unit of free space left by a full disk in backupTrouble. A shard is a few hundred bytes.
+// bytesLeft is the step size, in bytes, of the free space that backupTrouble leaves on a full disk. A backup shard is a
+// few hundred bytes.
 const bytesLeft = 100
 
 // countBackupProbes counts table restores that span an election or a member restart, and backups that are restored

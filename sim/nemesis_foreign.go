@@ -60,13 +60,12 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	}
 }
 
-// clone isolates a member and starts a copy of its disk at a new address, as if an operator had
-// presumed the original lost. No member may vote for the copy. The copy runs on another member's
-// machine. When that member and the original return, they form a majority in a three-member
-// cluster, and lack anything that the copy might have committed.
+// clone isolates a member and starts a copy of its disk at a new address, as if an operator had presumed the original
+// lost. The copy displaces another member from its machine. No member may vote for the copy: in a three-member cluster,
+// the original and the displaced member later form a majority without the copy's entries.
 //
-// The copy claims to be the member at a new address. If the leader accepts this, the fault ends
-// before the copy can vote or store an entry, because its disk is discarded afterward.
+// The copy announces its new address. If the leader accepts the address, the fault ends before the copy can vote or
+// store an entry, because the copy's disk is discarded afterward.
 func (n *nemesis) clone(f *Fault) (string, func()) {
 	_, place := n.link(f)
 	m := n.member(f)
@@ -110,9 +109,9 @@ const (
 	cloneIPs     = 250
 )
 
-// mayMeetForeign reports whether m can safely be exposed to another cluster. To recognize one, m must run the current
-// version and have applied an entry. All disks must be intact, so that a majority remains, and no other foreign process
-// may be running.
+// mayMeetForeign reports whether m can safely be exposed to another cluster. To recognize a foreign cluster, m must run
+// the current version and have applied an entry. All disks must be intact, so that a majority remains, and no other
+// foreign process may be running.
 func (n *nemesis) mayMeetForeign(m *machine) bool {
 	w := n.s.w
 	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 && !slices.ContainsFunc(n.s.members, (*machine).isForeign) &&

@@ -24,8 +24,8 @@ const (
 	procedure
 )
 
-// asProcedure returns the strike function for a procedure. steps receives the target server and calls done when the
-// next procedure can start.
+// asProcedure returns a kind.strike function that runs a procedure. steps receives the target server and calls done
+// when the next procedure can start.
 func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine, done func())) func(*nemesis, *Fault) (string, func()) {
 	return func(n *nemesis, fault *Fault) (string, func()) {
 		f, w := n.s.w.formation, n.s.w

@@ -9,10 +9,10 @@ import (
 // pollInterval is the interval at which the nemesis polls for state changes, such as a new leader.
 const pollInterval = 1_000_000
 
-// Successive leaders are deposed in rotation: after a random time; early, often before replicating any entry; and when
-// a member applies a new entry. The first two steps leave unreplicated entries from different terms in two logs. If the
-// first leader is then reelected, it replicates entries from its earlier term. These must not count as committed,
-// because the second leader can still overwrite them.
+// Times at which shortLeaderships deposes successive leaders, used in rotation: after a random delay; early, often
+// before any entry is replicated; and when a member applies a new entry. The first two leave unreplicated entries from
+// different terms in two logs. If the first leader is then reelected, it replicates entries from its earlier term.
+// These must not count as committed, because the second leader can still overwrite them.
 const (
 	deposeTimed = iota
 	deposeEarly

@@ -43,7 +43,7 @@ func (n *nemesis) mayRemove(count int) bool {
 	return inside > count && outside+count <= maxOutside
 }
 
-// begin registers a membership change, so that its failure is injected at the appropriate step.
+// begin registers a membership change, so that the failure selected by f.N is injected at the appropriate step.
 func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 	f.Member = m.Name
 	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], heal: func() {}}
@@ -119,8 +119,8 @@ func (n *nemesis) unsafeRemoval(f *Fault) (string, func()) {
 // election timeout.
 const silentFor = 2 * time.Second
 
-// loseDisk destroys a member's disk and returns its machine. It returns nil if the cluster cannot tolerate the loss,
-// any member is a learner, or begin fails to start an operator.
+// loseDisk destroys a member's disk and returns its machine and a description for the timeline. It returns nil if the
+// cluster cannot tolerate the loss, any member is a learner, or begin fails to start an operator.
 func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, string) {
 	m := n.from(f, isMember)
 	inside := 0

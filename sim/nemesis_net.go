@@ -22,7 +22,7 @@ func (n *nemesis) oneWay(f *Fault) (string, func()) {
 	return "outgoing traffic is dropped", n.cutAll(func(from, _ int) bool { return from == v })
 }
 
-// split divides the members into two groups by the bits of N.
+// split partitions the members into two groups according to the bits of f.N.
 func (n *nemesis) split(f *Fault) (string, func()) {
 	side := func(i int) bool { return f.N>>i&1 == 1 }
 	text, sides := "", [2]int{}

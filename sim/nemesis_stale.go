@@ -40,8 +40,8 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 }
 
 // minorityPartition returns a predicate for the links that separate a leader from a majority of the voters. The leader
-// keeps its learners and, in half of the faults, as many voters as possible, so that miscounting the quorum leads to
-// stale reads.
+// stays connected to its learners and, half of the time, to the largest possible minority of voters. A leader that
+// miscounts its quorum then serves stale reads.
 func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int) bool {
 	side, spare := map[int]bool{leader.Index: true}, int(n.chance(f)(0)%2)*((len(n.voters)-1)/2-1)
 	for _, m := range n.s.members {
@@ -56,8 +56,8 @@ func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int
 	return func(from, to int) bool { return side[from] != side[to] }
 }
 
-// Variants of staleLeader. In metFresh, the idle leader is reconnected first to its successor and then to clients. In
-// lateClients, clients reach it only late in the fault. In aloneReached, clients can reach no other member.
+// Values of Fault.N for staleLeader. In metFresh, the idle leader is reconnected first to its successor and then to
+// clients. In lateClients, clients reach it only late in the fault. In aloneReached, clients can reach no other member.
 const (
 	metFresh     = 3
 	lateClients  = 6
@@ -102,8 +102,9 @@ func (n *nemesis) delayResponses(m *machine, at, lasts int64) func() {
 	return func() { over = true; free(); heal() }
 }
 
-// When a deposed leader is reconnected, its successor reaches it successorFirst before the clients do. Existing
-// connections, which carry entries, are delayed by oldConns, so that heartbeats on new connections arrive first.
+// When a deposed leader is reconnected, its successor reaches it successorFirst nanoseconds before the clients do.
+// Existing connections, which carry entries, are delayed by oldConns nanoseconds, so that heartbeats on new connections
+// arrive first.
 const (
 	successorFirst = 120_000_000
 	oldConns       = 350_000_000

@@ -57,7 +57,7 @@ const stopWithin = 8_000_000_000
 // the quiet period. It runs stopWithin after the quiet period starts.
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
-		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) { // leaving the cluster can take longer
+		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) { // a node that is leaving the cluster is allowed more time
 			s.w.violate("%s: did not exit after being told to shut down", m.Name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {

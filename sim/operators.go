@@ -9,7 +9,8 @@ import (
 	"holdfast/sim/operator"
 )
 
-// operatorPatience is how long an operator retries a change. Retries end at most lastOperations after the last fault.
+// operatorPatience is how long an operator retries a change. lastOperations limits how far the retries extend into the
+// quiet period.
 const (
 	operatorPatience = 8 * time.Second
 	lastOperations   = 3 * time.Second

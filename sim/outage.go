@@ -17,11 +17,11 @@ func (w *world) outage(m *machine, from int64) (over func()) {
 	return func() { w.outages[i].To = w.Now() }
 }
 
-// outageAtEnd records the outage caused by a member's exit. If a fault stopped the process, the
-// outage is that instant. During a graceful shutdown, the member must complete all requests except
-// those that exceed httpd.ShutdownTimeout on its own clock, which can be up to engine.MaxDriftPPM fast.
+// outageAtEnd records the outage caused by a member's exit. If a fault stopped the process, the outage covers only the
+// moment of the exit. In a graceful shutdown, it begins when httpd.ShutdownTimeout expires on the member's clock, which
+// can run fast by up to engine.MaxDriftPPM.
 //
-// A removed member shuts down gracefully on its own, starting shortly before it closes its port.
+// A removed member starts its own graceful shutdown shortly before it closes its client port.
 func (w *world) outageAtEnd(m *machine, e engine.Exit) {
 	from := w.Now()
 	switch {

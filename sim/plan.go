@@ -25,7 +25,7 @@ type Plan struct {
 	// Mutant is copied from Options.Mutant.
 	Mutant string `json:"mutant,omitempty"`
 	// Spares is the number of machines that initially have no member. Runs with spares change the cluster's membership.
-	// One in costlyOneIn single-version runs has spares.
+	// Mixed-version runs have none.
 	Spares int `json:"spares,omitempty"`
 	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
@@ -54,13 +54,13 @@ type Plan struct {
 	// LongestValues makes clients write a few values at the store's size limit or one byte over it.
 	LongestValues bool `json:"longest_values,omitempty"`
 
-	// Restores makes clients restore the snapshots they have saved. It is set in one in costlyOneIn runs, but never in
-	// mixed-version runs, because the earlier version may not support restores.
+	// Restores makes clients restore the snapshots they have saved. Mixed-version runs never set it, because the
+	// earlier version may not support restores.
 	Restores bool `json:"restores,omitempty"`
 	// RestoreBoost multiplies the rate of restores. Zero means 1.
 	RestoreBoost int `json:"restore_boost,omitempty"`
 
-	// Backups makes clients back up and restore tables. It is chosen in the same way as Restores.
+	// Backups makes clients back up and restore tables. Mixed-version runs never set it.
 	Backups bool `json:"backups,omitempty"`
 
 	// ClientWindow is the clients' receive window in bytes. Zero means engine.DefaultWindow.
@@ -129,7 +129,8 @@ type Work struct {
 	Boost int `json:"boost,omitempty"`
 }
 
-// Entities for the plan's random choices. Only append to this list, or existing seeds will produce different runs.
+// Entity numbers, which select an independent random stream for each of the plan's choices. Only append to this list,
+// or existing seeds will produce different runs.
 const (
 	drawLatency = iota
 	drawTail
@@ -166,14 +167,14 @@ const (
 // workloadNames returns the valid values of the --workload flag.
 func workloadNames() []string { return jepsen.Workloads() }
 
-// Membership changes, restores, backups and users are each enabled in one in costlyOneIn runs, because they make a run
-// 20% to 33% more expensive.
+// costlyOneIn is the inverse of the probability with which a run enables each of membership changes, restores, backups
+// and users. These features make a run 20% to 33% more expensive.
 const costlyOneIn = 6
 
 // maxSpares is the maximum number of spare machines in a generated plan.
 const maxSpares = 2
 
-// silentTail is how long before the end of a run the faults stop, in runs whose clients stop with them.
+// silentTail is the time between the last fault and Options.Duration in runs whose clients stop with the last fault.
 const silentTail = 2_000_000_000
 
 // longestTimeout is the minimum client timeout when LongestValues is set.
@@ -244,12 +245,12 @@ func Derive(o Options) Plan {
 		p.QuietAtNanos = max(p.QuietAtNanos, whole-silentTail)
 		p.EndNanos = p.QuietAtNanos
 	}
-	// Truncate the log as often as possible in two of five runs, and in nine of ten silent runs. A member then needs a
-	// snapshot after even a brief absence.
+	// Truncate the log as often as possible in two of five runs, or nine of ten if the clients stop with the last
+	// fault. A member then needs a snapshot after even a brief absence.
 	if one := d.at(forOptions, drawSnapshotEntries, 1) % 10; one < 4 || silent && one < 9 {
 		p.Knobs.SnapshotEntries = uint64(d.between(forOptions, drawSnapshotEntries, 2, 1, 20))
 		switch {
-		case silent: // one election's worth of entries; a snapshot after every entry would help a lagging member
+		case silent: // snapshot once per election; a snapshot after every entry would hide a failure to catch up
 			p.Knobs.SnapshotEntries = 2
 		case d.at(forOptions, drawSnapshotEntries, 3)%2 == 0:
 			p.Knobs.SnapshotEntries = 1
@@ -272,8 +273,8 @@ func Derive(o Options) Plan {
 	if o.OpsPerSecond > 0 {
 		p.OpsPerSecond = o.OpsPerSecond
 	}
-	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts, used in a third of
-	// the runs and two thirds of the silent runs, fill its log with abandoned requests.
+	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts fill its log with
+	// abandoned requests. They are used in a third of the runs, or two thirds if the clients stop with the last fault.
 	p.TimeoutNanos = pick(drawTimeout, 800_000_000, 3_000_000_000)
 	if one := d.at(forOptions, drawTimeout, 1) % 3; one == 0 || silent && one == 1 {
 		p.TimeoutNanos = d.between(forOptions, drawTimeout, 2, 100_000_000, 300_000_000)

@@ -32,7 +32,7 @@ const (
 	maxOperations      = 1 << 20 // highest operation number in a Skip
 )
 
-// shortestEnd is the earliest time at which clients can stop: the end of the faults in the shortest run.
+// shortestEnd is the minimum of Plan.EndNanos. It is the time at which the faults end in a run of MinDuration.
 const shortestEnd = int64(MinDuration) * 7 / 10
 
 // A bound holds a plan field's JSON name, value and valid range.

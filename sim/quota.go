@@ -9,13 +9,13 @@ import (
 const (
 	// One in quotaOneIn eligible runs has a small quota.
 	quotaOneIn = 4
-	// minHistoryBytes names the limit that bounds the event history when the quota is small.
+	// minHistoryBytes names the limit that sets the minimum byte budget of the event history.
 	minHistoryBytes = "kernel.MinHistoryBytes"
 )
 
-// drawQuota chooses a quota small enough for the workloads to reach: 10 to 30 keys and directories, plus one or two
-// large values. The default is kept in runs with users, whose size the checkers do not model, with a formation, whose
-// procedures must be able to write, or with explicit workloads.
+// drawQuota sometimes sets a quota small enough for the workloads to reach: 10 to 30 keys and directories, plus one or
+// two large values. It keeps the default in runs with explicit workloads, maximum-size values, a formation (procedures
+// must be able to write), or users (the checkers do not model their size).
 func (p *Plan) drawQuota(d draws, o *Options) {
 	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
 		p.Knobs.QuotaBytes = d.between(forOptions, drawQuota, 1, 2<<10, 6<<10+p.BulkBytes)

@@ -14,8 +14,8 @@ type Recording struct {
 	Acts []Act
 	// Faults holds the faults and their effects in injection order.
 	Faults []Struck
-	// Messages holds the messages between members in send order. MessagesLeftOut counts the messages dropped because of
-	// MaxMessages.
+	// Messages holds the messages between members in send order. MessagesLeftOut counts the messages that were not
+	// recorded because of MaxMessages.
 	Messages        []Message
 	MessagesLeftOut int
 	// History holds all operations reported by the clients. Run is the checkers' input, or nil if they did not run.
@@ -131,7 +131,7 @@ func (r *Recording) evidence(run *jepsen.Run) {
 // sent records a message and returns its 1-based number, or 0 if it is not kept.
 func (r *Recording) sent(s *stream, data []byte, m Message) int {
 	if r == nil || m.From == m.To || max(m.From, m.To) >= len(r.Members) {
-		return 0 // client traffic is covered by the history
+		return 0 // only traffic between members is recorded
 	}
 	m.Says = s.frames.read(&s.back.frames, data)
 	r.logStatus[m.From].sent(&m.Says, m.Sent)

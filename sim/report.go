@@ -53,7 +53,8 @@ type Report struct {
 	Detail  string // human-readable reason for the verdict; can span several lines
 	Plan    Plan
 	Counts  Counts
-	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress" or "replay".
+	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress", "replay" or
+	// FiredLimit. It is empty if no check failed.
 	Fired string
 	// Checks holds the results of all checkers. CheckTimeouts is the number of checkers that timed out.
 	Checks        []jepsen.Result

@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// Each process enables one in 2^i interrupt points, and an enabled point fires one in 2^j times. These constants are
-// the exclusive upper bounds of i and j.
+// Each process enables one in 2^i preemption points, and an enabled point yields with probability 1/2^j. maxPointShift
+// and maxRateShift are the exclusive upper bounds of i and j.
 const (
 	maxPointShift = 7
 	maxRateShift  = 9
@@ -33,9 +33,9 @@ func (d draws) lateness(life uint64) string {
 	return strconv.FormatInt(1<<d.between(forLate, life, 0, minDelayShift, maxDelayShift), 10)
 }
 
-// Bounds on the cost of work, as base-2 logarithms of nanoseconds. At the maximum, writing 20 KB takes about 1/6 s and
-// listing 100 keys about 1/5 s. With higher costs, snapshots would take seconds, and members could never catch up in
-// runs that retain little log.
+// Bounds on the virtual time charged per byte and per item, as base-2 logarithms of nanoseconds. At the upper bounds,
+// writing 20 KB takes about 1/6 s and listing 100 keys about 1/5 s. With higher costs, snapshots would take seconds,
+// and members could never catch up in runs that retain little log.
 const (
 	maxByteCost = 13
 	minItemCost = 8

@@ -15,8 +15,8 @@ import (
 // progressWithin is the virtual time allowed after the last fault for the cluster to acknowledge a write.
 const progressWithin = 15 * time.Second
 
-// absentTimeout is how long the read-back client retries a member that is permanently down. It extends progressWithin,
-// because that client's write can be the first one after the last fault.
+// absentTimeout is how long the read-back client retries a member that is permanently down. It is added to
+// progressWithin for each such member, because that client's write can be the first one after the last fault.
 const absentTimeout = 7 * time.Second
 
 // checkLimit is the real-time limit for search-based checkers.
@@ -80,7 +80,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	return nil
 }
 
-// These checkers have the lowest priority, because they detect missing responses, which a crash would explain.
+// Liveness checkers. A crash takes precedence over their findings, because it would explain the missing responses.
 const (
 	serviceChecker = "service"
 	formedChecker  = "formed"
@@ -312,7 +312,8 @@ func (rep *Report) count(history jepsen.History) {
 	}
 }
 
-// provoked reports whether a client caused a rejection deliberately, so that it does not reflect the cluster's availability.
+// provoked reports whether a client deliberately caused the rejection of o. Such operations are left out of the outcome
+// counts.
 func provoked(o *jepsen.Operation) bool { return o.Denied() || o.Op.Manages() && o.Status/100 == 4 }
 
 // Stats counts rare events of a run.
@@ -320,7 +321,7 @@ type Stats struct {
 	LeaderChanges  int `json:"leader_changes"`   // terms with a leader, excluding the first
 	Installs       int `json:"installs"`         // snapshots that a member installed from its leader
 	LossyPowerCuts int `json:"lossy_power_cuts"` // power cuts that lost unsynced data or directory entries
-	WrappedWatches int `json:"wrapped_watches"`  // watches that overflowed the event history or got error 401
+	WrappedWatches int `json:"wrapped_watches"`  // watches during which the event history overflowed, or that failed with etcd error code 401
 	LateExpiries   int `json:"late_expiries"`    // keys that were set and expired in different clock sessions
 	Expiries       int `json:"expiries"`
 	// Returns is the number of members that returned after the last fault. Useless is the longest time that any of them

@@ -77,7 +77,7 @@ type Counts struct {
 	Leaders        int // elections won
 	DiskErrors     int
 	Refusals       int            // exits explained by an injected fault
-	HeldUp         int            // segments held up by a cut link
+	HeldUp         int            // segments delayed by a cut link
 	Faults         map[string]int // injected faults, by kind
 }
 

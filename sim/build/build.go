@@ -17,15 +17,15 @@ import (
 	"holdfast/sim/patch"
 )
 
-// GuestPackage is the production guest. It runs as a member or as the process of the clients.
+// GuestPackage is the import path of the production guest, which runs members, clients and operators.
 const GuestPackage = "holdfast/sim/guest"
 
-// ErrFailed is wrapped by the errors of Guest.
+// ErrFailed is wrapped by all errors that Guest returns.
 var ErrFailed = errors.New("build guest")
 
 // Options describes how to build a guest module.
 type Options struct {
-	Package string // GuestPackage, or the package of a test
+	Package string // import path to build: GuestPackage or a test guest
 	Out     string // the file to write
 	Overlay string // optional file for go build -overlay that injects bugs into this module
 	Modfile string // optional alternative go.mod that injects bugs into dependencies
@@ -35,14 +35,16 @@ type Options struct {
 	// Mutants maps mutant IDs to their edits. All are compiled into the guest, and sim.Options.Mutant selects one at
 	// run time.
 	Mutants map[string][]patch.Edit
-	// Coverage, if not nil, makes the guest report the blocks that it runs. Guest adds all blocks to it.
+	// Coverage, if not nil, instruments the guest to report the blocks that it executes. Guest adds every instrumented
+	// block to the map.
 	Coverage Coverage
 	// PlainScheduler leaves the Go scheduler unpatched, so goroutines run in the order in which they became runnable,
 	// regardless of the seed.
 	PlainScheduler bool
 }
 
-// rewrite instruments a source file of the production guest: see Coverage, and the packages rewrite and interrupt.
+// rewrite instruments a source file of the production guest with coverage counters, adjustable limits and preemption
+// points.
 func (b *Options) rewrite(folder, file, source string) (_ string, err error) {
 	if b.Coverage != nil && folder != interrupt.Raft && inGuest(file, source) {
 		if source, err = b.Coverage.instrument(folder+"/"+file, source); err != nil {
@@ -64,9 +66,8 @@ func inGuest(file, source string) bool {
 	return matches && err == nil
 }
 
-// Guest compiles a guest with the go command. The bytes of the module depend only on the
-// sources and the Go version, not on the directory, the git history or the environment, so that
-// another clone can repeat a run.
+// Guest compiles a guest with the go command. The module depends only on the sources and the Go version, not on the
+// directory, the git history or the environment, so that a run can be reproduced from another checkout.
 func Guest(ctx context.Context, b Options) error {
 	out, err := filepath.Abs(b.Out)
 	if err != nil {

@@ -2,9 +2,9 @@ package build
 
 import "holdfast/sim/patch"
 
-// syncing lets other goroutines run during an fsync, which would otherwise block the guest's only thread. The goroutine
-// queries the duration, sleeps for that long, and then makes an instantaneous system call. A member with a hung disk
-// therefore keeps responding, as in production.
+// syncing patches fsync so that it does not block the guest's only thread. The calling goroutine gets the duration from
+// the host, sleeps for that long, and then makes an instantaneous system call. A member with a hung disk therefore
+// keeps responding, as in production.
 var syncing = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "internal/poll/fd_fsync_posix.go",

@@ -1,6 +1,6 @@
 // Package build compiles guests for the simulator: Go programs for GOOS=wasip1, with a patched Go runtime.
 //
 // The patches let the seed decide the order of goroutines, delay and interrupt them, and charge virtual time for work.
-// A process enables them through the environment variables that this package names. The store's guest also contains the
+// Most are enabled per process by environment variables such as PrioritiesEnv. The production guest also contains the
 // instrumentation of packages interrupt and limits/rewrite and, on request, mutants or coverage counters.
 package build

@@ -2,10 +2,9 @@ package build
 
 import "holdfast/sim/patch"
 
-// interrupts implements the preemption points that package interrupt inserts. InterruptsEnv has the form
-// "salt/points/times": one in every "points" points is enabled, selected by a salted hash, and an enabled point yields
-// with probability 1/times. It sometimes sleeps instead, as if the thread had been descheduled, so that external events
-// can overtake the goroutine.
+// interrupts implements the preemption points that package interrupt inserts. InterruptsEnv has the form "salt/n/m": a
+// salted hash enables one in n points, and an enabled point yields with probability 1/m. It sometimes sleeps instead,
+// as if the thread had been descheduled, so that external events can overtake the goroutine.
 var interrupts = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/time_nofake.go",

@@ -10,7 +10,7 @@ import (
 
 // Config configures the simulated clients.
 type Config struct {
-	// Endpoints lists the client URL of every member, as http://ip:port.
+	// Endpoints lists the client URL of every member, as http://host:port.
 	Endpoints []string `json:"endpoints"`
 	// Seed determines all random choices of the clients.
 	Seed uint64 `json:"seed"`
@@ -18,7 +18,7 @@ type Config struct {
 	// other than the final reads.
 	Epoch time.Time `json:"epoch"`
 	End   time.Time `json:"end"`
-	// Workloads run concurrently.
+	// Workloads lists the workloads, which run concurrently.
 	Workloads []Workload `json:"workloads"`
 	// Ring is the size of the members' event history. Zero means the kernel's default.
 	Ring int `json:"ring,omitempty"`
@@ -26,7 +26,7 @@ type Config struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Bulk is the size in bytes of occasional large values. If zero, all values are small.
 	Bulk int `json:"bulk,omitempty"`
-	// Round synchronizes the start of the clients' steps; see jepsen.Env.
+	// Round, if nonzero, makes the clients start their steps together at this interval; see jepsen.Env.
 	Round time.Duration `json:"round,omitempty"`
 	// Longest enables occasional values of the maximum allowed size, or one byte more.
 	Longest bool `json:"longest,omitempty"`
@@ -38,7 +38,7 @@ type Config struct {
 	Backups string `json:"backups,omitempty"`
 	// PatientUntil is the time until which failed final reads are retried, because members may still be starting.
 	PatientUntil time.Time `json:"patient_until,omitzero"`
-	// RecordCluster makes clients record which cluster has responded.
+	// RecordCluster makes clients record the cluster ID of each response in the history.
 	RecordCluster bool `json:"record_cluster,omitempty"`
 	// Skips lists the operations to skip.
 	Skips []Skip `json:"skips,omitempty"`

@@ -35,7 +35,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	ctx, cancel := context.WithDeadline(context.Background(), cfg.End)
 	defer cancel()
 	unread := new(jepsen.Unread)
-	defer unread.Close() // keep these connections open during the final reads, which they must not block
+	defer unread.Close() // keep stalled connections open, to check that they do not block the final reads
 	errs := make([]error, len(cfg.Workloads))
 	var wg sync.WaitGroup
 	for i, w := range cfg.Workloads {
@@ -70,7 +70,7 @@ func (cfg *Config) skips(process, n int) bool {
 	return false
 }
 
-// env returns the settings of one workload.
+// env returns a copy of env with the client count, key count and pause of w.
 func (cfg *Config) env(env jepsen.Env, w Workload) jepsen.Env {
 	env.Clients, env.Keys, env.Pause = w.Clients, w.Keys, time.Duration(w.PauseNanos)
 	if env.Pause == 0 {

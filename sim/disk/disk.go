@@ -15,8 +15,7 @@ const NoSpace = sys.ERANGE
 
 // Limits of one disk.
 const (
-	// MaxBytes is the size of a disk, unless SetCapacity makes it smaller. Writes beyond it fail
-	// with NoSpace.
+	// MaxBytes is the default and maximum capacity of a disk. Writes beyond the capacity fail with NoSpace.
 	MaxBytes = 1 << 30
 	// MaxNameBytes is the maximum length of a path element.
 	MaxNameBytes = 255
@@ -165,7 +164,7 @@ func (d *Disk) free(o *nameOp, n *inode) {
 	}
 }
 
-// resized updates the space accounting after n has changed from the given size.
+// resized updates the space accounting after n has been resized. size is its previous length.
 func (d *Disk) resized(n *inode, size int) {
 	if n.nlink > 0 { // unlinked files do not count
 		d.used += int64(len(n.file.data) - size)
@@ -213,7 +212,8 @@ type half func(*dir) []entry
 
 func volatile(d *dir) []entry { return d.entries }
 
-// files calls each for every file below n in lexical order, following the entries that in selects.
+// files calls each for every file below n in lexical order. The function in selects the volatile or durable directory
+// entries.
 func (n *inode) files(path string, in half, each func(path string, n *inode)) {
 	if !n.isDir() {
 		each(path, n)
