@@ -27,7 +27,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		Usage:  "benchmark a store and compare it with another",
 		Writer: stdout, ErrWriter: stderr,
 		Description: loadDescription,
-		// The values contain commas.
+		// The values of --pid contain commas.
 		DisableSliceFlagSeparator: true,
 		Flags:                     loadFlags(),
 		Action:                    measure,
@@ -38,7 +38,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}, args)
 }
 
-// commonFlags returns the flags that apply to running stores and to the run command.
+// commonFlags returns the flags that the root command and the run command share.
 func commonFlags(slices int, slice time.Duration) []cli.Flag {
 	return []cli.Flag{
 		program.Int("slices", slices, 1, 1000, "`COUNT` of time slices per store and load"),

@@ -4,5 +4,5 @@ package main
 
 import "github.com/urfave/cli/v3"
 
-// linuxCommands returns no commands on other systems.
+// linuxCommands returns nil on systems other than Linux.
 func linuxCommands() []*cli.Command { return nil }

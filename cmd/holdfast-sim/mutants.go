@@ -14,7 +14,6 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// mutantsFrom is the default value of --from.
 const mutantsFrom = "0xca7c4000"
 
 func mutantFlags() []cli.Flag {
@@ -31,7 +30,6 @@ func mutantFlags() []cli.Flag {
 
 func mutantModuleFlags() []cli.Flag { return moduleFlagsFor("bin/mutants.wasm", "the mutants command") }
 
-// maxCampaigns is the maximum value of --campaigns.
 const maxCampaigns = 100
 
 // maxMissed is the number of mutants that may survive a full run, because some bugs require states that are too rare to

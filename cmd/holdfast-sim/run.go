@@ -88,7 +88,8 @@ func play(ctx context.Context, c *cli.Command, o sim.Options, stdout, stderr io.
 	return rep, err
 }
 
-// writeReport writes the result or error of a run to the named file, unless name is empty. It returns the run's error.
+// writeReport writes the result or error of a run to the named file, unless name is empty or failed is a usage error.
+// It returns failed, joined with any write error.
 func writeReport(name string, s sweep.Scenario, o sim.Options, rep *sim.Report, failed error) error {
 	if name == "" || errors.As(failed, new(sweep.UsageError)) {
 		return failed

@@ -13,7 +13,6 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// defaultShrinkBudget is the default CPU time limit for shrinking.
 const defaultShrinkBudget = 10 * time.Minute
 
 func shrinkFlags() []cli.Flag {

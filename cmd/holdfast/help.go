@@ -18,7 +18,8 @@ import (
 // helpWidth is the column at which flag descriptions are wrapped.
 const helpWidth = 100
 
-// The library's templates sort categories alphabetically, do not wrap long lines, and have no section for examples.
+// Replace the library's help, which sorts categories alphabetically, does not wrap long lines, and has no section for
+// examples.
 func init() {
 	cli.HelpPrinter = func(w io.Writer, _ string, cmd any) { _, _ = io.WriteString(w, helpText(cmd.(*cli.Command))) }
 }

@@ -71,7 +71,8 @@ func (e Experiment) Command() *cli.Command {
 	}
 }
 
-// do runs the experiment in its directory.
+// do creates the working directory and runs the experiment. It removes a temporary directory unless the experiment
+// fails.
 func (r *Run) do(ctx context.Context, do func(context.Context, *Run) error) error {
 	temporary := r.String("dir") == ""
 	if err := r.makeDir(); err != nil {

@@ -63,7 +63,7 @@ func Main(run func(ctx context.Context, args []string, stdout, stderr io.Writer)
 	os.Exit(run(ctx, os.Args, os.Stdout, os.Stderr))
 }
 
-// Run executes a command line, prints the error to app.ErrWriter, and returns the exit code.
+// Run executes a command line, prints any error to app.ErrWriter, and returns the exit code.
 func Run(ctx context.Context, app *cli.Command, args []string) int {
 	failure := Execute(ctx, app, args)
 	if failure == nil {
@@ -130,7 +130,7 @@ func markErrors(action cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// group is the action of a command that only has subcommands.
+// group is the action of a command that only has subcommands. It reports a missing or unknown subcommand.
 func group(_ context.Context, cmd *cli.Command) error {
 	if !cmd.Args().Present() {
 		return Usage(cmd, "no command specified")

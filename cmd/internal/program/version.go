@@ -14,7 +14,7 @@ const Version = "0.1.0-dev"
 // APIVersion is the etcd API version used by the server and the client commands.
 const APIVersion = "2"
 
-// PrintVersion writes the version of a program.
+// PrintVersion writes the program's version, the API version, the revision and the Go version to w.
 func PrintVersion(w io.Writer, name string) error {
 	_, err := fmt.Fprintf(w, "%s version: %s\nAPI version: %s\nrevision: %s\n%s\n", name, Version, APIVersion, Revision(), runtime.Version())
 	return err

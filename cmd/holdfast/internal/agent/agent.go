@@ -86,7 +86,8 @@ func flags() []cli.Flag {
 	millis := func(name string, value uint64, usage string) cli.Flag {
 		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.CountOf(time.Millisecond), Sources: sources(name), Local: true}
 	}
-	// Lists inherited from etcd use text instead, because in etcd a repeated flag replaces the earlier value.
+	// etcd's list flags are declared with text rather than list, because in etcd a repeated flag replaces the earlier
+	// value.
 	list := func(name, usage string) cli.Flag {
 		return &cmdline.ListFlag{Name: name, Usage: usage, Config: cmdline.ParseList, Sources: sources(name), Local: true}
 	}

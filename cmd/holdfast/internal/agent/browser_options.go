@@ -9,8 +9,8 @@ import (
 	"holdfast/httpd"
 )
 
-// browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only on a node that
-// listens on loopback addresses, because other nodes may be reached under any name.
+// browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only if all client
+// URLs are loopback addresses, because other nodes may be reached under any name.
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 	for _, origin := range p.list("cors") {
 		origin = strings.TrimSuffix(origin, "/")

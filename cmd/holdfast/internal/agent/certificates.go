@@ -22,7 +22,7 @@ type certificates struct {
 	automatic string
 }
 
-// open loads the TLS files for one port. of identifies the port in log messages, and is "clients" or "members".
+// open loads the TLS files for one port. The parameter of, "clients" or "members", names the port in log messages.
 func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*certs.Store, error) {
 	o.Changed = func(err error) {
 		if err != nil {

@@ -44,7 +44,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 	return nil
 }
 
-// checkPorts verifies that the node can listen on each URL.
+// checkPorts verifies that the node can listen on each URL. If running is set, ports that are in use are not an error.
 func checkPorts(urls []string, flag string, running bool) (errs error) {
 	for _, u := range urls {
 		list, err := listenAll(transport.TCP(), transport.TCP(), []string{u}, flag)

@@ -17,10 +17,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxConfigBytes is the maximum size of a configuration file.
 const maxConfigBytes = 1 << 20
 
-// source identifies where a setting was specified.
 type source int
 
 const (
@@ -32,7 +30,7 @@ const (
 
 // setting is an agent setting that is not parsed by the flag library.
 type setting struct {
-	name, value string // name is a flag name
+	name, value string // name has no leading dashes
 	from        source
 	where       string // variable name, or file and line
 }
@@ -53,7 +51,7 @@ type settingsReader struct {
 	cmd                    *cli.Command
 	etcdFile               bool     // the file was specified with etcd's --config-file
 	problems, notes        []string // error and warning messages
-	ignored, etcdVariables []string // setting labels
+	ignored, etcdVariables []string // names of the ignored settings and of the ETCD_* variables in use
 }
 
 // applySettings sets flags from etcd's flags, the configuration file and etcd's environment variables, in that order of
@@ -121,8 +119,8 @@ func (r *settingsReader) apply(settings []setting) {
 // set sets a flag unless it was already set by a source with higher precedence.
 func (r *settingsReader) set(s setting, flag, where string) {
 	if cmdline.HasFlag(r.cmd, flag) || r.cmd.IsSet(flag) && s.from != fromCommandLine {
-		// Overriding the file is common and needs no warning. Otherwise, the setting was specified under two different
-		// names.
+		// Overriding the file is common and needs no warning. Warn only if the setting was also given under another
+		// name.
 		if (s.from != fromFile || flag != s.name) && s.value != cmdline.FormatValue(r.cmd.Value(flag)) {
 			r.notes = append(r.notes, fmt.Sprintf("%s is ignored because --%s is set", s.label(), flag))
 		}

@@ -14,7 +14,6 @@ import (
 // defaultPeerPort is used for join addresses that do not specify a port.
 const defaultPeerPort = "2380"
 
-// consulOptions parses the Consul-style flags.
 func (p *optionParser) consulOptions(o *Options) {
 	server, client := p.cmd.Bool("server"), p.cmd.Bool("client")
 	o.Bootstrap, o.BootstrapExpect = p.cmd.Bool("bootstrap"), p.bootstrapExpect()
@@ -93,8 +92,8 @@ func (p *optionParser) bootstrapExpect() int {
 	return int(n)
 }
 
-// PeerAddress returns the host:port of a peer URL, as printed by "holdfast member list". Other input is returned
-// unchanged.
+// PeerAddress converts a peer URL, such as one printed by "holdfast member list", to host:port. Other input is returned
+// without any http:// or https:// prefix.
 func PeerAddress(text string) string {
 	if u, err := ParseAddress(text); err == nil {
 		return HostPort(u)

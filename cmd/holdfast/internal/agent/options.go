@@ -321,7 +321,7 @@ func (p *optionParser) historyEvents() int {
 	return int(events)
 }
 
-// urls parses a list of URLs.
+// urls parses a flag's comma-separated URLs and removes duplicates.
 func (p *optionParser) urls(flag string) []string {
 	var list []string
 	for _, text := range p.list(flag) {
@@ -409,7 +409,6 @@ func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.I
 	return members
 }
 
-// discovery parses the token URL in --discovery.
 func (p *optionParser) discovery() *url.URL {
 	const flag = "discovery"
 	text := p.optional(flag)

@@ -69,7 +69,8 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	}
 }
 
-// peerAutoTLS configures the node to accept any peer certificate, provided that peers are authenticated with --encrypt.
+// peerAutoTLS configures self-signed peer certificates. They are not verified, so it requires --encrypt to authenticate
+// peers.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
 	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn"} {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// startingInterval and pollInterval are how often the node's state is polled before and after it becomes ready.
+	// The node's state is polled every startingInterval until it is ready, and every pollInterval afterward.
 	startingInterval = 50 * time.Millisecond
 	pollInterval     = time.Second
 )

@@ -38,7 +38,6 @@ func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usa
 	}
 }
 
-// tlsOptions parses the client TLS flags.
 func (p *optionParser) tlsOptions(o *Options) {
 	t := &o.TLS
 	t.CertFile, t.KeyFile = p.optional("cert-file"), p.optional("key-file")
@@ -139,8 +138,8 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 	}), nil
 }
 
-// selfSigned configures to with the node's self-signed certificate. It generates a new certificate if none exists or
-// the existing one does not cover the node's current hosts.
+// selfSigned sets the certificate and key files of a node with --auto-tls. It generates a new certificate if none
+// exists or the existing one does not cover the node's current hosts.
 func selfSigned(o *Options, to *certs.Options) error {
 	if _, err := cluster.CheckDataDir(o.DataDir); err != nil {
 		return err

@@ -100,7 +100,7 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 // Some services reject or ignore conditional requests, so Create first checks that the object does not exist. On such a
 // service, two concurrent writers of the same name can both succeed.
 func (s *storage) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	// Without permission to list the bucket, a missing object is reported as forbidden.
+	// Ignore a permission error, which S3 returns for a missing object if the bucket cannot be listed.
 	if _, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{}); err == nil {
 		return fs.ErrExist
 	} else if err := s.plain(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
@@ -125,8 +125,8 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	return s.settle(ctx, name, writer, err)
 }
 
-// settle determines the outcome of an upload that failed with err. If the response to a successful request is lost, the
-// retry fails because the object already exists.
+// settle determines the outcome of an upload that failed with err. It returns nil if this writer created the object,
+// which happens when a response is lost and the retry then fails.
 func (s *storage) settle(ctx context.Context, name, writer string, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

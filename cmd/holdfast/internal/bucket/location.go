@@ -31,7 +31,8 @@ func ParseLocation(text string) (Location, error) {
 	}
 }
 
-// OpenLocation opens a local directory or a prefix in a bucket. If writer is not empty, a missing directory is created.
+// OpenLocation opens a local directory or a prefix in a bucket. writer identifies the node that will write to a
+// directory; if it is not empty, a missing directory is created.
 func OpenLocation(ctx context.Context, location, writer string, secret Secret) (backup.Storage, error) {
 	p, err := ParseLocation(location)
 	if err != nil {

@@ -49,11 +49,11 @@ func readSettings() (s settings, err error) {
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" || u.User != nil || u.RawQuery != "" {
-		// The URL could contain a password.
+		// Omit the URL from the error, because it could contain a password.
 		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url must contain only a scheme, host and port, such as https://s3.example.com")
 	}
 	if s.endpoint = u; endpoint != amazon {
-		s.region = cmp.Or(s.region, "us-east-1") // other services often cannot be queried for a bucket's region
+		s.region = cmp.Or(s.region, "us-east-1") // services other than AWS often cannot report a bucket's region
 	}
 	switch style := nested(profile, "addressing_style"); style {
 	case "", "auto":

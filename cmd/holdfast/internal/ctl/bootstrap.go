@@ -65,8 +65,8 @@ func bootstrapCommand() *cli.Command {
 	}
 }
 
-// startBootstrap sends a bootstrap action, built from the flags, to the node. verb is the action name without
-// "_cluster".
+// startBootstrap sends a bootstrap action to the node and returns the client, which the caller must close. prefix is
+// "validate/" or empty, and verb is the action name without "_cluster".
 func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) (*client.Client, error) {
 	if verb == "create" && cmd.String("username") == "" {
 		return nil, program.Usage(cmd, "an administrator account is required; specify one with --username")

@@ -170,7 +170,7 @@ func certificateFiles(cmd *cli.Command, name string) (cert, key string) {
 	return path + ".crt", path + ".key"
 }
 
-// saveCertificate writes a certificate and its key, and prints their paths.
+// saveCertificate writes a certificate and its key, and prints their paths. If err is not nil, it only reports err.
 func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err error) error {
 	cert, key := certificateFiles(cmd, name)
 	if err == nil {

@@ -58,9 +58,9 @@ func execWatchCommand() *cli.Command {
 	}
 }
 
-// runForEvent runs the command and waits for it to exit, so that events are handled in order. It returns an error only
-// if the command cannot be started, unless the value is too large or invalid for the environment, which would let any
-// writer stop the watch.
+// runForEvent runs the command and waits for it to exit, so that events are handled in order. It returns an error if
+// the command cannot be started. Errors caused by the key or value are only printed, so that a writer cannot stop the
+// watch.
 func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
 	child.Env = append(os.Environ(), eventEnvironment(event)...)

@@ -69,7 +69,7 @@ func lsCommand() *cli.Command {
 			}
 			key := "/"
 			if len(args) == 1 {
-				key = args[0] + "/" // see client.KeyPath
+				key = args[0] + "/" // a permission such as "/app/*" covers /app/ but not /app
 			}
 			return read(ctx, cmd, key, func(result client.Result, format string) error {
 				if format != cmdline.FormatSimple {

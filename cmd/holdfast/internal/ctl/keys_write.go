@@ -28,7 +28,6 @@ type keyWrite struct {
 	silent      bool // print nothing in simple format
 }
 
-// send sends the request and prints the response.
 func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	c, err := newClient(cmd)
 	if err != nil {

@@ -45,7 +45,7 @@ func memberChangeCommands() []*cli.Command {
 	}}
 }
 
-// memberArguments returns the first argument, and the peer URLs.
+// memberArguments returns the first argument and the peer URLs, which come from --peer-urls or the second argument.
 func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
 	urls, count := cmd.StringSlice("peer-urls"), 2
 	if len(urls) > 0 {

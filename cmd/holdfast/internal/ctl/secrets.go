@@ -120,7 +120,6 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
 }
 
-// changeSecret sends a request that sets or deletes a secret.
 func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name string, body any) error {
 	if name == "." || name == ".." { // these names cannot be used in a URL path
 		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
@@ -137,7 +136,7 @@ func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, err
 		defer fmt.Fprintln(cmd.Root().ErrWriter)
 		return readHidden(ctx, int(f.Fd()))
 	}
-	const tooLong = keystore.MaxValueBytes + 3 // allow for "\r\n" and one extra byte
+	const tooLong = keystore.MaxValueBytes + 3 // leave room for "\r\n" and one more byte, to detect an oversized value
 	value, err := io.ReadAll(io.LimitReader(in, tooLong))
 	return strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r"), err
 }

@@ -106,7 +106,7 @@ func failSave(c *client.Client, err error, stale bool) error {
 	return failRequest("snapshot save", c, err)
 }
 
-// adviseSave returns a suggested fix for an archive that was not received or written completely.
+// adviseSave returns a suggested fix for an incomplete archive. disk reports whether writing the file failed.
 func adviseSave(err error, disk bool) string {
 	switch {
 	case disk:

@@ -95,7 +95,8 @@ const statusPath = "/api/v1/status"
 
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
-// awaitConfirmed polls the status until all members are confirmed. On timeout, it returns the last result.
+// awaitConfirmed polls the status until every member is a reachable, caught-up voter. On timeout, it returns the last
+// result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

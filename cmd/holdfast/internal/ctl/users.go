@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// The user, role and auth commands are compatible with etcdctl with ETCDCTL_API=2.
+// userCommand returns "holdfast user", which is compatible with etcdctl's v2 command.
 
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
@@ -67,7 +67,7 @@ func changeAccess(ctx context.Context, cmd *cli.Command, method, path string, re
 	return write(cmd.Root().Writer, []byte(done+"\n"))
 }
 
-// nameArgument returns the only argument of a command: the name of a user, role or token.
+// nameArgument returns a command's only argument, which must not be empty. what describes the argument in errors.
 func nameArgument(cmd *cli.Command, what string) (string, error) {
 	args, err := program.Arguments(cmd, 1, 1, what)
 	if err == nil && args[0] == "" {
@@ -109,8 +109,8 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "User "+name+" created")
 }
 
-// mustNotExist returns an error if the user or role at path exists. Otherwise, creating an existing user would change
-// its password.
+// mustNotExist returns an error if the user or role at path exists. Without this check, adding an existing user would
+// change its password.
 func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) error {
 	_, err := accessRequest(ctx, cmd, http.MethodGet, path, nil, nil)
 	var rejection *client.StoreError

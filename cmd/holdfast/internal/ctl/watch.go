@@ -62,8 +62,7 @@ func printEvent(cmd *cli.Command, event client.Result) (printed bool, err error)
 	return true, printResult(out, event, format)
 }
 
-// follow calls handle with each event of a key until handle returns false or an error, or the
-// user interrupts the command, which is not an error.
+// follow calls handle with each event of a key until handle returns false or an error. It returns nil on SIGINT.
 func follow(ctx context.Context, cmd *cli.Command, key string, handle func(client.Result) (more bool, err error)) error {
 	c, err := newClient(cmd)
 	if err != nil {

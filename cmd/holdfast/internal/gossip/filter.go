@@ -73,8 +73,9 @@ func newFilter(keys [][]byte) (*filter, error) {
 	return f, nil
 }
 
-// decrypt decrypts a memberlist message, which consists of a version, a nonce and AES-GCM ciphertext. memberlist strips
-// the padding of version 0 without a bounds check, so decrypt returns empty content for it, which callers reject.
+// decrypt decrypts a memberlist message, which consists of a version, a nonce and AES-GCM ciphertext. For versions
+// other than 1 it returns empty content, which callers reject, because memberlist strips version 0's padding without a
+// bounds check.
 func (f *filter) decrypt(message, header []byte) (plain []byte, ok bool) {
 	for _, key := range f.keys {
 		if end := 1 + key.NonceSize(); len(message) >= end {
@@ -206,7 +207,7 @@ func (s *filteredStream) Close() error {
 	return s.Conn.Close()
 }
 
-// checkStream reads and checks the message of a stream.
+// checkStream reads a stream's message and returns an error if it is unsafe for memberlist to decode.
 func (f *filter) checkStream(r io.Reader) error {
 	head := make([]byte, 5) // message type, followed by the length if encrypted
 	if _, err := io.ReadFull(r, head[:1]); err != nil {

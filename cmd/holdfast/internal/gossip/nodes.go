@@ -110,7 +110,7 @@ func (n *nodes) NotifyJoin(m *memberlist.Node) { n.NotifyUpdate(m) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
 func (n *nodes) NotifyUpdate(m *memberlist.Node) {
-	if node, err := decode(m); err == nil { // checked by NotifyAlive
+	if node, err := decode(m); err == nil { // NotifyAlive has already rejected invalid metadata
 		n.set(m.Name, func(known *cluster.Node) { *known = node })
 	}
 }
@@ -169,8 +169,8 @@ func (n *nodes) NotifyAlive(m *memberlist.Node) error {
 	return nil
 }
 
-// check validates theirs against this node and one live node, other than except, from each known cluster. It logs any
-// conflict.
+// check returns an error if the nodes in theirs conflict with this node or with a known cluster. Each cluster is
+// represented by one live node whose address differs from except.
 func (n *nodes) check(except string, theirs ...cluster.Node) error {
 	n.mu.Lock()
 	var ours []cluster.Node

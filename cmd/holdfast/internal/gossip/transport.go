@@ -140,7 +140,8 @@ func (t *packetTransport) acceptStreams() {
 	}
 }
 
-// readStream delivers the packet in a stream, or passes the stream to memberlist and returns true.
+// readStream handles an incoming stream. It returns true if it passed the stream to memberlist; otherwise the caller
+// must close it.
 func (t *packetTransport) readStream(s *filteredStream) (passed bool) {
 	if s.SetDeadline(time.Now().Add(joinTimeout)) != nil {
 		return false

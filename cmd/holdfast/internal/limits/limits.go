@@ -40,7 +40,8 @@ const (
 	// Large requests and responses may use 1/bodyMemoryFraction of the memory. Uncollected garbage can double that
 	// amount.
 	bodyMemoryFraction = 8
-	// A restore holds both the old and the new state in memory, and decoded nodes are larger than their encoding.
+	// A restored state may use 1/restoreMemoryFraction of the memory, because the old state is still held and decoded
+	// nodes are larger than their encoding.
 	restoreMemoryFraction = 4
 	// FewClients is the connection limit below which [Limits.Warning] returns a warning.
 	FewClients = 1000

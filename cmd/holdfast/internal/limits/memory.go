@@ -13,8 +13,8 @@ import (
 type Memory uint64
 
 const (
-	// While a member restores or receives a snapshot, it holds two copies of the store and its event history, in
-	// addition to requests, the log cache and garbage. The default quota leaves enough memory for this peak.
+	// The default and maximum quotas are fractions of the memory, because a member that restores or receives a snapshot
+	// holds two copies of the store, in addition to requests, the log cache and garbage.
 	defaultQuotaFraction = 8
 	maxQuotaFraction     = 4
 	// heapPercent is Go's soft memory limit as a percentage of the available memory.

@@ -13,7 +13,7 @@ func ReadProcess() Process {
 	p := Process{Files: unknown, Memory: min(cgroupMemory(os.DirFS("/")), rlimitMemory())}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil {
-		p.Files = uint64(limit.Cur) // RLIM_INFINITY is the maximum value
+		p.Files = uint64(limit.Cur) // RLIM_INFINITY needs no special case, because it is the largest value
 	}
 	return p
 }

@@ -20,10 +20,10 @@ const (
 	// perGoroutine estimates the garbage left by a finished goroutine: its stack, its buffers, and sometimes a request
 	// body.
 	perGoroutine = 1 << 20
-	// manyGoroutines is the drop in the goroutine count which indicates that many clients have disconnected.
+	// manyGoroutines is the drop in the goroutine count that indicates that many clients have disconnected.
 	manyGoroutines = 8
-	// bytesPerCPUSecond is the reclaimable memory that justifies one CPU second of collection per second. Half as much
-	// justifies it every two seconds.
+	// bytesPerCPUSecond limits the cost of collections. One is due when the expected gain in bytes, times the seconds
+	// since the last collection, reaches this value per CPU second of cost.
 	bytesPerCPUSecond = 4 << 30
 )
 
