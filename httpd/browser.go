@@ -26,7 +26,6 @@ var (
 	headerFetchSite = []byte("Sec-Fetch-Site")
 )
 
-// acceptsHost reports whether the Host header of a request is acceptable.
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	host := UnsafeString(h.Host())
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {

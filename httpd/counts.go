@@ -77,7 +77,6 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 	}
 }
 
-// requestCounts are the live counters behind RequestCounts.
 type requestCounts [len(Methods)][len(Classes)]atomic.Uint64
 
 func (c *requestCounts) count(ctx *fasthttp.RequestCtx) {
@@ -99,10 +98,8 @@ func (c *requestCounts) load() (out RequestCounts) {
 	return out
 }
 
-// classNumber returns the index of a status code in Classes.
 func classNumber(status int) int { return min(max(status/100, 1), len(Classes)) - 1 }
 
-// methodNumber returns the index of a method in Methods.
 func methodNumber(method []byte) int {
 	switch string(method) {
 	case "GET":

@@ -137,7 +137,7 @@ func (c *hijackedConn) readMore() error {
 	return err
 }
 
-// longAgo is a deadline that has passed.
+// longAgo is a deadline in the past, which interrupts a blocked read.
 var longAgo = time.Unix(1, 0)
 
 // wakeReader interrupts readMore from any goroutine. The reader must then set readDeadline.current to longAgo itself,

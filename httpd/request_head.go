@@ -72,7 +72,6 @@ func isNormal(request []byte) bool {
 
 var hostField = []byte("host:")
 
-// isEmptyHost reports whether a line is a Host header without a value.
 func isEmptyHost(line []byte) bool {
 	n := len(hostField)
 	return len(line) >= n && bytes.EqualFold(line[:n], hostField) && len(bytes.TrimSpace(line[n:])) == 0

@@ -23,7 +23,6 @@ func findRoute(routes []Route, path []byte) *Route {
 	return nil
 }
 
-// routeResult is the result of Server.route.
 type routeResult uint8
 
 const (
@@ -77,7 +76,6 @@ func (s *Server) route(r *Request) routeResult {
 
 const hostRejectedText = "the Host header was rejected to prevent DNS rebinding; add the host name to --host-whitelist"
 
-// handle serves one request on the client port.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.isUpload(&ctx.Request.Header) {
 		// The body has not been read. Unless the handler hijacks the connection, it must be closed.
@@ -173,7 +171,6 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	}
 }
 
-// handleOps serves one request on the operations port.
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
 	defer r.release()

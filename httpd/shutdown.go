@@ -61,7 +61,6 @@ func (s *connections) beginStop() {
 	}
 }
 
-// waitForConns waits until all connections are closed or the timeout expires.
 func (s *connections) waitForConns(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

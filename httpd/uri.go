@@ -79,7 +79,6 @@ func cleanPath(p string) string {
 	return clean
 }
 
-// location returns the Location header of a redirect to a path.
 func location(p string, query []byte) string {
 	u := url.URL{Path: p, RawQuery: string(query)}
 	return u.String()

@@ -352,7 +352,6 @@ func (w *clientWatch) flushUntil(until time.Time) error {
 	return err
 }
 
-// appendHead appends the status line and the headers.
 func (w *clientWatch) appendHead(dst []byte) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = fasthttp.AppendHTTPDate(dst, time.Now())
@@ -371,7 +370,6 @@ func (w *clientWatch) appendHead(dst []byte) []byte {
 	return append(dst, "\r\n\r\n"...)
 }
 
-// buffer is a reusable buffer for a response.
 type buffer struct{ bytes []byte }
 
 var buffers = sync.Pool{New: func() any { return new(buffer) }}

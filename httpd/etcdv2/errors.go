@@ -46,7 +46,6 @@ func message(c kernel.Code) string {
 	return c.Message()
 }
 
-// statusOf returns the HTTP status of an error code.
 func statusOf(c kernel.Code) int {
 	switch c {
 	case kernel.CodeUnauthorized:

@@ -7,7 +7,6 @@ import (
 	"holdfast/httpd"
 )
 
-// param is a parameter of the keys API.
 type param uint8
 
 const (

@@ -64,7 +64,6 @@ var (
 	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies, peerFamilies)
 )
 
-// collector is a prometheus.Collector for families.
 type collector struct {
 	families []family
 	descs    []*prometheus.Desc // parallel to families
@@ -132,7 +131,6 @@ func constHistogram(desc *prometheus.Desc, h node.Histogram, unit float64, label
 	return m
 }
 
-// boolValue returns 1 for true and 0 for false.
 func boolValue(b bool) float64 {
 	if b {
 		return 1

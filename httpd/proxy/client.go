@@ -179,7 +179,6 @@ func (p *Client) mayDial(member string) bool {
 	return true
 }
 
-// recordDial records whether a member was unreachable.
 func (p *Client) recordDial(member string, unreachable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -149,7 +149,6 @@ func (c *conn) exchange(r *Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// keepWaitingInterval is how often Request.KeepWaiting is called.
 const keepWaitingInterval = 250 * time.Millisecond
 
 // awaitResponse sets the deadline for the response headers. For a request without a timeout, it first waits for the

@@ -35,7 +35,6 @@ func API(n *node.Node) *httpd.API {
 	return api
 }
 
-// serveBootstrap serves the status, the actions and their validations.
 func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	rest := strings.TrimPrefix(string(r.Path[len(r.Route.Path):]), "/")
 	switch action, validate := strings.CutPrefix(rest, "validate/"); {
