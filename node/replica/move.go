@@ -33,7 +33,7 @@ type moveRequest struct {
 	PeerURLs []string `json:"peer_urls"`
 }
 
-var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Name: "move", Errors: map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped}}
+var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Name: "move", Errors: map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped, "unknown": ErrUnknown}}
 
 // Announce notifies the leader of this member's new peer URLs. The leader cannot reach this member and so may be
 // unknown to it, which is why the request goes to all members. Announce prefers the leader's error to others.

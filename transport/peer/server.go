@@ -10,13 +10,15 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/transport"
 	"holdfast/transport/fair"
 )
 
-// maxCalls limits a server's concurrent calls. Beyond it, the oldest call of the host with the most calls is closed.
+// maxCalls limits a server's concurrent calls. Beyond it, the oldest call of the host with the most calls is canceled.
+// Its handler may take a while to return, so new connections are closed while twice as many handlers are running.
 const maxCalls = 256
 
 var errNotMember = errors.New("only members of this cluster may send this request")
@@ -61,10 +63,10 @@ func (m Method[P, R]) Handle(s *Server, handler func(context.Context, Caller, P)
 	}}
 }
 
-// call is the connection of a request that is being served.
+// call is a request that is being served.
 type call struct {
-	net.Conn
-	share *fair.Share[*call]
+	cancel context.CancelFunc // also closes the connection
+	share  *fair.Share[*call]
 }
 
 // Serve handles requests until ctx is done or the peer port is closed. It returns after all handlers have returned.
@@ -74,12 +76,19 @@ func (s *Server) Serve(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = s.listener.Close() })()
 	var mu sync.Mutex
 	var calls fair.Shares[*call]
+	var running atomic.Int64
 	for {
 		conn, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
-		c, from := &call{Conn: conn}, fair.ClientAt(conn.RemoteAddr())
+		if running.Load() >= 2*maxCalls {
+			_ = conn.Close() // the caller reports a missing response
+			continue
+		}
+		running.Add(1)
+		ctx, cancel := context.WithTimeout(ctx, s.timeout)
+		c, from := &call{cancel: cancel}, fair.ClientAt(conn.RemoteAddr())
 		if transport.IsAgent(conn) { // all client agents count as a single host
 			from = fair.Client{Host: "agents", Origin: from.Host}
 		}
@@ -88,13 +97,15 @@ func (s *Server) Serve(ctx context.Context) {
 			largest, _ := calls.Largest(from)
 			for oldest := range largest {
 				calls.Remove(oldest.share)
-				wg.Go(func() { _ = oldest.Close() }) // closing a TLS connection can block
+				oldest.cancel()
 				break
 			}
 		}
 		c.share = calls.Add(from, c, 1)
 		mu.Unlock()
 		wg.Go(func() {
+			defer running.Add(-1)
+			defer cancel()
 			s.serveConn(ctx, conn)
 			mu.Lock()
 			defer mu.Unlock()
@@ -104,8 +115,6 @@ func (s *Server) Serve(ctx context.Context) {
 }
 
 func (s *Server) serveConn(ctx context.Context, c net.Conn) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	s.serveRequest(ctx, Caller{c.RemoteAddr(), s.mux.Peer(c), transport.IsAgent(c)}, c)
