@@ -174,6 +174,9 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
 	defer r.release()
+	if c, ok := ctx.Conn().(*fasthttpConn); ok {
+		c.writesKey.Store(false) // the request may be evicted, whatever its method
+	}
 	switch r.Route = findRoute(s.opsRoutes, ctx.Path()); {
 	case !Allows(ctx, "GET", "HEAD"):
 	case !s.browsers.acceptsHost(r.Header) && !r.overTLS():

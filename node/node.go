@@ -138,7 +138,7 @@ func (n *Node) setMember(joined *cluster.Member) {
 }
 
 // Close stops the node and closes its files. It does not remove the member from the cluster; see [Node.Leave].
-// Subsequent calls do nothing.
+// Subsequent calls do nothing. It must not be called while Start is running; cancel Start's context instead.
 func (n *Node) Close() error {
 	n.cancel()
 	n.workers.Wait()

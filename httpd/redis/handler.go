@@ -120,7 +120,8 @@ func (h handler) deny(ctx *fasthttp.RequestCtx, r *httpd.Request, status int) {
 		fasthttp.StatusForbidden:          "this operation requires a user with the root role",
 		fasthttp.StatusServiceUnavailable: "cannot check permissions: this node has not caught up with its cluster; try again later",
 	}[status]}
-	if state := b.Status().State; slices.Contains(StatusPaths, r.Route.Path) {
+	if b != nil && slices.Contains(StatusPaths, r.Route.Path) {
+		state := b.Status().State
 		body["bootstrap_status"] = map[string]bootstrap.State{"state": state}
 		switch {
 		case state.Active() && ctx.IsPost():

@@ -23,7 +23,7 @@ type localNode struct {
 	// AvailableAddrs is the field name in Redis Enterprise's documentation. Real servers use a different name, so both
 	// are sent.
 	AvailableAddrs []bootstrap.Addr `json:"available_addrs,omitempty"`
-	Drivers        []string         `json:"supported_bigstore_bootstrap.Drivers"`
+	Drivers        []string         `json:"supported_bigstore_drivers"`
 }
 
 func (h handler) localNode() localNode {

@@ -87,7 +87,8 @@ func run(ctx context.Context, o Options) error {
 		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
 	}
 	n := node.New(cfg)
-	startService(ctx, &service{node: n, log: log, settings: o.settings, audit: audit, openPeerPort: o.peerPortIsOpen(), files: files, memory: usable})
+	svc := &service{node: n, log: log, settings: o.settings, audit: audit, openPeerPort: o.peerPortIsOpen(), files: files, memory: usable}
+	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
 		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
 		Limits: httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes},
@@ -104,10 +105,12 @@ func run(ctx context.Context, o Options) error {
 	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
 	started := func(m *node.Member) {
+		svc.listening.Store(true)
 		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
 		go memory.ReleaseWhenIdle(background)
 	}
 	waiting := func() {
+		svc.listening.Store(true)
 		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
 		if o.Mode == cluster.Server && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")

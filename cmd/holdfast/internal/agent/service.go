@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,8 +42,9 @@ type service struct {
 	memory limits.Memory
 	quota  int64 // most recently logged quota
 
-	ready  bool // readiness has been reported to the service manager
-	status string
+	listening atomic.Bool // the client ports are open
+	ready     bool        // readiness has been reported to the service manager
+	status    string
 }
 
 // startService runs s in the background until ctx is canceled, which happens when the node begins to shut down.
@@ -108,7 +110,7 @@ func (s *service) poll(tick *time.Ticker) {
 		s.status = status
 		changes = append(changes, "STATUS="+status)
 	}
-	if ready && !s.ready {
+	if ready && !s.ready && s.listening.Load() {
 		s.ready = true
 		changes = append(changes, daemon.SdNotifyReady)
 		tick.Reset(pollInterval)
