@@ -11,10 +11,11 @@ import (
 	"holdfast/kernel"
 )
 
-// fact is one element of a set of users, roles and tokens, such as {"read", "guest", "/a*"}.
+// fact is a single statement about a user, role or token. For example, {"read", "guest", "/a*"} means that the guest
+// role can read "/a*".
 type fact struct{ kind, subject, object string }
 
-// facts is the model in which users, roles and tokens change.
+// facts represents users, roles and tokens as a set, which makes them easy to modify and compare.
 type facts map[fact]bool
 
 func factsOf(a *kernel.Access) facts {
@@ -36,7 +37,7 @@ func factsOf(a *kernel.Access) facts {
 	return f
 }
 
-// set adds or removes one fact for each object.
+// set adds one fact for each object if holds is true, and removes those facts otherwise.
 func (f facts) set(holds bool, kind, subject string, objects ...string) {
 	for _, object := range objects {
 		if delete(f, fact{kind, subject, object}); holds {
@@ -49,12 +50,12 @@ func (f facts) addToken(t *kernel.Token) {
 	f.set(true, "token", t.ID, fmt.Sprint(*t))
 }
 
-// remove removes all facts of some kinds about a subject.
+// remove deletes all facts of the given kinds about subject.
 func (f facts) remove(subject string, kinds ...string) {
 	maps.DeleteFunc(f, func(x fact, _ bool) bool { return x.subject == subject && slices.Contains(kinds, x.kind) })
 }
 
-// revoke removes the tokens of a that match.
+// revoke removes from f each token in a for which match returns true.
 func (f facts) revoke(a *kernel.Access, match func(*kernel.Token) bool) {
 	for i := range a.Tokens {
 		if match(&a.Tokens[i]) {
@@ -63,20 +64,21 @@ func (f facts) revoke(a *kernel.Access, match func(*kernel.Token) bool) {
 	}
 }
 
-// Equal compares everything but the revision.
+// Equal reports whether a and b have the same users, roles, tokens and authentication status. It ignores their
+// revisions.
 func Equal(a, b *kernel.Access) bool { return maps.Equal(factsOf(a), factsOf(b)) }
 
 // Change is a request to the auth API.
 type Change struct {
-	// Path is relative to /v2/auth. User has the credentials, see TokenPrefix.
+	// Path is relative to /v2/auth. User holds the sender's credentials; see TokenPrefix for the format.
 	Method, Path, Body, User string
 	// TokenID is the ID of the token in the response, if any.
 	TokenID string
-	// Earliest and Latest bound the Unix time, in nanoseconds, that a member's clock showed while it served the request.
+	// Earliest and Latest bound the member's wall-clock time during the request, in Unix nanoseconds.
 	Earliest, Latest int64
 }
 
-// RoleRequest is the body of a PUT of a role.
+// RoleRequest is the body of PUT /v2/auth/roles/NAME.
 type RoleRequest struct {
 	Role        string      `json:"role"`
 	Permissions Permissions `json:"permissions,omitzero"`
@@ -84,7 +86,7 @@ type RoleRequest struct {
 	Revoke      Permissions `json:"revoke,omitzero"`
 }
 
-// Permissions lists the patterns of keys that a role may read and write.
+// Permissions lists the key patterns that a role may read and write.
 type Permissions struct {
 	KV struct {
 		Read  []string `json:"read"`
@@ -92,13 +94,13 @@ type Permissions struct {
 	} `json:"kv"`
 }
 
-// Keys returns the permissions with some patterns.
+// Keys returns Permissions with the given read and write patterns.
 func Keys(read, write []string) (p Permissions) {
 	p.KV.Read, p.KV.Write = read, write
 	return p
 }
 
-// UserRequest is the body of a PUT of a user.
+// UserRequest is the body of PUT /v2/auth/users/NAME.
 type UserRequest struct {
 	User     string   `json:"user"`
 	Password string   `json:"password,omitempty"`
@@ -107,13 +109,13 @@ type UserRequest struct {
 	Revoke   []string `json:"revoke,omitempty"`
 }
 
-// TokenRequest is the body of a POST that creates a token.
+// TokenRequest is the body of POST /v2/auth/tokens.
 type TokenRequest struct {
 	Role string `json:"role"`
 	TTL  int64  `json:"ttl,omitempty"` // in seconds
 }
 
-// Explains reports whether a change is valid in the state from and results in this state.
+// Explains reports whether o is a valid change to the previous state, from, and transforms that state into a.
 func (a *State) Explains(o *Change, from *kernel.Access) bool {
 	want, valid := factsOf(from), false
 	switch collection, name, _ := strings.Cut(o.Path[1:], "/"); {
@@ -198,7 +200,8 @@ func hasRole(a *kernel.Access, name string) bool {
 	return name == kernel.RootName || a.Role(name) != nil
 }
 
-// createToken adds the new token of this state to f, and drops the expired tokens that this state lacks.
+// createToken adds the token that o created to f, and removes the expired tokens that a no longer contains. It reports
+// whether the new token matches the request.
 func (a *State) createToken(f facts, from *kernel.Access, o *Change) (valid bool) {
 	var in TokenRequest
 	i := slices.IndexFunc(a.Tokens, func(t kernel.Token) bool { return from.Token(t.ID) == nil })

@@ -1,3 +1,3 @@
-// Package access models users, roles and tokens as docs/security.md describes them. It uses only the data types of package
-// kernel, so a bug in the store's own rules shows as a difference.
+// Package access models users, roles and tokens as described in docs/security.md. It shares only data types with
+// package kernel, so that the checkers can detect bugs in the kernel's authorization logic.
 package access

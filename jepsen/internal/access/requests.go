@@ -7,8 +7,8 @@ import (
 	"holdfast/kernel"
 )
 
-// Management requests by the permission that they need. The changes are invalid, so that the status shows whether they were
-// authorized, and the cluster survives those that are.
+// Management requests, grouped by the permission that they require. The mutating requests are deliberately invalid, so
+// their status reveals whether they were authorized but they have no effect.
 var (
 	PublicRequests = []string{
 		"GET /health", "GET /version", "GET /v2/members", "GET /v2/machines", "GET /v2/auth/enable?guest", "GET /v1/status/leader", "GET /v1/status/peers",
@@ -18,20 +18,20 @@ var (
 	RootRequests = []string{
 		"GET /v2/auth/users", "GET /v2/auth/users/root", "GET /v2/auth/roles", "GET /v2/auth/roles/worker", "GET /v2/auth/tokens",
 		"DELETE /v2/members/1", "POST /v2/members", "PUT /v2/members/1", "PUT /v2/quota", "GET /v2/usage",
-		"PUT /v1/snapshot?dc=dc1", // sleep waits for d. It returns false if the session's context is done.
+		"PUT /v1/snapshot?dc=dc1", // the query string keeps this request from triggering faults that wait for a restore
 		"GET /v1/agent/self", "GET /v1/agent/members", "GET /v1/agent/metrics", "GET /v1/operator/raft/configuration?stale",
 		"GET /v1/operator/autopilot/health", "DELETE /v1/operator/raft/peer", "GET /v1/cluster", "GET /v1/nodes", "GET /v1/bootstrap",
 		"GET /api/v1/secrets", "DELETE /api/v1/secrets/absent", "GET /api/v1/restore", "POST /db/v1/restore", "GET /api/v1/backups",
 	}
 )
 
-// Patterns are the patterns that Draw grants and revokes.
+// Patterns lists the key patterns that Draw grants and revokes.
 var Patterns = []string{"/rights/a", "/rights/a*", "/rights/a/*", "/rights/d", "/rights/d/*", "/rights/d*", "/rights/d/a", "/rights/e", "/rights", "/rights/*", "/rights*"}
 
-// Subjects are what a random change may affect or set.
+// Subjects holds the role, user, password and token that Draw may use in a request.
 type Subjects struct {
 	Role, User, Password, TokenID string
-	// UserRoles are granted to User, or revoked.
+	// UserRoles lists the roles to grant to or revoke from User.
 	UserRoles []string
 }
 

@@ -13,11 +13,11 @@ import (
 	"holdfast/kernel"
 )
 
-// TokenPrefix and the ID of a token are the credentials of a client that sends the token. Other credentials are "" for a
-// guest, "name:password", or a name that is also the password.
+// TokenPrefix precedes the token ID in the credentials of a client that uses a token. Other credentials have the form
+// "name:password", "name" if the password equals the name, or "" for a guest.
 const TokenPrefix = "token "
 
-// SplitUser returns the name and the password in the credentials of a user.
+// SplitUser splits credentials of the form "name:password". The password defaults to the name.
 func SplitUser(user string) (name, password string) {
 	name, password, _ = strings.Cut(user, ":")
 	return name, cmp.Or(password, name)
@@ -26,13 +26,14 @@ func SplitUser(user string) (name, password string) {
 // State is one revision of the users, roles and tokens. It is not safe for concurrent use.
 type State struct {
 	*kernel.Access
-	// PasswordKiB, if not 0, is the memory with which passwords were hashed, whatever the hashes state.
+	// PasswordKiB, if nonzero, overrides the argon2 memory parameter recorded in password hashes.
 	PasswordKiB uint32
 
-	verified map[[2]string]bool // caches whether a hash belongs to a password
+	verified map[[2]string]bool // cached results of password verification, keyed by hash and password
 }
 
-// Grants reports whether roles may read, or write, the node at a path and all of its descendants.
+// Grants reports whether roles grant read access (or write access, if write is set) to the node at path and,
+// separately, to all of its descendants.
 func (a *State) Grants(roles []string, path string, write bool) (self, below bool) {
 	for _, r := range a.Roles {
 		patterns := r.Read
@@ -49,7 +50,8 @@ func (a *State) Grants(roles []string, path string, write bool) (self, below boo
 	return self, below
 }
 
-// RolesOf returns the roles of the sender of a request at a Unix time in nanoseconds, and whether its credentials are valid.
+// RolesOf returns the roles that the credentials in user confer at time now, in Unix nanoseconds, and whether the
+// credentials are valid.
 func (a *State) RolesOf(user string, now int64) (roles []string, authenticated bool) {
 	if user == "" {
 		return []string{kernel.GuestRole}, false
@@ -68,7 +70,7 @@ func (a *State) RolesOf(user string, now int64) (roles []string, authenticated b
 	return u.Roles, true
 }
 
-// PasswordOf returns the password hash for the name in some credentials, or "".
+// PasswordOf returns the password hash of the user named in the credentials, or "" if there is no such user.
 func (a *State) PasswordOf(user string) string {
 	name, _ := SplitUser(user)
 	if u := a.User(name); u != nil {
@@ -81,7 +83,7 @@ func expired(t *kernel.Token, now int64) bool {
 	return t.Expires != 0 && int64(t.Expires) <= now/int64(time.Second)
 }
 
-// hashes reports whether hash, an argon2id hash in PHC string format, belongs to password.
+// hashes reports whether password matches hash, an argon2id hash in PHC string format.
 func (a *State) hashes(hash, password string) bool {
 	matches, cached := a.verified[[2]string{hash, password}]
 	if cached {
@@ -91,7 +93,7 @@ func (a *State) hashes(hash, password string) bool {
 	var threads uint8
 	if f := strings.Split(hash, "$"); len(f) == 6 {
 		_, err := fmt.Sscanf(f[3], "m=%d,t=%d,p=%d", &memory, &passes, &threads)
-		salt, _ := base64.RawStdEncoding.DecodeString(f[4]) // an invalid salt does not match
+		salt, _ := base64.RawStdEncoding.DecodeString(f[4]) // an invalid salt causes a mismatch
 		matches = err == nil && f[5] == base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), salt, passes, cmp.Or(a.PasswordKiB, memory), threads, 32))
 	}
 	if a.verified == nil {

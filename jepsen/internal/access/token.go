@@ -6,19 +6,20 @@ import (
 	"sync"
 )
 
-// Token is a token as its client knows it.
+// Token is the client's record of an access token.
 type Token struct {
 	ID   string `json:"id"`
-	Text string `json:"token"` // what the client sends
+	Text string `json:"token"` // the bearer token sent in requests
 }
 
-// User returns the credentials of the token's holder, as a history records them.
+// User returns the credentials that identify the token in a history.
 func (t *Token) User() string { return TokenPrefix + t.ID }
 
-// poolSize is how many of the latest tokens a Pool holds.
+// poolSize is the maximum number of tokens in a Pool.
 const poolSize = 4
 
-// Pool shares the latest tokens among clients, whether or not they are still valid. It is safe for concurrent use.
+// Pool shares recently created tokens among clients, including tokens that are no longer valid. It is safe for
+// concurrent use.
 type Pool struct {
 	mu     sync.Mutex
 	tokens []Token
@@ -31,7 +32,8 @@ func (p *Pool) Add(t Token) {
 	p.tokens = append(p.tokens[max(len(p.tokens)+1-poolSize, 0):], t)
 }
 
-// Pick returns one of the tokens, sometimes with a wrong secret. An empty pool returns a token that never existed.
+// Pick returns a random token from the pool, sometimes with a wrong secret. If the pool is empty, it returns a token
+// that never existed.
 func (p *Pool) Pick(rng *rand.Rand) Token {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"holdfast/node/archive"
 )
 
-// OtherLineage returns an archive with the same contents that seems to come from another cluster. The checkers know its
-// keys, users and roles from the history of this cluster.
+// OtherLineage returns a copy of the archive that appears to come from another cluster. Only the lineage differs, so
+// the checkers can still derive its keys, users and roles from this cluster's history.
 func OtherLineage(original []byte) ([]byte, error) {
 	var raw []byte
 	meta, err := archive.Read(bytes.NewReader(original), func(_ archive.Meta, from io.Reader) (err error) {
@@ -25,7 +25,7 @@ func OtherLineage(original []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// After the header, each block has its length and its checksum: see docs/formats.md.
+	// The header is followed by blocks, each prefixed with its length and checksum; see docs/formats.md.
 	lineage := state.Lineage()
 	for block := raw[len("HOLDFAST")+1:]; len(block) > 0 && lineage != (kernel.Lineage{}); {
 		records := block[8:][:binary.BigEndian.Uint32(block)]

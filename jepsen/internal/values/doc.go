@@ -1,3 +1,4 @@
-// Package values converts between the long values that workloads write and their short forms in a history. "p3-17~2000"
-// stands for 2000 bytes that repeat "p3-17~2000~". A value of a megabyte thus fits in a line, and is still compared in full.
+// Package values converts between the long values that workloads write and their short forms in a history. For example,
+// "p3-17~2000" stands for "p3-17~2000~" repeated to a length of 2000 bytes. This keeps histories small while still
+// verifying every byte of a value.
 package values

@@ -9,11 +9,11 @@ import (
 	"holdfast/kernel"
 )
 
-// MaxBytes is the length of the longest value that Expand makes. It is too long for the store.
+// MaxBytes is the maximum length to which Expand expands a short form. It exceeds the store's limit by one byte.
 const MaxBytes = kernel.MaxValueBytes + 1
 
-// Long returns the short form of a value that has a name of its own and a length. Below a
-// minimum length, which is about that of the short form, it is the name.
+// Long returns the short form of a value with the given unique name and length. If length does not exceed the length of
+// the short form itself, Long returns name.
 func Long(name string, length int) string {
 	if short := name + "~" + strconv.Itoa(length); length > len(short) {
 		return short
@@ -21,7 +21,7 @@ func Long(name string, length int) string {
 	return name
 }
 
-// Expand returns the value that a short form stands for. Other values stand for themselves.
+// Expand returns the long value that short represents. A string that is not a short form is returned unchanged.
 func Expand(short string) string {
 	n := Len(short)
 	if n == len(short) {
@@ -31,7 +31,7 @@ func Expand(short string) string {
 	return strings.Repeat(part, n/len(part)+1)[:n]
 }
 
-// Len returns the length of the result of Expand.
+// Len returns len(Expand(short)) without building the value.
 func Len(short string) int {
 	_, size, _ := strings.Cut(short, "~")
 	if n, err := strconv.Atoi(size); err == nil && n > len(short) && n <= MaxBytes {
@@ -40,9 +40,8 @@ func Len(short string) int {
 	return len(short)
 }
 
-// Shorten returns the short form of a value from the store if each byte is as Expand makes it. Other
-// values are returned as they are, but never as something that looks like a short form, nor longer
-// than a line of a history can have them.
+// Shorten is the inverse of Expand. A value that has no short form is returned unchanged, except that it gets a suffix
+// if it could be mistaken for a short form, and is summarized if it exceeds MaxForeignBytes.
 func Shorten(value string) string {
 	if Expand(value) != value {
 		return value + " (not more)"
@@ -58,5 +57,5 @@ func Shorten(value string) string {
 	return value
 }
 
-// MaxForeignBytes is the length of the longest value that a history has without a short form.
+// MaxForeignBytes is the maximum length of a value that a history stores verbatim.
 const MaxForeignBytes = 64 << 10
