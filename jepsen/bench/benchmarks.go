@@ -8,7 +8,6 @@ import (
 	"time"
 )
 
-// A benchmark is an entry in the benchmarks table.
 type benchmark struct {
 	name string
 	// against lists the protocols of the stores that the benchmark can be compared with, in addition to another
@@ -25,8 +24,8 @@ var (
 
 // benchmarks is the table of all benchmarks and their thresholds.
 //
-// The thresholds catch regressions. Ratios to etcd are set to about 0.8 of the measurements in
-// docs/performance.md (1/0.8 where less is better). Times of a few milliseconds have more margin.
+// The thresholds catch regressions. Each limit on a ratio to etcd allows a result about 20% worse than the one in
+// docs/performance.md. Limits on times of a few milliseconds have a wider margin.
 var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{
 		{members: 1, workload: Put, clients: 1, minRate: 0.85},
@@ -63,7 +62,7 @@ var benchmarks = slices.Concat(
 		// A put copies one page per level of the tree. Starts and snapshots have a fixed cost, which
 		// dominates in small stores.
 		{"scaling/keys", nil, scaleKeys(growth{max: 2}, growth{from: 100_000, max: 1.5, perUnit: true})},
-		// With fewer than 64 clients, batches and wake-ups are not fully shared.
+		// With fewer than 64 clients, the cost of batches and wake-ups is not yet amortized.
 		{"scaling/clients", nil, scaleClients(growth{from: 64, max: 1.5})},
 		// For small values, the cost of the request outweighs the cost of the bytes.
 		{"scaling/values", nil, scaleValues(growth{from: 64 << 10, max: 1.5, perUnit: true})},
@@ -75,11 +74,11 @@ var benchmarks = slices.Concat(
 
 // Sizes holds the sizes and durations of the benchmarks other than load/.
 type Sizes struct {
-	Rounds       int             // leader failures and empty starts per store
+	Rounds       int             // number of failovers, and of starts without data, per store
 	Rejoins      int             // repetitions of each downtime, and of the catch-up
 	Downtimes    []time.Duration // how long a follower stays down
-	MissedKeys   int             // written while a follower is down
-	SingleWrites int             // for the replication lag
+	MissedKeys   int             // keys written while a follower is down
+	SingleWrites int             // writes used to measure replication lag
 	StableFor    time.Duration   // how long the leader must survive a full load
 	LargeKeys    int             // keys in the large store
 	Restarts     int             // restarts of the large store
@@ -90,7 +89,7 @@ type Sizes struct {
 	Keys, Clients, ValueBytes, MemberWatches, ClusterWatches, Watchers []int
 }
 
-// FullSizes returns the sizes for which the thresholds are set.
+// FullSizes returns the sizes at which the thresholds were calibrated.
 func FullSizes() Sizes {
 	return Sizes{
 		Rounds: 20, Rejoins: 3, Downtimes: []time.Duration{30 * time.Second, 75 * time.Second, 130 * time.Second},
@@ -166,8 +165,8 @@ func (c loadCase) run(ctx context.Context, r *runner) error {
 	return err
 }
 
-// bareHTTP compares reads with a server that returns a constant response, which is the upper limit
-// for the HTTP library.
+// bareHTTP compares read throughput with that of a server that returns a constant response, the upper limit for the
+// HTTP library.
 func bareHTTP(perCPU Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		l, rows := r.load(), loadRows(Get)

@@ -43,7 +43,8 @@ func replicationLag(limit Threshold) func(context.Context, *runner) error {
 	}
 }
 
-// timeWrite measures one write. It returns the number of reads that were needed to see it.
+// timeWrite records how long one write takes to reach a read and a watch on a follower. It returns the number of reads
+// issued.
 func (s *store) timeWrite(ctx context.Context, round int, read, event *Row) (reads int, err error) {
 	_, followers, err := s.roles(ctx)
 	if err != nil {
@@ -85,7 +86,7 @@ func idleCost(ctx context.Context, r *runner) error {
 	if err != nil {
 		return err
 	}
-	// counters returns the CPU milliseconds and the Raft requests so far. etcd does not count requests.
+	// counters returns the cumulative CPU time in milliseconds and the number of Raft requests (always 0 for etcd).
 	counters := func(s *store) (cpu, requests float64, err error) {
 		u, err := s.target().usage()
 		if err == nil && isHoldfast(s.Program) {

@@ -92,7 +92,6 @@ type conn struct {
 	kept []byte // the beginning of the last response body
 }
 
-// connect dials unless the connection is open.
 func (c *conn) connect() error {
 	if c.raw != nil {
 		return nil
@@ -136,8 +135,8 @@ func (c *conn) send(request []byte) (head, error) {
 // head holds the parts of a response header that the client needs.
 type head struct {
 	status  int
-	length  int  // body length; -1 if unknown
-	chunked bool // the body uses chunked encoding
+	length  int // body length; -1 if unknown
+	chunked bool
 	last    bool // the server closes the connection after this response
 }
 

@@ -27,7 +27,8 @@ var dialects = map[Protocol]*dialect{
 
 const (
 	modifiedIndex = `"modifiedIndex":`
-	// wholeBody keeps the entire response body, which is needed because a node's index follows its value.
+	// wholeBody is a size limit that retains the entire response body, which is needed to read the index after a node's
+	// value.
 	wholeBody = math.MaxInt32
 )
 
@@ -211,7 +212,7 @@ func (s *httpSession) readStream(event func()) error {
 	}
 }
 
-// snapshot uses the endpoint that Holdfast and Consul share. etcd's v2 API has none.
+// snapshot downloads /v1/snapshot to w. Holdfast and Consul serve this endpoint, but etcd does not.
 func (s *httpSession) snapshot(w io.Writer) error {
 	defer s.drop()
 	if err := s.connect(); err != nil {

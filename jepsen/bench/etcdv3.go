@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// maxMessageBytes limits one message of a response.
 const maxMessageBytes = 4 << 20
 
 // grpcSession is a session with etcd's v3 API. It encodes the few messages that it needs by hand,
@@ -69,7 +68,7 @@ func (s *grpcSession) call(method string, message []byte, visit visitor) error {
 	return nil
 }
 
-// readMessages splits a response into its messages.
+// readMessages reads the gRPC messages in r and calls visit for each of their fields.
 func readMessages(r io.Reader, visit visitor) error {
 	var head [5]byte
 	var message []byte
@@ -125,7 +124,8 @@ func appendField(b []byte, field protowire.Number, content []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), content)
 }
 
-// prefixRange encodes key (1) and range_end (2) for all keys below dir. '0' follows '/'.
+// prefixRange encodes the key (1) and range_end (2) fields for all keys below dir. The range ends at '0', the byte
+// after '/'.
 func prefixRange(dir []byte) []byte {
 	return appendField(appendField(nil, 1, []byte(string(dir)+"/")), 2, []byte(string(dir)+"0"))
 }

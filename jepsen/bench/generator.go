@@ -16,14 +16,13 @@ import (
 )
 
 const (
-	// keysPerDir is the number of keys in each directory.
 	keysPerDir = 100
 	// fillClients is the number of clients that write the initial keys.
 	fillClients = 256
 	// errorBackoff keeps a client from flooding a store that rejects its requests.
 	errorBackoff = 10 * time.Millisecond
-	// maxIdle is how long connections are reused after a slice. Some servers close idle
-	// connections, which must not count as a failure.
+	// maxIdle is how long a pool may be idle before it reconnects. Some servers close idle connections, which must not
+	// count as a failure.
 	maxIdle = time.Minute
 	// maxLatencyMicros is the limit of the histograms. Longer latencies are recorded as this value.
 	maxLatencyMicros = 100_000_000
@@ -68,7 +67,7 @@ func (g *generator) fill(ctx context.Context, l Load) error {
 	return nil
 }
 
-// removeKeys removes the directory. It also runs after an interruption, so it takes no context.
+// removeKeys removes the generator's directory. It takes no context, because it must also run after cancellation.
 func (g *generator) removeKeys() error {
 	if !g.dirty {
 		return nil
@@ -175,7 +174,7 @@ func (c *client) swapHotKey(n int) (swapped bool, err error) {
 
 // A tally counts the results of requests.
 type tally struct {
-	count     int64 // in the workload's unit
+	count     int64 // completed operations, swaps or events; see Workload.unit
 	requests  int64 // successful requests; for the watch workloads, successful writes
 	failures  int64
 	lastError error
@@ -291,8 +290,8 @@ func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err erro
 	return s, ctx.Err()
 }
 
-// runClients runs the clients for the length of a slice. At a fixed rate, they may take up to the
-// timeout longer to send the requests that are overdue.
+// runClients runs the clients for the length of a slice. At a fixed rate, they get up to Load.Timeout longer to send
+// overdue requests.
 func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally) {
 	var schedule chan time.Time
 	limit := length
@@ -324,8 +323,8 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	return sum
 }
 
-// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back until ctx is done.
-// In that case it always sends at least one.
+// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back until ctx is done,
+// and always at least one.
 func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hdrhistogram.Histogram) (t tally) {
 	for more := true; more; more = schedule != nil || ctx.Err() == nil {
 		start := time.Now()

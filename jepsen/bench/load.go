@@ -11,7 +11,7 @@ import (
 // Workload is the kind of request that clients send.
 type Workload string
 
-// The workloads. Rates count operations, except for CAS and the watch workloads.
+// The workloads. Throughput counts requests unless noted otherwise.
 const (
 	Put         Workload = "put"          // replace the value of a random key
 	Get         Workload = "get"          // read a random key without a quorum
@@ -33,7 +33,7 @@ func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
 // needsKeys reports whether the keys must exist in advance. Put needs them so that every write replaces a value.
 func (w Workload) needsKeys() bool { return w != TTL && !w.Watches() }
 
-// unit returns what the rate of w counts.
+// unit returns the unit of throughput for w.
 func (w Workload) unit() string {
 	switch {
 	case w == CAS:
@@ -47,7 +47,7 @@ func (w Workload) unit() string {
 // Load describes the requests and the duration of one measurement. Start from [DefaultLoad].
 type Load struct {
 	Workload Workload
-	Clients  int // one connection each; the watch workloads always use a single writer
+	Clients  int // number of clients, each with one connection; ignored by the watch workloads
 	// Rate is the total number of requests per second, or 0 for a closed loop.
 	Rate int
 

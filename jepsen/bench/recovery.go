@@ -234,8 +234,8 @@ func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *proc
 	return group.Wait()
 }
 
-// stallTime monitors a member until ctx is done. It returns how long the member, after reading its
-// disk, neither received nor applied anything.
+// stallTime monitors a member until ctx is done. It returns the total time in which the member, having loaded its log,
+// neither received nor applied entries.
 func stallTime(ctx context.Context, m *process.Member) (stalled time.Duration) {
 	var before float64
 	for last := time.Now(); sleep(ctx, pollInterval) == nil; last = time.Now() {

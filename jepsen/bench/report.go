@@ -36,7 +36,7 @@ func (s *Spread) String() string {
 	return fmt.Sprintf("%s (%s to %s)", formatNumber(s.Median), formatNumber(s.Min), formatNumber(s.Max))
 }
 
-// formatNumber keeps at least three significant digits.
+// formatNumber formats v with at least three significant digits.
 func formatNumber(v float64) string {
 	decimals := 0
 	if v > 0 && v < 100 {
@@ -50,7 +50,7 @@ type Threshold struct {
 	// MinRatio and MaxRatio limit the median of [Row.Ratio].
 	MinRatio float64 `json:"min_ratio,omitempty"`
 	MaxRatio float64 `json:"max_ratio,omitempty"`
-	// MaxExcess limits the difference between the two medians, in the row's unit.
+	// MaxExcess limits how far the measured median may exceed the baseline median, in the row's unit.
 	MaxExcess float64 `json:"max_excess,omitempty"`
 	// Max limits every sample of the measured store, in the row's unit.
 	Max float64 `json:"max,omitempty"`
@@ -91,8 +91,8 @@ type Row struct {
 
 func (r *Row) add(side int, values ...float64) { r.Samples[side] = append(r.Samples[side], values...) }
 
-// Ratio divides each sample by the corresponding sample of the baseline. It ignores samples whose
-// counterpart is missing or 0, and returns nil if none is left.
+// Ratio returns the spread of the ratios of each sample to the corresponding baseline sample. It skips baseline samples
+// that are missing or 0, and returns nil if none remain.
 func (r *Row) Ratio() *Spread {
 	var ratios []float64
 	for i := range min(len(r.Samples[ours]), len(r.Samples[theirs])) {

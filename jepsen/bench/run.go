@@ -132,7 +132,7 @@ func (r *runner) addRows(rows ...*Row) {
 	r.report.Rows = append(r.report.Rows, rows...)
 }
 
-// row adds a row. The maximum ratio applies only to a comparison with etcd.
+// row adds a new row to the report and returns it. t.MaxRatio is ignored unless the baseline is etcd.
 func (r *runner) row(name, unit string, t Threshold) *Row {
 	if !r.againstEtcd() {
 		t.MaxRatio = 0
@@ -249,7 +249,6 @@ func (s *store) roles(ctx context.Context) (leader *process.Member, followers []
 	return leader, followers, nil
 }
 
-// rootPassword is the password for Config.Auth.
 const rootPassword = "only-for-this-test"
 
 // clientTarget applies Config.TLS and Config.Auth to a store, and returns a target for its leader
@@ -313,7 +312,7 @@ func metric(ctx context.Context, m *process.Member, names ...string) (sum float6
 	return sum, err
 }
 
-// clusterMetric returns the sum of metric over all members.
+// clusterMetric returns the sum of the named metrics over all members.
 func (s *store) clusterMetric(ctx context.Context, names ...string) (sum float64, err error) {
 	for _, m := range s.Members {
 		value, err := metric(ctx, m, names...)

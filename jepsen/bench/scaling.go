@@ -51,8 +51,8 @@ func (s *series) add(x int, costs ...float64) {
 	s.runner.addRows(row)
 }
 
-// measure applies a load, adds the CPU time per operation, and reports the throughput. It returns
-// the resident memory in bytes.
+// measure applies a load and records its CPU time per operation and its throughput. It returns the peak resident memory
+// in bytes.
 func (s *series) measure(ctx context.Context, x int, l Load, g *generator) (resident float64, err error) {
 	results, err := measure(ctx, l, g)
 	if err != nil {
@@ -178,9 +178,8 @@ func cpuDuring(m *process.Member, f func() error) (time.Duration, error) {
 	return after.CPU - before.CPU, err
 }
 
-// snapshotCPU restarts a single member with the shortest snapshot interval, triggers a snapshot and
-// returns its CPU time. It watches the data directory, because serving metrics would cost more
-// than a small snapshot.
+// snapshotCPU restarts a single member with the shortest snapshot interval, triggers a snapshot and returns its CPU
+// time. It polls the data directory for completion, because serving metrics would cost more than a small snapshot.
 func (s *store) snapshotCPU(ctx context.Context) (time.Duration, error) {
 	const interval = 100 // log entries between snapshots
 	m := s.Members[0]

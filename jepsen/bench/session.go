@@ -37,7 +37,6 @@ type Target struct {
 	PIDs []int
 }
 
-// errNotFound is returned for a key that does not exist.
 var errNotFound = errors.New("key not found")
 
 // A session sends one request at a time over its own connection, which it opens on demand. It hides the protocol from
@@ -64,7 +63,7 @@ type session interface {
 	close()
 }
 
-// session returns the n-th session with the target. timeout limits each attempt to connect.
+// session returns a new session with the n-th address of t, wrapping around. timeout limits each attempt to connect.
 func (t Target) session(n int, timeout time.Duration) session {
 	s := &socket{address: t.Addresses[n%len(t.Addresses)], tls: t.TLS, timeout: timeout}
 	if t.Protocol == EtcdV3 {

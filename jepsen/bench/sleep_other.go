@@ -4,5 +4,4 @@ package bench
 
 import "time"
 
-// preciseSleep sleeps for d.
 func preciseSleep(d time.Duration) { time.Sleep(d) }
