@@ -51,7 +51,7 @@ type node struct {
 	term      uint64   // the highest term found in the data directory
 }
 
-// endpoint is the node's URL in the history. TLS is added when dialing.
+// endpoint returns the node's URL as recorded in the history. Its scheme is always http; dial adds TLS if needed.
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
 
 // peerURL returns the node's peer URL. As in the member list, the scheme is http even with TLS.
@@ -98,7 +98,7 @@ func names(nodes []*node) (list []string) {
 type cluster struct {
 	cfg     *Config
 	network network
-	nodes   []*node     // members first
+	nodes   []*node     // members, followed by client agents
 	tls     *tls.Config // nil without TLS
 }
 
@@ -113,7 +113,7 @@ func (c *cluster) clientURL(n *node) string {
 	return n.endpoint()
 }
 
-// form creates the nodes and waits until all are healthy. The caller must call close even if it fails.
+// form starts the nodes and waits until all are healthy. The caller must call close even if form fails.
 func (c *cluster) form(ctx context.Context) error {
 	for i := range c.cfg.Nodes + c.cfg.Agents {
 		n := &node{name: fmt.Sprint("n", i+1)}
@@ -230,7 +230,7 @@ func (c *cluster) launch(n *node, plan *faults.Plan) error {
 	return p.Start()
 }
 
-// start starts a node and waits until it serves HTTP, which does not require a quorum.
+// start starts a node. For Holdfast, it also waits until the node serves HTTP, which does not require a quorum.
 func (c *cluster) start(ctx context.Context, n *node) error {
 	if err := c.launch(n, nil); err != nil {
 		return err

@@ -39,9 +39,11 @@ type Config struct {
 	// Nemeses lists names from [Nemeses]. Overlap is the maximum number of concurrent faults, and must be at least 1.
 	Nemeses []string
 	Overlap int
-	// Interval is the mean pause before each fault. A fault lasts about as long, but at most a few seconds.
+	// Interval is the mean pause before each fault, capped at Time/6. A fault lasts about as long, but at most a few
+	// seconds.
 	Interval time.Duration
-	// Time is the duration of the workloads. They continue until each nemesis has run once and every fault has ended.
+	// Time is the minimum duration of the workloads. They continue until each nemesis has run once and every fault has
+	// ended.
 	Time time.Duration
 	Seed uint64
 
@@ -54,7 +56,7 @@ type Config struct {
 	// Progress receives a line for each fault.
 	Progress io.Writer
 
-	// skippedSyncs are added to the rules of each power cut, so that tests can show that a missing sync is detected.
+	// skippedSyncs lists extra fault rules for each power cut. Tests use it to verify that a missing sync is detected.
 	skippedSyncs []faults.Rule
 }
 

@@ -21,8 +21,7 @@ type nemesis struct {
 	name string
 	// inject injects a fault and heals it. An error indicates a violation, or that the run cannot continue.
 	inject func(context.Context, *injection) error
-	// needs lists the prerequisites of the nemesis.
-	needs []requirement
+	needs  []requirement
 	// usesFaults is set if the nemesis runs the executable Config.FaultsPath.
 	usesFaults bool
 	// graceful is set if the nemesis must not break client connections.
@@ -98,7 +97,7 @@ func (in *injection) duration() time.Duration {
 	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(min(in.cfg.Interval, 3*time.Second)))
 }
 
-// shuffled returns nodes in random order. Half of the time, the leader is first.
+// shuffled returns nodes in random order. Half of the time, it moves the leader to the front.
 func (in *injection) shuffled(ctx context.Context, nodes []*node) []*node {
 	nodes = slices.Clone(nodes)
 	in.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })

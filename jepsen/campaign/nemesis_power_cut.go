@@ -20,8 +20,8 @@ import (
 // armedTimeout is how long to wait for a member to reach the disk operation at which a fault is injected.
 const armedTimeout = 4 * time.Second
 
-// cutPoints lists the disk operations at which the power fails. Nth is the maximum of a random count. Most cuts are between
-// the write of log records and their sync, so that the log ends with bytes that may or may not survive.
+// cutPoints lists the disk operations at which power may fail; Nth is the upper bound for a random occurrence. Most
+// cuts fall between writing log records and syncing them, so the log ends with unsynced bytes.
 var cutPoints = slices.Concat(
 	slices.Repeat([]faults.Rule{{Op: "sync", Path: "raft/log/0*", Nth: 40, Do: faults.Kill}}, 10),
 	slices.Repeat([]faults.Rule{{Op: "append", Nth: 40, Do: faults.KillAfter}}, 3),

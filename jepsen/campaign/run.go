@@ -53,7 +53,6 @@ func (r *Result) Failed() *jepsen.Result {
 	return nil
 }
 
-// runner is the state of a run.
 type runner struct {
 	cluster
 	began        time.Time
@@ -228,11 +227,11 @@ func (r *runner) enableAuth(ctx context.Context) error {
 	})
 }
 
-// env returns the settings of the first workload.
+// env returns the settings shared by all workloads. Process numbers start at 0.
 func (r *runner) env() jepsen.Env {
 	env := jepsen.Env{
 		Clients: ClientsPerWorkload, Dial: r.dial, Now: r.now, Recorder: r.recorder, Seed: r.cfg.Seed, Ring: historyEvents, Users: r.cfg.Auth,
-		Bulk:  1000, // so that log records cross disk sectors
+		Bulk:  1000, // pad values so that log records span disk sectors
 		Pause: jepsen.PauseFor(ClientsPerWorkload*len(r.cfg.Workloads), float64(r.cfg.Rate)),
 	}
 	if !r.cfg.holdfast() { // without access to the log, writes with an unknown outcome make the linearizability search expensive

@@ -45,7 +45,6 @@ const (
 	settleTime = 3 * time.Second
 )
 
-// point is one sample of a resource.
 type point struct {
 	at    time.Duration
 	value float64
@@ -101,8 +100,8 @@ var (
 	errTooFewSamples = errors.New("too few samples; run the test for longer")
 )
 
-// evaluate reports growth if the median of the last third of the samples exceeds the median of the first third by more
-// than the tolerance, or if the Theil-Sen trend does. Both measures are robust to spikes and cycles.
+// evaluate returns errGrowing if usage grew by more than the tolerance. It measures growth both between the medians of
+// the first and last thirds of the samples and as a Theil-Sen trend, which are robust to spikes and cycles.
 func (res resource) evaluate(points []point) (summary string, err error) {
 	var first, last, slopes []float64
 	for i, p := range points {
