@@ -11,7 +11,8 @@ import (
 type Difference struct {
 	// Scenario is the scenario's ID.
 	Scenario string `json:"scenario"`
-	// Where lists substrings of required failures, such as "body.state". Maybe lists substrings of optional failures.
+	// Where lists substrings of the failures that must occur, such as "body.state". Maybe lists substrings of failures
+	// that may occur.
 	Where  []string `json:"where"`
 	Maybe  []string `json:"maybe"`
 	Reason string   `json:"reason"`
@@ -30,8 +31,8 @@ func LoadDifferences(file string) (all []Difference, err error) {
 	return all, nil
 }
 
-// Unexpected returns the failures, given by scenario ID, that are not allowed. It also returns allowed differences that
-// did not occur, so that the list cannot become stale.
+// Unexpected returns the failures that allowed does not cover; failures is keyed by scenario ID. It also returns
+// allowed differences that did not occur, so that the list cannot become stale.
 func Unexpected(failures map[string][]string, allowed []Difference) (problems []string) {
 	failures = maps.Clone(failures)
 	for _, d := range allowed {

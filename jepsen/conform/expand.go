@@ -12,7 +12,7 @@ import (
 // scope holds the values of a scenario's placeholders and tokens.
 type scope struct {
 	base  int64             // X-Etcd-Index at the start of the scenario
-	names map[string]string // root, rname, hroot, loop, i ...
+	names map[string]string // built-in placeholders, such as root, loop and i
 	vars  map[string]any    // captured values
 	at    time.Time         // the time that @time refers to
 }
@@ -68,7 +68,7 @@ func (s *scope) value(name string) (string, error) {
 	return plain(v), nil
 }
 
-// dig follows a dotted path through objects and arrays; "" is v itself.
+// dig returns the element of v at a dotted path of object keys and array indexes. An empty path returns v.
 func dig(v any, path string) (any, bool) {
 	for path != "" {
 		var head string

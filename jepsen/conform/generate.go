@@ -7,7 +7,6 @@ import (
 	"strings"
 )
 
-// maxCalls is the maximum length of a generated script.
 const maxCalls = 24
 
 // Vocabulary for generated scripts. Using few names causes frequent conflicts. The odd* lists hold edge cases that
@@ -49,7 +48,7 @@ func Generate(seed uint64) Script {
 
 func (g *generator) chance(p float64) bool { return g.rng.Float64() < p }
 
-// pick returns a random element of plain or, with probability g.oddity, of odd.
+// pick returns a random element of odd with probability g.oddity, and of plain otherwise.
 func (g *generator) pick(plain, odd []string) string {
 	if g.chance(g.oddity) {
 		return odd[g.rng.IntN(len(odd))]

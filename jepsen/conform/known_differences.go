@@ -29,9 +29,8 @@ func withoutRepeats(body []byte) []byte {
 	return out
 }
 
-// removedAboveOnly reports whether the second server reported the removal of a directory where the
-// first did not. The events after that cannot be compared, because the watches may have ended at
-// different events.
+// removedAboveOnly reports whether body b contains a directory removal that body a lacks. Later events cannot be
+// compared, because the watches may have ended at different events.
 func removedAboveOnly(a, b []byte) bool {
 	reported := map[string]int{}
 	for line := range bytes.Lines(a) {

@@ -22,7 +22,7 @@ var (
 	digits     = regexp.MustCompile(`\d+`)
 )
 
-// maxScriptChanges bounds the range above the first index in which a number in a string is treated as an index.
+// maxScriptChanges is how far a number in a string may exceed a script's first index and still be treated as an index.
 const maxScriptChanges = 1000
 
 // relativeIndex formats an index relative to first. Index 0 means "none" and is returned unchanged.

@@ -100,7 +100,7 @@ type scriptRun struct {
 	counted   map[string]int    // how much the script added to each counter
 }
 
-// errNoIndex is the result of a call that was not sent.
+// errNoIndex is reported for a call that was skipped because its Ref could not be resolved.
 var errNoIndex = errors.New("the referenced call did not return an index")
 
 // execute sends all calls. Live watches stay open.

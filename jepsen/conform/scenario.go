@@ -12,7 +12,6 @@ import (
 	"strings"
 )
 
-// maxRepeat bounds Step.Repeat.
 const maxRepeat = 100_000
 
 // ErrScenario is wrapped by errors about a scenario file.
@@ -43,8 +42,8 @@ func (s *Scenario) HasTag(tags ...string) bool {
 // ID returns the scenario's unique identifier, "area/name".
 func (s *Scenario) ID() string { return s.Area + "/" + s.Name }
 
-// Step is one action: send a request, wait for a background request, drop one, or read the base
-// index again.
+// Step is one action of a scenario: sending a request, awaiting or canceling a background request, or rereading the
+// base index.
 type Step struct {
 	Note       string            `json:"note"`
 	Method     string            `json:"method"`

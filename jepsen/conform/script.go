@@ -32,7 +32,7 @@ type Call struct {
 // WatchMode specifies whether and how a call watches its key.
 type WatchMode int
 
-// The watch modes.
+// The watch modes of a Call.
 const (
 	NoWatch      WatchMode = iota
 	HistoryWatch           // waits briefly for an event from the history

@@ -15,7 +15,7 @@ import (
 // missing represents an absent JSON field or header.
 type missing struct{}
 
-// tokenForm splits "@name(args)suffix"; indices, "@+1", have no name.
+// tokenForm matches a token of the form "@name(args)suffix". Index tokens, such as "@+1", have no name.
 var tokenForm = regexp.MustCompile(`^@([a-z0-9]*)(?:\((.*)\))?([^()]*)$`)
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
