@@ -31,9 +31,8 @@ const (
 	maxResponseBytes = 1 << 20
 )
 
-// settings is the template for Patroni's configuration, with default timeouts. Patroni demotes the primary if it cannot
-// renew the lock within retry_timeout. With halved timeouts, even etcd loses the primary during an election on a busy
-// machine.
+// settings is the template for Patroni's configuration. Patroni demotes the primary if it cannot renew the lock within
+// retry_timeout. The timeouts are the defaults, because shorter ones fail even with etcd on a busy machine.
 const settings = `scope: holdfast
 name: %[1]s
 restapi: {listen: "%[2]s", connect_address: "%[2]s"}

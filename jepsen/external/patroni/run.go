@@ -20,7 +20,6 @@ const (
 	// the two replicas.
 	startTimeout = time.Minute
 	setupTimeout = 3 * time.Minute
-	// pollInterval is the interval at which node status is polled.
 	pollInterval = time.Second
 	// finalWait is how long the run continues after the last restart: the TTL of Patroni's lock plus loop_wait.
 	finalWait = 40 * time.Second
@@ -40,7 +39,6 @@ type Config struct {
 	Progress io.Writer
 }
 
-// run holds the state of a call to Run.
 type run struct {
 	Config
 	begin   time.Time
@@ -152,7 +150,7 @@ func (r *run) lengths() (all []int64, err error) {
 }
 
 // injectFaults kills a member and, after the downtime, restarts it while killing another, alternating between a
-// follower and the leader. It makes the primary's Patroni read the store at that moment.
+// follower and the leader. After each restart, it makes the primary's Patroni query the store immediately.
 func (r *run) injectFaults(ctx context.Context) error {
 	gone, err := r.pick(ctx, false)
 	if err != nil {
@@ -210,7 +208,6 @@ func (r *run) watch(ctx context.Context, long time.Duration) error {
 	return nil
 }
 
-// pause sleeps for d or until ctx is done.
 func pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
