@@ -53,7 +53,7 @@ const (
 	formHead = "PUT /v2/keys/body HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\n"
 	slowHead = "PUT /v2/keys/slow HTTP/1.1\r\nHost: h\r\n"
 	bad      = "400 400 Bad Request"
-	// written means status 201 for the first request and 200 for the rest.
+	// written is the expected response to a repeated write: status 201 for the first request and 200 for the rest.
 	written = "written"
 )
 

@@ -78,8 +78,8 @@ func connectionCases() []Case {
 	}
 }
 
-// connectOnly opens idle connections and counts how many are evicted. They use separate source addresses, so the daemon
-// must not evict other clients to make room.
+// connectOnly opens idle connections and counts how many are evicted. They use their own source addresses, so the
+// daemon must not evict other clients to admit them.
 func connectOnly(ctx context.Context, s *stage, address string) error {
 	err := each(ctx, s.count, dialers, func(i int) error {
 		// Linux is slow to find a port once half of an address's ports are in use.

@@ -76,7 +76,7 @@ const (
 	heldAsPeer      = "held open and treated as a peer"
 )
 
-// readEnd reads until the connection is closed or times out. The peer port responds only to its own protocols.
+// readEnd reads until the connection is closed or times out, and describes the outcome.
 func readEnd(c *conn) string {
 	n, err := io.Copy(io.Discard, c.in)
 	switch end := describeError(cmp.Or(err, io.EOF)); {

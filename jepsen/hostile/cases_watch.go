@@ -12,7 +12,7 @@ import (
 
 const (
 	manyWatches = 10_000
-	// The large values together must exceed the socket buffers.
+	// The total size of the large values must exceed that of the socket buffers.
 	largeValues     = 300
 	largeValueBytes = 256 << 10
 )

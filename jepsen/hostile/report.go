@@ -36,7 +36,7 @@ type Result struct {
 	responses           map[string]int // counts of the responses that the attacker received
 	before, peak, after sample
 	bystander           bystander
-	logBytes            int64 // written during the attack
+	logBytes            int64 // bytes that the daemon logged during the attack
 }
 
 // check returns an error for each limit that the result exceeds and each unexpected response count.

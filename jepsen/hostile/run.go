@@ -26,7 +26,7 @@ const (
 	// warmupTime lets the well-behaved client fill pools and caches before the first sample.
 	warmupTime   = time.Second
 	startTimeout = time.Minute
-	// largeCaseFiles slightly exceeds the number of connections of the largest case.
+	// largeCaseFiles is an open file limit that slightly exceeds the number of connections in the largest case.
 	largeCaseFiles = 18_000
 )
 

@@ -25,7 +25,7 @@ import (
 const (
 	// responseTimeout is longer than any of the daemon's request timeouts.
 	responseTimeout = 50 * time.Second
-	// observeTime is how long a complete attack is sustained so that it can be measured.
+	// observeTime is how long an attack is sustained at full strength so that it can be measured.
 	observeTime = time.Second
 	// dialers is the default number of concurrent connection attempts.
 	dialers = 64
