@@ -82,7 +82,7 @@ func (c *Cluster) ServeTLS(ctx context.Context, flags ...string) (urls []string,
 	return urls, c.Restart(ctx)
 }
 
-// Restart restarts the members one at a time with additional flags.
+// Restart restarts the members one at a time, appending flags to each member's Extra arguments.
 func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 	for _, m := range c.Members {
 		m.Extra = append(m.Extra, flags...)

@@ -238,8 +238,8 @@ func (m *Member) Stop() error {
 	return nil
 }
 
-// WaitReady waits until /health reports that the member is healthy. If the process exits or ctx is canceled first, the
-// error includes the end of the log.
+// WaitReady waits until /health reports that the member is healthy (for Consul, until it has a leader). If the process
+// exits or ctx is canceled first, the error includes the end of the log.
 func (m *Member) WaitReady(ctx context.Context) error {
 	m.mu.Lock()
 	done, running := m.done, m.cmd != nil
@@ -262,7 +262,7 @@ func (m *Member) WaitReady(ctx context.Context) error {
 	}
 }
 
-// healthy queries /health once. For Consul, it queries the leader instead.
+// healthy returns an error unless /health reports success or, for Consul, there is a leader.
 func (m *Member) healthy(ctx context.Context) error {
 	if m.program.Consul {
 		_, err := m.consulLeader(ctx)
@@ -313,7 +313,6 @@ func (m *Member) LogTail() string {
 	return string(b[max(0, len(b)-logTailBytes):])
 }
 
-// fetchTimeout bounds a request sent by Fetch.
 const fetchTimeout = 2 * time.Second
 
 // Fetch sends a GET request on a new connection, so that it never reuses a connection to a killed member.

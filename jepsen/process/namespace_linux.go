@@ -56,7 +56,8 @@ func (ns *Namespace) Run(ctx context.Context, input string, args ...string) erro
 	return Command(ctx, args[0], "", input, args[1:]...)
 }
 
-// Dial connects from the namespace. For a literal IP address, the socket is created on the calling thread.
+// Dial opens a TCP connection from within the namespace. addr must contain a literal IP address, so that the socket is
+// created on the thread that entered the namespace.
 func (ns *Namespace) Dial(ctx context.Context, addr string) (conn net.Conn, err error) {
 	err = onOwnThread(func() (err error) {
 		if ns != nil {

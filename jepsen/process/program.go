@@ -24,7 +24,7 @@ type Program struct {
 	Ops bool
 	// V3 is set if the program supports only etcd's v3 API.
 	V3 bool
-	// Consul is set if the program is Consul, whose API is partially supported by package bench.
+	// Consul is set if the program is Consul.
 	Consul bool
 	// Other is set if the program is not a store. No address or directory flags are passed to it.
 	Other bool
@@ -48,7 +48,7 @@ func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	return Holdfast(path), nil
 }
 
-// Etcd returns the installed etcd, with its v2 API enabled. It returns [ErrNoEtcd] if etcd is not installed.
+// Etcd returns the Program for the etcd in PATH, with its v2 API enabled, or [ErrNoEtcd] if etcd is not installed.
 func Etcd() (Program, error) {
 	p, err := FromPath("etcd")
 	if err != nil {
@@ -98,7 +98,8 @@ func advice(name string) string {
 	return "build it with: make build"
 }
 
-// Command runs the program at path in dir, with input and a newline on its standard input.
+// Command runs the program at path in dir, with input and a newline on its standard input. An error includes the
+// program's output.
 func Command(ctx context.Context, path, dir, input string, words ...string) error {
 	cmd := exec.CommandContext(ctx, path, words...)
 	cmd.Dir, cmd.Stdin = dir, strings.NewReader(input+"\n")

@@ -5,7 +5,6 @@ import (
 	"time"
 )
 
-// startTimeout is how long a test waits for members to start.
 const startTimeout = 30 * time.Second
 
 // TB is the part of testing.TB that the helpers need.
