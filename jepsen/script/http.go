@@ -33,7 +33,7 @@ func newClient(user string) *client {
 	return &client{transport: &http.Transport{MaxIdleConnsPerHost: 1024}, header: http.Header{}, user: user}
 }
 
-// open sends a request to a URL whose path need not be clean or valid, and follows redirects to the clean path.
+// open sends a request with the path exactly as written, even if it is invalid, and follows 301 redirects.
 func (c *client) open(ctx context.Context, method, rawURL string) (*http.Response, error) {
 	const maxRedirects = 3
 	host, path, _ := strings.Cut(strings.TrimPrefix(rawURL, "http://"), "/")
@@ -57,7 +57,6 @@ func (c *client) open(ctx context.Context, method, rawURL string) (*http.Respons
 	return nil, errors.New("too many redirects")
 }
 
-// fetch sends a request and reads the response.
 func (c *client) fetch(ctx context.Context, method, rawURL string) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

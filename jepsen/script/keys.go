@@ -28,7 +28,6 @@ type keySet struct {
 	acked map[string]string
 }
 
-// keyNode is the part of a v2 node that the checks need.
 type keyNode struct {
 	Key, Value    string
 	ModifiedIndex uint64
@@ -44,7 +43,7 @@ func (s *state) keySet(name string) *keySet {
 
 func (s *state) keyClient() *client { return newClient(s.ts.Getenv("HOLDFAST_USERNAME")) }
 
-// put writes a new key. Values vary in length, so that log records do too.
+// put writes a new key and records it if acknowledged. Value lengths vary, to produce log records of different sizes.
 func (k *keySet) put(ctx context.Context, c *client, endpoint string) (key, value string, err error) {
 	n := int(k.last.Add(1))
 	key, value = fmt.Sprintf("%s/%06d", k.dir, n), strconv.Itoa(n)+strings.Repeat("v", n%100)

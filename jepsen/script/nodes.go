@@ -44,7 +44,7 @@ func (s *state) declare(names []string) error {
 	return nil
 }
 
-// node returns a declared node.
+// node returns the named node, and aborts the script if it has not been declared.
 func (s *state) node(name string) *node {
 	n := s.nodes[name]
 	if n == nil {

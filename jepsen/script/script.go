@@ -70,7 +70,6 @@ func verbs() map[string]verb {
 
 type stateKey struct{}
 
-// state is the state of one script.
 type state struct {
 	ts     *testscript.TestScript
 	verbs  map[string]verb
