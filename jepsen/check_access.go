@@ -12,7 +12,7 @@ func (k *permissionCheck) checkAccess() {
 	matched, unclear := make([]bool, len(k.run.Management)), []accessState(nil)
 	for i := 1; i < len(k.rights); i++ {
 		before, s := k.rights[i-1], k.rights[i]
-		if s.Is.Revision != before.Is.Revision+1 { // two changes in one entry
+		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes
 			unclear = append(unclear, s)
 			continue
 		}

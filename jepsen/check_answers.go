@@ -46,7 +46,6 @@ var codesOf = map[Kind][]int{
 	Stream:    {codeEventCleared},
 }
 
-// actionGet is the action in the response to a read.
 const actionGet = "get"
 
 // invalidResponse returns the reason why a response is invalid in any state, or "" if it may be valid. The actions of

@@ -13,14 +13,14 @@ const (
 	cannotRemove = "cannot be removed"
 )
 
-// checkBackups checks that backups are atomic. An acknowledged backup must be restorable as long as its
-// member's disk survives. A failed backup must not be restorable and must leave no files, so that its ID can
-// be reused. If there was no response, either result is valid.
+// checkBackups checks that backups are atomic. An acknowledged backup must be restorable as long as its member's disk
+// survives. A failed backup must not be restorable and must leave no files, so that its ID can be reused. If there was
+// no response, either result is valid.
 //
 // The order checker verifies the restored data.
 func checkBackups(r *Run, _ Limits) Result {
 	c := &collector{checker: "backups"}
-	made := map[string][]*Operation{} // by backup ID; never iterated
+	made := map[string][]*Operation{} // keyed by backup ID
 	for i := range r.History {
 		if o := &r.History[i]; o.Op == Backup {
 			made[o.BackupID] = append(made[o.BackupID], o)

@@ -28,7 +28,8 @@ func checkInvariants(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// checkLog checks that the store index, cluster time, term and clock session never decrease along the log.
+// checkLog checks that each entry's events have consecutive indexes, and that the store index, cluster time, term and
+// clock session do not decrease along the log.
 func checkLog(entries []*Commit, c *collector) {
 	for i, k := range entries {
 		want := k.StoreIndex
@@ -206,7 +207,8 @@ func checkTerms(r *Run, c *collector) {
 	}
 }
 
-// checkVotes checks that a member votes at most once per term, in increasing terms, and only for actual candidates.
+// checkVotes checks that a member votes at most once per term, in increasing terms, and only for members that
+// campaigned in that term.
 func checkVotes(r *Run, c *collector) {
 	type ballot struct {
 		identity

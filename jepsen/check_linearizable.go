@@ -124,8 +124,8 @@ func lastReturn(ops []porcupine.Operation) (at int64) {
 	return at
 }
 
-// resolve uses the committed log to determine the outcome of unknown writes. It also adds writes that are in the log
-// but missing from a truncated history.
+// resolve returns the history without restores, using the committed log to determine the outcome of unknown writes. It
+// also adds writes that are in the log but missing from a truncated history.
 func resolve(r *Run, l *eventLog) History {
 	complete := len(r.Commits) > 0 && l.gap == 0
 	m := findCauses(r, l, nil)

@@ -13,7 +13,7 @@ type MemberRequest struct {
 	// ID is the member ID; for a POST, it comes from the response. Addr is the peer address, such as "10.0.0.4:2380".
 	ID   string `json:"id,omitempty"`
 	Addr string `json:"addr"`
-	// Call and Return use the history's clock.
+	// Call and Return are the times of the request and the response, in nanoseconds on the history's clock.
 	Call   int64  `json:"call"`
 	Return int64  `json:"return"`
 	Status int    `json:"status,omitempty"` // 0 if there was no response
@@ -70,7 +70,6 @@ func votersOf(list []Server) []Server {
 	return slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return !s.Votes })
 }
 
-// lastWhere returns the last element that matches, or nil.
 func lastWhere[T any](list []T, matches func(*T) bool) *T {
 	for i := len(list) - 1; i >= 0; i-- {
 		if matches(&list[i]) {

@@ -24,7 +24,7 @@ func checkElections(r *Run, c *collector) {
 		voter, candidate string
 		term             uint64
 	}
-	given := map[ballot]bool{} // never iterated
+	given := map[ballot]bool{}
 	for i := range r.Votes {
 		v := &r.Votes[i]
 		given[ballot{v.Member, r.member(v.Candidate), v.Term}] = true
@@ -116,8 +116,8 @@ func checkSettled(r *Run, c *collector) {
 	}
 }
 
-// settledServers returns the expected final configuration, in which every member is a voter. It makes allowances for
-// destroyed members, which can neither catch up nor reclaim their address from a clone.
+// settledServers adjusts list for comparison at the end of a run. Destroyed members can neither catch up nor reclaim
+// their address from a clone, so it counts them as voters and omits servers at unknown addresses.
 func settledServers(r *Run, list []Server) []Server {
 	list = slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return len(r.Absent) > 0 && r.Addrs[s.Addr] == "" })
 	for i := range list {

@@ -14,7 +14,7 @@ func (s *serviceCheck) checkReturns() {
 	for _, back := range s.run.Returns() {
 		limit := catchUpTimeouts * s.run.Election
 		if s.run.restoredDuring(back.At, back.At+int64(back.Useless)) {
-			limit += s.run.Election // the restore may have made its snapshot obsolete, requiring a second transfer
+			limit += s.run.Election // a restore can make the snapshot in transit obsolete, requiring a second transfer
 		}
 		switch idle := s.run.withoutProgress(back); {
 		case limit == 0:
@@ -61,7 +61,7 @@ func (r *Run) Returns() []Return {
 		n      int
 	}
 	var out []Return
-	newest, seen := map[string]int{}, map[life]bool{} // never iterated
+	newest, seen := map[string]int{}, map[life]bool{}
 	for _, role := range r.Roles {
 		newest[role.Member] = role.Life
 	}
@@ -75,8 +75,8 @@ func (r *Run) Returns() []Return {
 	return out
 }
 
-// atOtherAddress reports whether the member table listed the member at a clone's address at the given time. The member
-// needs several election timeouts to detect this.
+// atOtherAddress reports whether the member table lacked the member's address at the given time, as happens when a
+// clone has replaced it. The member needs several election timeouts to detect this.
 func (r *Run) atOtherAddress(member string, at int64) bool {
 	var last *Table
 	for i := range r.Tables {

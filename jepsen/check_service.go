@@ -15,8 +15,8 @@ const (
 	settle = 10 * time.Second
 	// outage is the maximum time for which a member may fail one kind of request from one client, for any reason.
 	outage = 5 * time.Second
-	// quietOutage replaces outage if no restart, election or snapshot installation occurs during the failures or
-	// shortly before or after them.
+	// quietOutage is the stricter limit that applies if there is no restart, election or snapshot installation around
+	// the time of the failures.
 	quietOutage  = 1500 * time.Millisecond
 	disturbances = 3 * time.Second
 	// headless is the maximum time that a watch may wait for its response headers, which are sent immediately. One
@@ -99,8 +99,8 @@ func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
 	if s.answeredBy(member, o, time.Second) {
 		return true
 	}
-	// Writes and quorum reads also need a slot in the leader's queue, which clients of other members may fill. If the
-	// member does not get a slot soon, however, it has leaked one of its own.
+	// Writes and quorum reads also need a slot in the leader's queue, which clients of other members may fill. A member
+	// that serves no such request within admissionTimeout, however, has probably leaked a slot of its own.
 	return (service == toChange || service == toRead) && s.answeredBy("", o, time.Second) &&
 		(o.Return+int64(admissionTimeout) > s.run.End || s.answeredBy(member, o, admissionTimeout))
 }
@@ -108,7 +108,8 @@ func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
 // admissionTimeout is how long a member may go without a slot in the leader's queue.
 const admissionTimeout = 5 * time.Second
 
-// answeredBy reports whether member served a request of the same kind as o between o.Call and o.Return+after.
+// answeredBy reports whether member (or any member, if empty) served a request of the same kind as o between o.Call and
+// o.Return+after.
 func (s *serviceCheck) answeredBy(member string, o *Operation, after time.Duration) bool {
 	list := s.answers[answering{member, serviceOf(o.Op)}]
 	i, _ := slices.BinarySearch(list, o.Call)

@@ -40,7 +40,7 @@ type ttlCheck struct {
 	log    *eventLog
 	causes *causes
 	c      *collector
-	// grants holds the intervals that justify late expiry, in order.
+	// grants holds the intervals that justify late expiry, sorted by time.
 	grants []grant
 	// reads holds the sorted times at which a quorum read proved that the cluster could commit.
 	reads []int64
@@ -73,7 +73,7 @@ func (t *ttlCheck) stalls() {
 	}
 }
 
-// silence records the interval between from and to, in which nothing was committed.
+// silence adds an allowance for late expiry for the interval between from and to, in which nothing was committed.
 func (t *ttlCheck) silence(from, to int64) {
 	if settled := t.run.QuietAt + int64(settle); len(t.reads) > 0 && t.reads[len(t.reads)-1] >= settled {
 		to = min(to, settled)
@@ -195,7 +195,7 @@ func sortedBelow(open map[string]*logged, dir string) []string {
 	return keys
 }
 
-// checkDeadline compares a deadline with the requested TTL.
+// checkDeadline checks that the deadline set by g matches the TTL that the client requested.
 func (t *ttlCheck) checkDeadline(g *logged) {
 	o := t.causes.cause(t.run, g.Index)
 	if o == nil {

@@ -5,7 +5,7 @@ import "maps"
 // lifetimes tracks the keys that have a TTL while the log is replayed.
 type lifetimes struct {
 	open  map[string]*logged // the event that set each key's current deadline
-	tops  map[string]int     // number of open keys under each directory
+	tops  map[string]int     // number of keys with a TTL under each directory
 	order []string
 	// archives holds a copy of open for each store index that is restored later.
 	archives map[uint64]map[string]*logged

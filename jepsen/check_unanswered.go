@@ -28,7 +28,7 @@ type Outage struct {
 func checkUnanswered(r *Run, _ Limits) Result {
 	c := &collector{checker: "unanswered"}
 	done, repeated := firstWith(r.Commits), map[string]bool{}
-	for i := range r.History { // the final write of a run is retried until it is acknowledged
+	for i := range r.History { // the final write of a run is retried with the same value, so exempt acknowledged values
 		if o := &r.History[i]; o.Arg != "" && o.Outcome == OK {
 			repeated[o.Arg] = true
 		}
@@ -50,8 +50,8 @@ func checkUnanswered(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// soon is shorter than any request timeout on a leader. It is also the margin around a request within which the
-// leader's role must be stable for the outcome to count as determinable.
+// soon is shorter than any request timeout on a leader. A member that stays leader from this long before a request
+// until this long after it must be able to determine the outcome.
 const soon = time.Second
 
 // knewOutcome reports whether a member returned "outcome unknown" although it could have determined the outcome.

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// watchSlack is the maximum delay in delivering an event over a healthy link. After watchLull without any response, the
-// link is no longer assumed to be healthy. Both are in nanoseconds.
+// watchSlack is the maximum delay in delivering an event over a healthy link. A link is considered unhealthy if no
+// response arrives for watchLull. Both are in nanoseconds.
 const (
 	watchSlack = 500e6
 	watchLull  = 250e6
@@ -141,7 +141,8 @@ func (w *watchCheck) checkBreak(o *Operation) {
 	}
 }
 
-// checkEvent compares the i-th event of a watch with the expected event.
+// checkEvent reports whether event i of the watch is the first matching event at or after index from, and records a
+// finding if not.
 func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	shown, when := &o.Events[i], o.Return
 	if i < len(o.EventsAt) {
@@ -330,10 +331,9 @@ func (t *memberTimes) witness(from int64) *Operation {
 	return t.byCall[t.soonest[i]]
 }
 
-// reachable reports whether a message sent at time sent must have arrived by end, even if the link was interrupted.
-// Without interruptions, it arrives by due. TCP backs off exponentially (RFC 6298, section 5.5), so the delay after an
-// interruption can equal its length and extend into the next one. Interruptions are inferred from gaps between
-// responses.
+// reachable reports whether a message sent at time sent must have arrived by end, given that it would arrive by due on
+// a healthy link. Gaps between responses count as interruptions. TCP backs off exponentially (RFC 6298, section 5.5),
+// so each interruption can delay delivery by its own length after it ends.
 func (t *memberTimes) reachable(sent, due, end int64) bool {
 	i, _ := slices.BinarySearch(t.answers, sent)
 	last := int64(0)

@@ -59,8 +59,8 @@ type Client struct {
 	Token, Made Token
 	// Backups is the location to which the client backs up tables.
 	Backups string
-	// Rand randomizes operations that have a Conduct, and Unread takes over the connections of NeverReads operations.
-	// Both are otherwise optional.
+	// Rand is required for operations that have a Conduct, and drives their random choices. Unread is required for
+	// NeverReads operations, and keeps their connections open.
 	Rand   *rand.Rand
 	Unread *Unread
 
@@ -77,18 +77,16 @@ type Client struct {
 	unreached bool
 }
 
-// Do performs o and returns it with the results filled in. The request is built from Op, Key, Arg,
-// Prev, PrevIndex, TTL, WaitIndex and Recursive. Errors are reported in Outcome, ErrorCode and Error.
+// Do performs o and returns it with the results filled in. The request is built from Op, Key and the other request
+// fields, such as Arg and TTL. Errors are reported in Outcome, ErrorCode and Error.
 //
-// A write fails if the API rejects it or guarantees that it had no effect, if the client cannot connect,
-// or if the client truncates the request (see Conduct). After any other error, including a dead reused
-// connection, its outcome is Unknown. A read without a response fails. A read or listing of a
-// nonexistent key is OK, with Missing set.
+// A write fails if the API rejects it or guarantees that it had no effect, if the client cannot connect, or if the
+// client truncates the request (see Conduct). After any other error, including a dead reused connection, its outcome is
+// Unknown. A read without a response fails. A read or listing of a nonexistent key is OK, with Missing set.
 //
-// A watch returns after one event; a stream runs until it times out or the server ends it. On a timeout
-// or a clean end of the response, both are OK with the events received so far, if any, provided that
-// the response headers have arrived; otherwise they fail. If the connection breaks, a watch fails only
-// if it has received no events.
+// A watch returns after one event; a stream runs until it times out or the server ends it. On a timeout or a clean end
+// of the response, both are OK with the events received so far, if any, provided that the response headers have
+// arrived; otherwise they fail. If the connection breaks, a watch fails only if it has received no events.
 func (c *Client) Do(ctx context.Context, o Operation) Operation {
 	ops := []Operation{o}
 	c.Pipeline(ctx, ops)

@@ -10,10 +10,8 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// accessPath is the path prefix of the auth API.
 const accessPath = "/v2/auth"
 
-// codeUnauthorized is the error code for insufficient permissions.
 const codeUnauthorized = 110
 
 // Users in runs with authentication. A user's password equals the user name unless written as "name:password".

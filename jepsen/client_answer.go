@@ -25,8 +25,8 @@ var ErrAnswer = errors.New("answer not understood")
 // errDenied indicates an error response that guarantees that the request had no effect.
 var errDenied = errors.New("nothing done")
 
-// denied returns the error for a response with an error status and an optional error code. The error wraps errDenied,
-// unless the response reports an unknown outcome or results from a panic, in which case it wraps [ErrAnswer].
+// denied returns the error for an unsuccessful response. The error wraps errDenied if the request definitely had no
+// effect, and [ErrAnswer] if the outcome is unknown, as after a panic in the handler.
 func denied(status, code int, text string) error {
 	kind := errDenied
 	if strings.Contains(text, outcomeUnknown) || code == 0 && (status < 400 || status == fasthttp.StatusInternalServerError) {
@@ -253,7 +253,7 @@ func (o *Operation) met(cause string) {
 	}
 }
 
-// watch reads the body of a watch response incrementally. complete reports whether the body ended cleanly.
+// watch reads the events in a watch response into o as they arrive. complete reports whether the body ended cleanly.
 func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 	stream := c.resp.BodyStream()
 	if stream == nil {
@@ -318,7 +318,7 @@ func garbled(err error) bool {
 	return errors.As(err, &syntax) || errors.As(err, &kind)
 }
 
-// rest returns the secondary fields of the node and its previous state.
+// rest returns the node's expiration time and the metadata of the previous node.
 func (r *reply) rest() Rest {
 	out := Rest{Expires: r.Node.expires()}
 	if n := r.PrevNode; n != nil {

@@ -71,7 +71,8 @@ const (
 	// keptWaiting is the read pause after which a member may close the connection. The simulator never sets
 	// httpd.DefaultWriteTimeout below two seconds.
 	keptWaiting = 1900 * time.Millisecond
-	// keptSending is the corresponding limit for sending a request. A member waits for at least one second.
+	// keptSending is the time spent sending a request after which a member may close the connection. Members wait for
+	// at least one second.
 	keptSending = 900 * time.Millisecond
 	// afterPause is the minimum time that an operation continues after a pause, so that buffered data can arrive.
 	afterPause = time.Second
@@ -107,7 +108,8 @@ func (k Conduct) reading(rng *rand.Rand) reading {
 	return reading{}
 }
 
-// someBytes returns a random length that covers both headers (hundreds of bytes) and streams and listings (thousands).
+// someBytes returns a random byte count below 4096, biased toward small values so that it often falls within the
+// response headers.
 func someBytes(rng *rand.Rand) int { return rng.IntN(16 << rng.IntN(9)) }
 
 // send writes the requests according to the conduct k and returns the number of bytes written.

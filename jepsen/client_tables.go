@@ -127,8 +127,8 @@ type tablesError struct {
 // Error returns the status and body of the response.
 func (r *tablesError) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.why) }
 
-// ask sends a request to the Antfly-compatible API and decodes the response. For an error status, it returns a
-// *tablesError.
+// ask sends a request to the backup and restore API and decodes the response into answer. For an error status, it
+// returns a *tablesError.
 func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, answer any) error {
 	var content []byte
 	if body != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Request variants: parameters or headers that change the form of a request but not its effect. An operation may
-// combine several (see Operation.Ways).
+// Request variants: parameters or headers that change the form of a request, usually without changing its effect. An
+// operation may combine several (see Operation.Ways).
 const (
 	inQuery          = "query"            // the parameters of a PUT or POST are in the URL
 	expects          = "expect"           // Expect: 100-continue
@@ -87,7 +87,6 @@ func (o *Operation) invalidParameter() (parameter string, code int) {
 	return "", 0
 }
 
-// deletes reports whether operations of kind k remove keys.
 func deletes(k Kind) bool { return k == Delete || k == CAD || k == RemoveDir || k == RemoveAll }
 
 // hasForm reports whether key requests of kind k have a form-encoded body.

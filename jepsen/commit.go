@@ -8,7 +8,7 @@ type Commit struct {
 	Member string `json:"member"`
 	// Life is the incarnation number of the member's process, starting at 1.
 	Life int `json:"life"`
-	// At is the true time of application, on the history's clock.
+	// At is the time at which the member applied the entry, in nanoseconds on the history's clock.
 	At       int64  `json:"at"`
 	LogIndex uint64 `json:"log_index"`
 	Term     uint64 `json:"term"`
@@ -59,8 +59,8 @@ type Vote struct {
 type Server struct {
 	ID   string `json:"id"`
 	Addr string `json:"addr"` // peer address, such as "10.0.0.1:2380"
-	// Votes reports whether the member is a voter or, in the member table, whether it has started and should become a
-	// voter.
+	// Votes reports whether the member is a voter. In the member table, it means that the member has started and should
+	// become a voter.
 	Votes bool `json:"votes,omitempty"`
 }
 

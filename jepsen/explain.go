@@ -60,7 +60,7 @@ func explanation[S fmt.Stringer](key string, ops []porcupine.Operation, m porcup
 		return nil
 	}
 	e := &Explanation{Key: key}
-	at := map[called][]int{} // never iterated
+	at := map[called][]int{} // indexes into ops
 	for i := range ops {
 		o := ops[i].Input.(Operation)
 		e.Ops, e.Open = append(e.Ops, o), append(e.Open, ops[i].Return == openEnd)
@@ -101,7 +101,6 @@ type called struct {
 
 func calledBy(o *Operation) called { return called{o.Process, o.Call} }
 
-// longestOrder returns the longest partial linearization.
 func longestOrder(info porcupine.LinearizationInfo) (longest []porcupine.Operation) {
 	for _, part := range info.PartialLinearizationsOperations() {
 		for _, p := range part {
@@ -188,7 +187,6 @@ func (w whole) refusal(o *Operation) string {
 	return fmt.Sprintf("it reported replacing %q from index %d (0 if none), but %s is %s", o.Result, o.PrevModified, o.Key, here)
 }
 
-// listed formats the keys of a listing for a report.
 func listed(nodes []Node) string {
 	names := make([]string, 0, len(nodes)+1)
 	for i := range nodes {

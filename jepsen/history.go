@@ -63,7 +63,8 @@ const (
 	PostAccess   Kind = "post-access"   // creates a token; Result is the token ID
 	DeleteAccess Kind = "delete-access" // deletes a user, role or token, or disables authentication
 
-	// Manage is any other, read-only management request. Key holds the method and URI, such as "GET /v1/agent/self".
+	// Manage is any other management request; it never changes the cluster. Key holds the method and URI, such as "GET
+	// /v1/agent/self".
 	Manage Kind = "manage"
 )
 
@@ -104,14 +105,14 @@ type Operation struct {
 	// Process identifies the client, or one slot in a client's pipeline (see Places). A process has at most one
 	// operation in progress.
 	Process int `json:"process"`
-	// Call and Return are real or virtual nanoseconds since an origin shared by all clients. If the outcome is unknown,
-	// Return is the time at which the client stopped waiting.
+	// Call and Return are the times of the request and the response, in nanoseconds since an origin shared by all
+	// clients. If the outcome is unknown, Return is when the client stopped waiting.
 	Call   int64 `json:"call"`
 	Return int64 `json:"return"`
 
 	Op Kind `json:"op"`
-	// User is the user name that the client sent, or "token" followed by a token ID. It is empty for an unauthenticated
-	// request.
+	// User holds the credentials that the client sent: a user name, "name:password", or "token" followed by a token ID.
+	// It is empty for an unauthenticated request.
 	User string `json:"user,omitempty"`
 	Key  string `json:"key"`
 	// Arg is the value to write. Histories store long values in a short form.
@@ -150,7 +151,8 @@ type Operation struct {
 	Missing bool `json:"missing,omitempty"`
 	// ErrorCode is the errorCode field of the response, or 0 if absent.
 	ErrorCode int `json:"error_code,omitempty"`
-	// Status is the HTTP status. It is set only if it is inconsistent with the body or the body could not be parsed.
+	// Status is the HTTP status. It is set only if it is inconsistent with the body, the body could not be parsed, or a
+	// management request failed.
 	Status int `json:"status,omitempty"`
 	// GaveUp reports whether the client abandoned the operation before receiving a response, because of a timeout, its
 	// Conduct, a pause that exceeded the member's limit, or a failure to send the rest of a Pipeline.
@@ -219,7 +221,7 @@ type Node struct {
 	Deadline int64 `json:"deadline,omitempty"`
 }
 
-// Rest holds the secondary fields of a node and its previous state in a response or event.
+// Rest holds the expiration time of the node in a response or event, and the metadata of the previous node.
 type Rest struct {
 	// Expires is the node's expiration time in Unix nanoseconds, or 0 if it has none. PrevExpires and PrevTTL (in
 	// seconds) describe the previous node.
@@ -253,7 +255,8 @@ type Event struct {
 	// it never expires.
 	Refresh  bool  `json:"refresh,omitempty"`
 	Deadline int64 `json:"deadline,omitempty"`
-	// Offset converts cluster time to the Unix time that members report to clients, in nanoseconds.
+	// Offset is the number of nanoseconds to add to cluster time to obtain the Unix time that members report to
+	// clients.
 	Offset int64 `json:"offset,omitempty"`
 	// Now is the cluster time of the event. It is set only if a later restore in the same entry changed the cluster
 	// time.

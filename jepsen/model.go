@@ -62,7 +62,6 @@ func cut(path string) (name, rest string) {
 	return path, ""
 }
 
-// parent returns the directory that contains path.
 func parent(path string) string {
 	if i := strings.LastIndexByte(path, '/'); i > 0 {
 		return path[:i]

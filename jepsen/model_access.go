@@ -14,8 +14,8 @@ func (a accessState) allows(o *Operation) bool {
 	return a.permits(o, earliest, false)
 }
 
-// denies reports whether the store may deny an operation. Both allows and denies are true around the expiration of a token,
-// and if the decision depends on whether the key is a directory.
+// denies reports whether the store may deny an operation. Both allows and denies return true if a token expires during
+// the operation, or if the decision depends on whether the key is a directory.
 func (a accessState) denies(o *Operation) bool {
 	_, latest := a.run.wallTimes(o.Return)
 	return !a.permits(o, latest, true)

@@ -14,10 +14,9 @@ type logged struct {
 
 // eventLog is the committed log, merged from the commits of all members.
 type eventLog struct {
-	base    []Node    // initial contents of the store; see Run.base
-	events  []logged  // sorted by store index, which jumps when another cluster's archive is restored
-	entries []*Commit // the first commit of each log index, in order, excluding snapshot restores
-	// restores holds the restore events.
+	base     []Node    // initial contents of the store; see Run.base
+	events   []logged  // sorted by store index, which jumps when another cluster's archive is restored
+	entries  []*Commit // the first commit of each log index, in order, excluding snapshot restores
 	restores restores
 	// ringSizes[i] caches the total size of the first i events; see ringStartBySize.
 	ringSizes []int64

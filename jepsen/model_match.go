@@ -220,7 +220,8 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	}
 }
 
-// candidates indexes writes by value, and valueless writes whose index is unknown by key.
+// candidates returns the history indexes of the writes in h. byValue groups writes by their value. byKey groups the
+// writes that have neither a value nor a known store index.
 func candidates(h History) (byValue, byKey map[string][]int) {
 	byValue, byKey = map[string][]int{}, map[string][]int{}
 	for i := range h {

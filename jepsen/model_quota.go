@@ -48,7 +48,8 @@ func (p *replay) applyWithinQuota(g *logged) {
 	}
 }
 
-// exceedsQuota reports whether an otherwise valid write would grow the model beyond the quota, which never changes once it is set.
+// exceedsQuota reports whether an otherwise valid write would grow the model beyond the quota. It assumes that the
+// quota does not change once set.
 func (p *replay) exceedsQuota(o *Operation) bool {
 	quota := p.log.entries[len(p.log.entries)-1].Quota
 	e := Event{Index: o.EtcdIndex + 1, Action: o.action(), Key: o.Key, Value: o.Arg, Dir: o.Op == MakeDir || o.Op == SetDir}

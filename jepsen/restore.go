@@ -40,7 +40,6 @@ func (a *archived) upload(o *Operation) ([]byte, error) {
 	return a.body, nil
 }
 
-// restoring reports whether k restores a snapshot or a table.
 func restoring(k Kind) bool { return k == Restore || k == RestoreTable }
 
 // EventsOf converts the kernel events of an entry. swapped describes the restore that the entry completed, if any.
@@ -120,8 +119,8 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 // Restores are serialized and take effect before they are acknowledged, so the candidate that returned first is
 // preferred.
 //
-// A client whose backup received no response cannot identify the state that it restores, and may have been matched to
-// the wrong event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the
+// If a backup request received no response, the backup's index is unknown, so its restore may have been matched to the
+// wrong event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the
 // operations already visited.
 func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
 	best, until := -1, int64(math.MaxInt64)

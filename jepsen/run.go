@@ -20,8 +20,8 @@ type Run struct {
 	Configurations []Configuration
 	Tables         []Table
 	Joined         []Joined
-	// MemberRequests holds either all membership change requests or none. Silences holds the intervals in which members
-	// definitely could not respond to each other.
+	// MemberRequests holds every membership change request, or is empty if they were not recorded. Silences holds the
+	// intervals in which members definitely could not respond to each other.
 	MemberRequests []MemberRequest
 	Silences       []Silence
 	// Access holds the members' reports of users and roles, ordered by time. Management holds the auth API and Manage
@@ -162,7 +162,6 @@ func (l Limits) orDefaults() Limits {
 	return l
 }
 
-// maxFindings is the maximum number of findings kept per checker.
 const maxFindings = 10
 
 // collector collects the findings of a checker. A nil collector ignores them.

@@ -100,8 +100,8 @@ func (t *tree) hasTable(table string) bool {
 	return false
 }
 
-// inconsistentBackup returns the reason why a restored backup cannot have the index and time that it claims, or "" if
-// it can. A backup is taken between two entries, at most one tick after the cluster time of the first.
+// inconsistentBackup returns the reason why the index and time of a restored backup contradict the log, or "" if they
+// do not. A backup is taken between two entries, at most one tick after the cluster time of the first.
 func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
 	at, next := l.at(e.Archive), l.after(e.Archive)
 	switch {

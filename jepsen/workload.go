@@ -43,7 +43,7 @@ type Env struct {
 	Seed uint64
 	// Bulk, if nonzero, pads half of the values by up to this many bytes, so that log records span disk sectors.
 	Bulk int
-	// Longest makes a few values reach the store's size limit or exceed it by one byte.
+	// Longest makes clients occasionally write values that are at the store's size limit or one byte over it.
 	Longest bool
 	// Restores makes clients occasionally restore the last snapshot that they saved.
 	Restores bool

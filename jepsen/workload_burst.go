@@ -7,8 +7,8 @@ const (
 	burstReads   = 16
 	burstPause   = 12 * time.Millisecond
 	burstTimeout = 60 * time.Millisecond
-	// pollsPerRead scales up the number and rate of long polls, which return at the next change and reuse their
-	// connection.
+	// pollsPerRead multiplies the number and rate of requests in a burst of long polls, which are cheap because they
+	// reuse their connection.
 	pollsPerRead = 3
 	// burstOneIn is the inverse probability that a watcher runs a burst instead of a watch. Other clients run bursts
 	// less often.

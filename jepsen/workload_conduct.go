@@ -32,7 +32,8 @@ const (
 // choices.
 type careless struct {
 	rng *rand.Rand // nil if the client never misbehaves
-	// patient clients stay connected to the same member as long as it is running.
+	// patient reports whether the client uses a long timeout and stays with its member as long as that member is
+	// running.
 	patient bool
 	unread  int
 }
@@ -59,7 +60,6 @@ var (
 	neglects = []Conduct{ReadsSlowly, Pauses, Pauses, Pauses, CutsAnswer, NeverReads, NeverReads, NeverReads}
 )
 
-// conduct picks a random Conduct for the next operation.
 func (c *careless) conduct() Conduct {
 	if c.rng == nil || !c.oneIn(rudeOneIn) {
 		return ""

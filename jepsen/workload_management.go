@@ -168,7 +168,7 @@ func (in *intruders) intrude(v *session) {
 func (in *intruders) reopen() {
 	s := in.admin
 	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK && s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
-		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // both affect whether and how authentication is enabled
+		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // enabling authentication requires root and may create the guest role
 			if s.oneIn(4) {
 				s.perform(Operation{Op: DeleteAccess, Key: path})
 			}
@@ -177,8 +177,8 @@ func (in *intruders) reopen() {
 	}
 }
 
-// revoke revokes the root role from the manager or from a token during an upload. It creates the next token in advance,
-// so that snapshots contain that token.
+// revoke revokes root access from the manager user or a token during a snapshot upload. It creates the next token in
+// advance, so that snapshots contain that token.
 func (in *intruders) revoke() {
 	if s := in.admin; s.oneIn(3) {
 		s.change(putUser(access.UserRequest{User: manager, Password: manager}))

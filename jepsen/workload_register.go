@@ -67,9 +67,8 @@ func workCAS(s *session) {
 // wanderTimeout is the request timeout of the client started by wanders.
 const wanderTimeout = 400 * time.Millisecond
 
-// wanders makes the last of several clients read from random members with a short timeout, and reports whether s is
-// that client. It keeps probing a deposed leader that has not yet stepped down, while other clients are blocked on
-// their first request.
+// wanders reports whether s is the last of several clients and, if so, runs it to completion as a reader of random
+// members. Its short timeout lets it keep probing a deposed leader while the other clients are blocked.
 func (s *session) wanders() bool {
 	if s.index == 0 || s.index != s.env.Clients-1 {
 		return false

@@ -32,7 +32,7 @@ const (
 	deputyPlace   = 9
 	rivalPlace    = 10
 	listenerPlace = 11
-	// overhearFor is how long a watch runs before its permission is revoked, and again after the next write.
+	// overhearFor is how long listen waits after starting a watch, and again after writing the watched key.
 	overhearFor = 30 * time.Millisecond
 	// rivalDelay is the maximum time between the start of a change and a request that races with it.
 	rivalDelay = 8 * time.Millisecond
@@ -120,7 +120,7 @@ func workRights(s *session) {
 		}
 		return
 	}
-	s.careless = careless{} // abandoned requests would rarely change permissions
+	s.careless = careless{} // abandoned requests would make permission changes too rare
 	a := &administrator{session: s, rival: s.visitor(s.ctx, rivalPlace), deputy: s.visitor(s.ctx, deputyPlace), readable: visitKeys[0]}
 	defer a.rival.client.Close()
 	defer a.deputy.client.Close()
@@ -203,7 +203,8 @@ func (a *administrator) probe() {
 	}
 }
 
-// listen watches a key with the given credentials while it calls during and then writes the key.
+// listen starts a watch on key with the given credentials, calls during, and then writes the key while the watch is
+// still open.
 func (a *administrator) listen(k Kind, key, user string, token Token, during func()) {
 	ctx, stop := context.WithCancel(a.ctx)
 	l := a.visitor(ctx, listenerPlace)
@@ -232,7 +233,8 @@ func (a *administrator) overhear() {
 	a.listen(pick(a.session, []Kind{Watch, Stream}), a.readable, c.User, c.Token, func() { a.change(pick(a.session, ways)) })
 }
 
-// withdrawals returns the changes that revoke a role from a client authenticated as user.
+// withdrawals returns alternative requests that each deprive user's credentials of role: changing the password,
+// revoking the role, or deleting the user.
 func withdrawals(user, role, credentials string) []Operation {
 	password := otherPassword
 	if credentials != user {

@@ -29,8 +29,8 @@ const (
 	restoreOneIn = 40
 )
 
-// gone is the threshold below which a failure suggests that the member is down, so the client switches members. After a
-// slower failure the client may stay, in order to observe a deposed leader.
+// gone is the latency below which a failed request suggests that the member is down, so the client switches members.
+// After a slower failure the client may stay, in order to observe a deposed leader.
 const gone = 20 * time.Millisecond
 
 // session is the state of one workload client.
@@ -224,7 +224,6 @@ func (s *session) fresh() string {
 	return v
 }
 
-// pick returns a random element of from.
 func pick[T any](s *session, from []T) T { return from[s.rng.IntN(len(from))] }
 
 // chosen is an operation kind with a selection weight.
@@ -233,7 +232,6 @@ type chosen struct {
 	weight int
 }
 
-// choose picks a random operation kind according to the weights.
 func (s *session) choose(among []chosen) Kind {
 	sum := 0
 	for _, c := range among {
@@ -293,7 +291,6 @@ func (s *session) condition(o *Operation, k seen) bool {
 	return true
 }
 
-// writes reports whether operations of kind k store a value.
 func writes(k Kind) bool {
 	switch k {
 	case Write, Create, Update, CAS, InOrder:

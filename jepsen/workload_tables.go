@@ -15,7 +15,8 @@ const (
 const (
 	// backupsKept is the number of recent backups from which a client restores.
 	backupsKept = 4
-	// tablesPatience is the timeout for a backup or restore. Some requests use briefPatience instead.
+	// tablesPatience is the timeout for a backup or restore. Some requests use a random timeout below briefPatience
+	// instead.
 	tablesPatience = 5 * time.Second
 	briefPatience  = 30 * time.Millisecond
 )
@@ -41,10 +42,8 @@ func (s *session) useBackups() {
 	}
 }
 
-// ownTable returns the table that contains the workload's keys.
 func (s *session) ownTable() string { return s.root[1:] }
 
-// tablesPatience picks a timeout for a backup or restore.
 func (s *session) tablesPatience() time.Duration {
 	if s.looks.IntN(6) == 0 {
 		return time.Duration(s.looks.Int64N(int64(briefPatience)))

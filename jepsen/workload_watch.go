@@ -57,7 +57,6 @@ type watcher struct {
 	from      uint64 // waitIndex of the next watch
 }
 
-// target picks a random key to watch.
 func (w *watcher) target() {
 	of := pick(w.session, keyWorkloads())
 	w.key, w.recursive = "/"+of.name, true
