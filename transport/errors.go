@@ -43,7 +43,8 @@ func IsRefused(err error) bool {
 	return errors.Is(err, ErrRefused) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// IsSettingsError reports whether Dial reached a node but failed because of mismatched TLS settings or secrets.
+// IsSettingsError reports whether err means that Dial reached a node but failed because of mismatched TLS settings,
+// certificates or secrets.
 func IsSettingsError(err error) bool {
 	for _, rejection := range rejections {
 		if errors.Is(err, rejection) {

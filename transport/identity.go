@@ -14,7 +14,7 @@ type ClusterIdentity struct {
 	// Lineage is a random ID generated when a cluster is created. It distinguishes clusters created with the same
 	// flags. It is zero until a lineage is committed on this member.
 	Lineage [16]byte
-	// FeatureLevel indicates which operations the member's build can apply (see kernel.BuildFeatureLevel).
+	// FeatureLevel is the highest feature level that the member's build supports; see kernel.BuildFeatureLevel.
 	FeatureLevel uint16
 }
 

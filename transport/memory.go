@@ -198,7 +198,7 @@ func (a memAddr) String() string { return string(a) }
 type memListener struct {
 	m      *Memory
 	addr   memAddr
-	cond   sync.Cond // on m.mu; signaled when queue or closed changes
+	cond   sync.Cond // uses m.mu; signaled when queue or closed changes
 	queue  []*memConn
 	closed bool
 }

@@ -23,7 +23,7 @@ type memConn struct {
 type memPipe struct {
 	m      *Memory
 	link   memLink
-	cond   sync.Cond // on m.mu; signaled when a field below or the link changes
+	cond   sync.Cond // uses m.mu; signaled when a field below or the link changes
 	buf    []byte
 	ended  bool // the writing end is closed: readers get io.EOF when buf is empty
 	broken bool // the reading end is closed: writers get an error

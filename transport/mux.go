@@ -13,7 +13,7 @@ import (
 // Mux routes inbound connections to per-protocol listeners based on their preambles. It is safe for concurrent use.
 type Mux struct {
 	ls   []net.Listener // at least one
-	done chan struct{}  // closed when the mux accepts no more connections
+	done chan struct{}  // closed when the mux stops accepting connections
 	wg   sync.WaitGroup
 
 	mu        sync.Mutex
@@ -90,7 +90,7 @@ func (m *Mux) OnReject(f func(peer net.Addr, cause error)) {
 	m.rejection = f
 }
 
-// Peer returns the identity that the peer of an accepted connection has sent.
+// Peer returns the identity sent by the peer of c, or the zero identity if c was not accepted by a Mux.
 func (m *Mux) Peer(c net.Conn) ClusterIdentity {
 	if pc, ok := c.(peerConn); ok {
 		return pc.peer
@@ -189,8 +189,8 @@ type pendingConn struct {
 	share *fair.Share[*pendingConn]
 }
 
-// awaitPreamble starts reading the preamble of c. If too many connections are pending, it closes the oldest one from
-// the address that has the most.
+// awaitPreamble starts reading the preamble of c. At MaxPending, it first closes the oldest connection of the host with
+// the most pending connections.
 func (m *Mux) awaitPreamble(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -322,7 +322,7 @@ func (ml *muxListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close closes the queued connections. The mux and its port stay open.
+// Close closes the listener and its queued connections. The mux and its port stay open.
 func (ml *muxListener) Close() error {
 	ml.mu.Lock()
 	defer ml.mu.Unlock()

@@ -115,10 +115,10 @@ func readPreamble(r io.Reader) (preamble, error) {
 	return p, nil
 }
 
-// DialProto opens a proto connection to the peer port at addr and returns the peer's identity. If the peer belongs to
-// another cluster, the error wraps [ErrForeign]. If the peer does not serve proto, it closes the connection and the
-// first read returns io.EOF. A peer with an agent certificate can serve only gossip; for other protocols the error
-// wraps [ErrAgentCertificate].
+// DialProto opens a proto connection to the peer port at addr and returns the peer's identity. If the peer rejects self
+// as belonging to another cluster, the error wraps [ErrForeign]. If the peer does not serve proto, it closes the
+// connection and the first read returns io.EOF. A peer with an agent certificate can serve only gossip; for other
+// protocols the error wraps [ErrAgentCertificate].
 func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
 	c, err = dialAndHandshake(ctx, nw, addr, func(c net.Conn) (err error) {
 		if proto != ProtoGossip && IsAgent(c) {
@@ -157,7 +157,7 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	}
 	switch {
 	case !stop():
-		err = ctx.Err() // the cancellation caused err
+		err = ctx.Err() // ctx was canceled, which closed c
 	case bounded && errors.Is(err, os.ErrDeadlineExceeded):
 		err = context.DeadlineExceeded // the context's deadline expired first
 	}

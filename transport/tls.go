@@ -20,12 +20,13 @@ type TLSConfig struct {
 	Client func() *tls.Config
 	// PeerPort enables detection of agent certificates; see [IsAgent].
 	PeerPort bool
-	// Optional accepts plaintext connections and falls back to plaintext if a TLS dial fails, which allows a rolling
-	// upgrade to TLS. It offers no protection against an active attacker.
+	// Optional accepts plaintext connections, and makes Dial fall back to plaintext if the TLS handshake fails. It
+	// allows a rolling upgrade to TLS, but offers no protection against an active attacker.
 	Optional bool
 	// Plain, if not nil, is called with the TLS error when Dial falls back to plaintext.
 	Plain func(addr string, cause error)
-	// Refused, if not nil, is called for each accepted connection whose handshake has failed.
+	// Refused, if not nil, is called when the handshake of an accepted connection fails, unless the connection was
+	// simply closed.
 	Refused func(peer net.Addr, cause error)
 }
 

@@ -70,8 +70,8 @@ func IsTLS(c net.Conn) bool {
 	return ok && t.state.Load() == tlsEstablished
 }
 
-// agentAddr is the remote address of a peer with an agent certificate. The address carries this mark because every
-// wrapper of a connection passes it through, so no wrapper can make an agent look like a member.
+// agentAddr is the remote address of a peer with an agent certificate. Marking the address instead of the connection
+// ensures that wrapping the connection cannot make an agent look like a member.
 type agentAddr struct{ net.Addr }
 
 // RemoteAddr implements net.Conn.

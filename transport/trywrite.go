@@ -35,9 +35,9 @@ func NewTryWriter(c net.Conn) *TryWriter {
 	return w
 }
 
-// TryWrite writes as much of p as possible without blocking. A short write with a nil error means that the connection
+// TryWrite writes as much of p as possible without blocking. A short write with a nil error means that the send buffer
 // is full. For unsupported connection types it always returns 0. It must not be called concurrently with itself or with
-// Write.
+// the connection's Write.
 func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	switch {
 	case w.own != nil:

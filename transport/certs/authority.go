@@ -74,7 +74,7 @@ const (
 	Agent Kind = "holdfast-agent"
 )
 
-// KindOf returns the kind of a certificate.
+// KindOf returns the kind in c's organizational units, or User if there is none. Agent takes precedence over Member.
 func KindOf(c *x509.Certificate) Kind {
 	for _, kind := range []Kind{Agent, Member} {
 		if slices.Contains(c.Subject.OrganizationalUnit, string(kind)) {
@@ -117,7 +117,7 @@ func SelfSigned(hosts []string) (Issued, error) {
 // renewBefore is how long before expiry a self-signed certificate is replaced.
 const renewBefore = 30 * 24 * time.Hour
 
-// Covers reports whether certFile holds a certificate that is valid for all hosts and is not due for renewal.
+// Covers reports whether certFile and keyFile hold a key pair that is valid for all hosts and is not due for renewal.
 func Covers(certFile, keyFile string, hosts []string) bool {
 	pair, _, err := readCertificate(certFile, keyFile)
 	return err == nil && checkValidity(certFile, pair.Leaf) == nil && time.Until(pair.Leaf.NotAfter) > renewBefore &&

@@ -18,9 +18,9 @@ type Expiry struct {
 	NotAfter time.Time
 }
 
-// Expiries returns the expiry times of the certificate and CA files in use. A chain expires with its earliest
-// certificate. A CA bundle keeps its old CA during a rotation, so it expires with the latest issuer of the store's
-// certificate, or with its latest CA if none is an issuer.
+// Expiries returns the expiry times of the certificate and CA files in use. For the certificate file, it reports the
+// earliest expiry in the chain. For the CA file, which keeps old CAs during a rotation, it reports the latest expiry
+// among the chain's issuers, or among all CAs if none is an issuer.
 func (s *Store) Expiries() (list []Expiry) {
 	l := s.now()
 	if s.options.CertFile != "" {

@@ -133,8 +133,8 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 	return lists, nil
 }
 
-// check returns an error if a certificate of the connection's peer is revoked. That includes an intermediate CA that the
-// peer did not send because it is in the CA file.
+// check returns an error if any certificate in the peer's chains is revoked, including intermediate CAs from the local
+// CA file.
 func (l revocationList) check(state tls.ConnectionState) error {
 	for _, c := range slices.Concat(state.PeerCertificates, slices.Concat(state.VerifiedChains...)) {
 		if l[certificateID{string(c.RawIssuer), c.SerialNumber.String()}] {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// replacedSuffix is the suffix of the file that keeps certificates replaced by renewal. They share the current
-// certificate's key, so Revoke revokes them too.
+// replacedSuffix names the file that stores a certificate's previous versions. They share its key, so Revoke revokes
+// them too.
 const replacedSuffix = ".replaced"
 
 // Renew replaces certFile with a certificate that expires after life or with the CA, whichever is earlier, and returns
@@ -43,7 +43,8 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	return next.NotAfter, replace(certFile, encodeCertificates(chain))
 }
 
-// keepReplaced records a certificate that is about to be renewed, unless it is revoked.
+// keepReplaced saves old, which is about to be renewed, in the replacedSuffix file. It fails if old is revoked in
+// listFile.
 func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
 	lists, err := parseRevocations(listFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

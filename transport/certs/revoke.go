@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Revoke adds a certificate and its predecessors with the same key to the CA's CRL, creating the CRL if necessary.
+// Revoke adds the certificate in certFile, and its predecessors with the same key, to the CRL in listFile. It creates
+// listFile if necessary.
 func (a *Authority) Revoke(listFile, certFile string) error {
 	chain, err := a.readIssued(certFile)
 	if err != nil {

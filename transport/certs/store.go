@@ -12,10 +12,10 @@ import (
 
 // Options configures the certificates of a port. All files are PEM-encoded.
 type Options struct {
-	// CertFile and KeyFile hold this node's certificate and key. CertFile can include intermediate CAs. Without them,
-	// the store can only connect to servers that do not require a client certificate.
+	// CertFile and KeyFile hold this node's certificate and key. CertFile can include intermediate CAs. Without them or
+	// SelfSigned, the store can only connect to servers that do not require a client certificate.
 	CertFile, KeyFile string
-	// SelfSigned generates an in-memory certificate instead of using CertFile. The peer must skip verification or
+	// SelfSigned generates an in-memory certificate if CertFile is empty. The peer must skip verification or
 	// authenticate this node by other means.
 	SelfSigned bool
 	// CAFile holds the trusted CAs. If it is empty, the system roots are used.
@@ -35,7 +35,8 @@ type Options struct {
 	Dials bool
 	// NoAgentServers rejects servers with an agent certificate, which could impersonate a member on the same host.
 	NoAgentServers bool
-	// Tolerate, if not nil, is called when a client certificate fails verification. The client is then accepted anyway.
+	// Tolerate, if not nil, relaxes VerifyClients: a client that fails verification is accepted, and Tolerate is called
+	// with the error.
 	Tolerate func(cause error)
 	// TrustAnyServer disables verification of server certificates.
 	TrustAnyServer bool
@@ -99,7 +100,7 @@ func (s *Store) Server() *tls.Config { return s.now().server }
 // Client returns the current TLS configuration for outbound connections.
 func (s *Store) Client() *tls.Config { return s.now().client }
 
-// Kind returns the kind of the store's own certificate.
+// Kind returns the kind of the store's own certificate, or User if it has none.
 func (s *Store) Kind() Kind {
 	if own := s.now().certificate; own != nil {
 		return KindOf(own.Leaf)
@@ -289,7 +290,7 @@ func checkValidity(file string, c *x509.Certificate) error {
 	return nil
 }
 
-// maxFileBytes is the maximum file size. A bundle of all public CAs is about 250 KiB.
+// maxFileBytes limits certificate, key and CRL files. A bundle of all public CAs is about 250 KiB.
 const maxFileBytes = 4 << 20
 
 func readFile(name string) ([]byte, error) {

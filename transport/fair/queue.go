@@ -53,8 +53,8 @@ func (q *Queue) Rejects(c Client) bool {
 	return true
 }
 
-// isFull reports whether c cannot queue another caller. In a full queue, c can evict a waiter of a client that has at
-// least two more waiters.
+// isFull reports whether another caller from c must be rejected. A full queue still admits c if another client has at
+// least two more waiters, one of which is then evicted.
 func (q *Queue) isFull(c Client) bool {
 	if q.waiters.Held(c) >= q.WaitingPerClient {
 		return true

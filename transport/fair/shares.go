@@ -32,7 +32,7 @@ type Shares[T any] struct{ root Share[T] }
 type Share[T any] struct {
 	item     T
 	name     string
-	weight   int // including all descendants
+	weight   int // total weight of the subtree
 	parent   *Share[T]
 	element  *list.Element // this node's element in parent.children
 	children list.List     // elements are *Share[T], oldest first
@@ -99,9 +99,9 @@ func (n *Share[T]) total() int {
 	return n.weight
 }
 
-// Largest returns the items, oldest first, of the client to preempt when c needs more: the largest origin on the
-// largest host. In a tie, c is chosen. lead is how much more that client holds than c, compared by host if their hosts
-// differ.
+// Largest selects the client to preempt in favor of c, and returns its items, oldest first. It picks the largest origin
+// on the largest host, preferring c in a tie. lead is how much more that client holds than c; if their hosts differ,
+// the host totals are compared.
 func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 	n, own := &s.root, &s.root
 	for _, name := range [...]string{c.Host, c.Origin} {
@@ -126,7 +126,7 @@ func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 	return func(yield func(T) bool) { n.walk(yield) }, lead
 }
 
-// All returns all items.
+// All returns an iterator over the items of all clients.
 func (s *Shares[T]) All() iter.Seq[T] { return func(yield func(T) bool) { s.root.walk(yield) } }
 
 func (n *Share[T]) walk(yield func(T) bool) bool {

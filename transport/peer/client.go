@@ -24,7 +24,7 @@ type Client struct {
 	RequireTLS bool
 }
 
-// Error is the error of a call.
+// Error describes a failed RPC.
 type Error struct {
 	// Peer is the identity that the peer has sent, or zero if the call failed before that.
 	Peer transport.ClusterIdentity
@@ -100,7 +100,7 @@ type Reply[R any] struct {
 	Err   error
 }
 
-// CallAll calls the method on several nodes: see [Gather].
+// CallAll calls the method concurrently on the nodes at addrs; see [Gather].
 func (m Method[P, R]) CallAll(ctx context.Context, c Client, addrs []string, params P) iter.Seq[Reply[R]] {
 	return Gather(ctx, addrs, func(ctx context.Context, addr string) (R, error) { return m.Call(ctx, c, addr, params) })
 }

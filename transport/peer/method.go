@@ -18,7 +18,7 @@ type Service struct {
 type Access int
 
 const (
-	// Members requires member credentials and the server's cluster ID.
+	// Members requires member credentials and a cluster ID that matches the server's.
 	Members Access = iota
 	// Servers requires member credentials, but no cluster ID.
 	Servers

@@ -46,7 +46,7 @@ type method struct {
 	call   func(context.Context, Caller, json.RawMessage) (any, error)
 }
 
-// NewServer returns a server for a service on the peer port. Connections wait until [Server.Serve] is called. The timeout
+// NewServer returns a server for a service on the peer port. Connections are queued until [Server.Serve] is called. The timeout
 // bounds each call, including the transfer of its messages.
 func NewServer(service Service, mux *transport.Mux, timeout time.Duration) *Server {
 	return &Server{service, mux, mux.Listener(service.Proto), timeout, map[string]method{}}

@@ -37,8 +37,8 @@ func startedPeer(command any) (raft.ServerID, bool) {
 	return raft.ServerID(r.ID), true
 }
 
-// onPeerStarted is called when a peer announces its start. All earlier requests to the peer are lost, including
-// InstallSnapshot. After a power failure, this server has no other way to detect that.
+// onPeerStarted abandons all earlier requests to a peer that has announced its start, including InstallSnapshot. A peer
+// that loses power does not close its connections, so those requests would otherwise wait until they time out.
 func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	if it := t.current.Load(); it != nil {
 		it.abandonRequests(peer)

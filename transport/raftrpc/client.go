@@ -160,7 +160,7 @@ func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time
 	return nil
 }
 
-// putIdle keeps a connection for the next RPC of its class to the same peer.
+// putIdle keeps a heartbeat or AppendEntries connection for reuse, and closes any other connection.
 func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
 	if rc.class != ClassHeartbeat && rc.class != ClassAppend {
 		t.closeConn(rc.conn, false)

@@ -139,7 +139,7 @@ func (d *decoder) envelope() envelope {
 	return envelope{target: target, timeout: time.Duration(min(ms, uint64(maxRaftWait.Milliseconds()))) * time.Millisecond}
 }
 
-// checkConfiguration returns an error if b is not a valid configuration, on which raft would panic.
+// checkConfiguration returns an error if b is not a valid configuration, because raft would panic when decoding it.
 func checkConfiguration(b []byte) (err error) {
 	if len(b) > maxConfigurationBytes {
 		return fmt.Errorf("configuration is too large (%d bytes, limit %d): %w", len(b), maxConfigurationBytes, ErrFrame)

@@ -11,9 +11,9 @@ import (
 
 // Default timeouts for [Config].
 const (
-	// DefaultHeartbeatTimeout is twice the daemon's raft heartbeat timeout (500 ms).
+	// DefaultHeartbeatTimeout is twice the daemon's 500 ms raft heartbeat timeout.
 	DefaultHeartbeatTimeout = time.Second
-	// DefaultVoteTimeout is twice the daemon's election timeout, after which a vote is useless.
+	// DefaultVoteTimeout is twice the daemon's election timeout. A later response would be useless.
 	DefaultVoteTimeout = time.Second
 	// DefaultAppendTimeout leaves a follower enough time for a slow fsync.
 	DefaultAppendTimeout = 10 * time.Second
@@ -25,9 +25,9 @@ const (
 	DefaultIdleTimeout = time.Minute
 )
 
-// TermOnly is the raft.LogType that the log store returns for the last entry of the latest snapshot after that entry
-// has been compacted, when only its index and term are known. raft can include such an entry in a request if the log is
-// compacted while it reads the entries. The entry is never sent, and inbound requests that contain one are rejected.
+// TermOnly is the raft.LogType of a placeholder that has only an index and a term. The log store returns it for the
+// last entry of the latest snapshot once that entry is compacted. raft can put a placeholder in a request that races
+// with compaction. Such a request is never sent, and is rejected if received.
 const TermOnly raft.LogType = 255
 
 // Config configures a [Transport]. Fields without a default are required.

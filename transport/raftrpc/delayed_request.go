@@ -32,8 +32,8 @@ type delayedRequest struct {
 	retry chan struct{} // signaled when the request can be resent or may be obsolete
 }
 
-// delayAppend is called with an AppendEntries that failed with err. If the peer is unresponsive it
-// waits and sends the request again. It returns the error of the last attempt.
+// delayAppend handles an AppendEntries that failed with err. If the peer is unresponsive, it waits for the peer to
+// recover and resends the request without entries. It returns the error of the last attempt.
 func (it *instanceTransport) delayAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, err error) error {
 	d := it.t.delayIfUnresponsive(args.Term, id, target)
 	if d == nil {

@@ -65,7 +65,7 @@ func (it *instanceTransport) endTurn() { <-it.turn }
 func (it *instanceTransport) callRaft(rpc raft.RPC, timer *lazyTimer) (any, error) {
 	respCh := make(chan raft.RPCResponse, 1) // buffered so that raft never blocks
 	rpc.RespChan = respCh
-	if err := it.ctx.Err(); err != nil { // checked first, or select could choose the consumer of a retired instance
+	if err := it.ctx.Err(); err != nil { // check first, so that select cannot deliver to a retired instance
 		return nil, it.closeCause(err)
 	}
 	if err := it.sendToRaft(rpc, timer); err != nil {

@@ -22,8 +22,7 @@ var (
 	ErrFrame = errors.New("malformed raft frame")
 	// ErrSnapshotBody means that a snapshot is shorter or longer than declared.
 	ErrSnapshotBody = errors.New("snapshot body does not match its declared size")
-	// ErrUnverifiedCommit means that a request's commit index lies beyond the last entry that the
-	// request checks or appends.
+	// ErrUnverifiedCommit means that a request's commit index is beyond both its previous index and its entries.
 	ErrUnverifiedCommit = errors.New("commit index exceeds the last verified log index")
 	// ErrTermOnly means that raft tried to send a compacted entry. Nothing was sent, and raft will send a snapshot
 	// instead.

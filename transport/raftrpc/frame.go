@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// A frame consists of a header and a payload; see doc.go for the layout. The checksum covers both. Without it, a
-// follower would store corruption that TCP's 16-bit checksum misses under a new, valid checksum.
+// A frame consists of a header and a payload; see doc.go for the layout. A checksum covers both, because TCP's 16-bit
+// checksum can miss corruption that a follower would then store permanently.
 const (
 	frameVersion = 1
 	headerBytes  = 16
@@ -59,8 +59,8 @@ type header struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// startFrame appends a header without length and checksum. finishFrame fills them in when the
-// payload is complete; start is the length that b had before startFrame.
+// startFrame appends a header with a zero length and checksum. After appending the payload, call finishFrame with the
+// header's offset to fill them in.
 func startFrame(b []byte, k kind, request uint32) []byte {
 	b = append(b, frameVersion, byte(k), 0, 0)
 	b = binary.LittleEndian.AppendUint32(b, request)

@@ -35,13 +35,12 @@ type lastContact struct {
 	heartbeatTime time.Time // when the heartbeat began
 }
 
-// suppressDivisor divides Config.HeartbeatTimeout to give the period for which an acknowledged replication request
-// suppresses heartbeats. In the daemon this is 1 s / 10 = 100 ms. raft's heartbeat timeout is 500 ms and it sends a
-// heartbeat every 50 to 100 ms, so the period equals the longest heartbeat interval.
+// An acknowledged replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon
+// this is 100 ms, the longest interval between raft's heartbeats.
 const suppressDivisor = 10
 
-// keepOpenDivisor divides Config.IdleTimeout to give the interval at which a heartbeat is sent to keep its connection
-// open. A connection is not reused after half of IdleTimeout.
+// A heartbeat is sent at least every Config.IdleTimeout/keepOpenDivisor to keep its connection in use. A connection
+// that is idle for half of IdleTimeout is not reused.
 const keepOpenDivisor = 4
 
 // recordSuccess records that a peer acknowledged a request that started at begin.

@@ -104,7 +104,7 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 	return nil
 }
 
-// serveInstall handles an InstallSnapshot and closes its connection.
+// serveInstall handles an InstallSnapshot. It always returns an error, so that the caller closes the connection.
 func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	to, req, err := decodeInstallRequest(f.payload)
 	if err != nil {

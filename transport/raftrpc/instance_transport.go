@@ -123,17 +123,17 @@ func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerA
 	return err
 }
 
-// ChangingAddress reports appends to a peer's previous address as failed until done is called. Use it around a
-// configuration change that updates the address. After a successful append, raft v1.8.0 reads its peer record without a
-// lock, which would race with the change; failed appends are retried. Calls must not overlap.
+// ChangingAddress makes appends to a peer's previous address report failure until done is called. Use it around a
+// configuration change that updates the address. This avoids a data race in raft v1.8.0, which reads the peer's record
+// without a lock after a successful append. Calls must not overlap.
 func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
 	t.moving.Store(&peer)
 	return func() { t.moving.Store(nil) }
 }
 
-// checkTerm blocks requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit, so
-// they could send the next leader's entries, snapshot or commit index under the old term. raft updates its term before
-// changing any of these, so a request that passes this check is safe.
+// checkTerm rejects requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit,
+// so they could send the next leader's entries, snapshot or commit index under the old term. raft updates its term
+// before changing any of these, so a request that passes this check is safe.
 func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 	if it.t.cfg.CurrentTerm() > term {
 		return fmt.Errorf("raftrpc: request to %s: term %d has ended: %w", id, term, raft.ErrNotLeader)
@@ -236,7 +236,7 @@ func (it *instanceTransport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress
 	return []byte(addr)
 }
 
-// DecodePeer decodes an address from EncodePeer.
+// DecodePeer decodes an address from EncodePeer, dropping any ID that [Qualify] appended.
 func (it *instanceTransport) DecodePeer(b []byte) raft.ServerAddress {
 	return HostPort(raft.ServerAddress(b))
 }

@@ -28,8 +28,8 @@ const (
 	maxSmallBytes = 8 << 10
 	// maxErrorBytes is the length to which error text is truncated before it is sent.
 	maxErrorBytes = 1 << 10
-	// chunkBytes is the size of every chunk of a snapshot but the last. With InstallProgressTimeout
-	// it determines the slowest sender that is accepted.
+	// chunkBytes is the size of every snapshot chunk but the last. Together with InstallProgressTimeout, it sets the
+	// minimum transfer rate.
 	chunkBytes = 256 << 10
 	// firstReadBytes is the initial buffer size for a frame. The buffer doubles as data arrives, so a header that
 	// declares a large length costs little memory.

@@ -66,7 +66,7 @@ type peerStatus struct {
 	aborted bool
 }
 
-// onRequest is called when a request is about to be sent on a connection.
+// onRequest registers a non-heartbeat AppendEntries as in flight. Call it just before sending any request.
 func (t *Transport) onRequest(rc *rpcConn, now time.Time) {
 	if rc.class != ClassAppend {
 		return

@@ -39,7 +39,7 @@ type progressTable struct {
 	peers map[raft.ServerID]*Progress
 }
 
-// record records that the peer at addr accepted r, which was sent at the given time.
+// record updates the progress of the peer at addr after it accepted r, which was sent at began.
 func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raft.AppendEntriesRequest, began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,7 +63,7 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 	if began.After(last.Heard) {
 		last.Heard = began
 	}
-	if committed := r.LeaderCommitIndex; committed > 0 && matchIndex(r) >= committed && began.After(last.CaughtUp) { // 0 in a heartbeat
+	if committed := r.LeaderCommitIndex; committed > 0 && matchIndex(r) >= committed && began.After(last.CaughtUp) { // committed is 0 in a heartbeat
 		last.CaughtUp = began
 	}
 }

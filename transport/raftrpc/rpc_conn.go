@@ -25,8 +25,8 @@ type rpcConn struct {
 	addr        raft.ServerAddress
 	peer        raft.ServerID // the target of the last request
 	lastRequest uint32        // number of the last request
-	idleSince   time.Time     // when it became idle
-	sentAt      time.Time     // when its request was sent; guarded by the transport's mu
+	idleSince   time.Time     // when the connection became idle
+	sentAt      time.Time     // when the last request was sent; guarded by the transport's mu
 }
 
 func newRPCConn(c net.Conn) *rpcConn { return &rpcConn{conn: c, br: bufio.NewReader(c)} }

@@ -123,7 +123,7 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 }
 
 // readRequest reads one frame. The header must arrive within IdleTimeout; the payload's deadline depends on its length.
-// It returns io.EOF if either side closes the connection between frames, in which case the peer will redial.
+// It returns io.EOF if the connection is closed or times out between frames.
 func (t *Transport) readRequest(rc *rpcConn, reserve func(int) error) (frame, error) {
 	if err := rc.conn.SetReadDeadline(time.Now().Add(t.cfg.IdleTimeout)); err != nil {
 		return frame{}, err

@@ -66,7 +66,7 @@ type Stats struct {
 	Faults
 }
 
-// Faults counts rejected connections and requests.
+// Faults counts connections closed because of errors, and requests that were rejected or stale.
 type Faults struct {
 	ClosedBadFrame      uint64 // connections closed because of an invalid or oversized frame
 	ClosedTruncated     uint64 // connections closed in the middle of a frame
@@ -88,7 +88,6 @@ func (t *Transport) Stats() Stats {
 	return s
 }
 
-// counters holds the counters reported by Stats.
 type counters struct {
 	mu sync.Mutex
 	Faults
@@ -204,7 +203,7 @@ type Latency struct {
 	StandardDeviation float64 // population standard deviation
 }
 
-// PeerStats returns statistics for each server that this transport has sent an AppendEntries to, sorted by ID.
+// PeerStats returns statistics for each server that has been sent a non-heartbeat AppendEntries, sorted by ID.
 func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 
 // peerTable holds the PeerStats of each follower, sorted by ID.

@@ -19,7 +19,7 @@ type Transport struct {
 	cfg    Config
 	ctx    context.Context // canceled when the transport is closed
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // the accept loop, the inbound connections, and the goroutines started by run
+	wg     sync.WaitGroup // tracks the accept loop, inbound connections, and goroutines started by run
 
 	lastNumber  atomic.Uint64
 	onConfirmed atomic.Pointer[func(peer raft.ServerID, term, number uint64)]
@@ -85,9 +85,9 @@ func (t *Transport) attach(it *instanceTransport) {
 func (t *Transport) LastRequestNumber() uint64 { return t.lastNumber.Load() }
 
 // OnConfirmed sets a callback for each successful AppendEntries response, including heartbeats, that does not carry a
-// higher term. It proves that the peer accepted this server as the leader of term after the request was numbered. The
-// callback runs on raft's calling goroutine before raft sees the response, and must not block. A later call replaces
-// it; nil removes it.
+// higher term. Such a response proves that the peer accepted this server as the leader of term after the request was
+// numbered. The callback runs before raft sees the response, and must not block. A later call replaces the callback;
+// nil removes it.
 func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64)) {
 	if f == nil {
 		t.onConfirmed.Store(nil)
