@@ -17,7 +17,7 @@ type mount struct {
 	life  uint64
 }
 
-// enter starts an operation. If it returns an errno the operation has failed.
+// enter starts an operation and calls Hooks.Before. A nonzero Errno in the result means that the operation must fail.
 func (m *mount) enter(op Op, path string) Fault {
 	dead := Fault{Errno: sys.EIO}
 	if m.life != m.d.life {
@@ -35,7 +35,7 @@ func (m *mount) done(op Op, path string, a, b int64, errno sys.Errno) sys.Errno 
 	return errno
 }
 
-// stat returns the metadata of n and reports all of it to the hooks.
+// stat returns the metadata of n and reports it to Hooks.After.
 func (m *mount) stat(path string, n *inode) (wsys.Stat_t, sys.Errno) {
 	st := n.stat()
 	data := append([]byte(path), 0)
@@ -142,7 +142,7 @@ func (m *mount) mkdir(path string, perm fs.FileMode) sys.Errno {
 	return 0
 }
 
-// Chmod implements sys.FS. The bits are kept, not enforced.
+// Chmod implements sys.FS. Permissions are recorded but not enforced.
 func (m *mount) Chmod(path string, perm fs.FileMode) sys.Errno {
 	errno := m.enter(OpChmod, path).Errno
 	if errno == 0 {

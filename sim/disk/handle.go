@@ -199,7 +199,7 @@ func (h *handle) Seek(offset fileOffset, whence int) (fileOffset, sys.Errno) {
 	return h.offset, h.after(OpSeek, h.offset, int64(whence), nil, 0)
 }
 
-// Readdir implements sys.File. The names are sorted.
+// Readdir implements sys.File. Entries are sorted by name.
 func (h *handle) Readdir(n int) ([]sys.Dirent, sys.Errno) {
 	errno := h.enter(OpReaddir).Errno
 	if errno == 0 && !h.node.isDir() {

@@ -2,10 +2,10 @@ package disk
 
 import "github.com/tetratelabs/wazero/experimental/sys"
 
-// Op is the type of an operation in Hooks.
+// Op identifies the file system operation that is reported to Hooks.
 type Op uint8
 
-// The types of operations.
+// File system operations.
 const (
 	OpOpen Op = iota + 1
 	OpStat

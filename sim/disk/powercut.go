@@ -14,7 +14,7 @@ const (
 	KeptStart   Mode = "kept start" // like KeptSome, but a prefix of each file's changed sectors persists
 )
 
-// Loss counts what a power cut lost.
+// Loss summarizes the data lost in a power cut.
 type Loss struct {
 	Mode    Mode
 	Sectors int   // sectors that were reverted or lost
@@ -150,7 +150,8 @@ func (f *file) firstSectors(base []byte, by *dice) []byte {
 	return out
 }
 
-// survivingSize draws a length: the old one, the new one, or a sector boundary in between.
+// survivingSize picks the file's length after a power cut: the old length was, the current length, or a sector boundary
+// in between.
 func (f *file) survivingSize(was int, by *dice) int {
 	is := len(f.data)
 	if is <= was {

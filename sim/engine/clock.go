@@ -5,10 +5,8 @@ import "math/bits"
 // readingNanos is the virtual time consumed by each clock reading, so that a busy-wait loop terminates.
 const readingNanos = 40
 
-// MaxDriftPPM is ρ, the largest rate error of any clock, in
-// parts per million. No fault makes a clock run faster than that: in any interval of true time a
-// monotonic clock advances by at most 1 + ρ times its length. A clock can be slower, because it can
-// stall.
+// MaxDriftPPM is ρ, the maximum rate error of a clock, in parts per million. Even with faults, a monotonic clock
+// advances by at most (1 + ρ)·t in t nanoseconds of virtual time. There is no lower bound, because a clock can stall.
 const MaxDriftPPM = 10_000
 
 const million = 1_000_000
@@ -21,9 +19,9 @@ const million = 1_000_000
 // must not query times before the last change. A process's local time can precede that change by a few nanoseconds; it
 // then gets the reading at the time of the change.
 type clock struct {
-	bootNanos int64 // the monotonic clock at virtual time 0
-	wallNanos int64 // how far the wall clock is ahead of the true time, without the rate error; may be negative
-	stepped   bool  // the wall clock has been set
+	bootNanos int64 // monotonic clock reading at virtual time 0
+	wallNanos int64 // wall clock offset from virtual time, excluding drift; may be negative
+	stepped   bool  // StepClock has been called
 
 	course line
 	limit  line // valid only if stalled is set
@@ -33,7 +31,7 @@ type clock struct {
 
 // line is a counter that is constant until a start time and then increases linearly.
 type line struct {
-	from int64 // virtual time
+	from int64 // start time, in virtual nanoseconds
 	base int64 // counter value at the start time
 	ppm  int64 // rate error in parts per million; must be greater than -million
 }
@@ -111,22 +109,21 @@ func (c *clock) stall(virtual, nanos int64) {
 	c.limit, c.stalled = line{from: until, base: c.elapsed(virtual), ppm: MaxDriftPPM}, true
 }
 
-// SetClockRate changes the rate error of the machine's clocks from now on: ppm parts per million, within
-// ±MaxDriftPPM.
+// SetClockRate sets the rate error of the machine's clocks to ppm parts per million, clamped to ±MaxDriftPPM.
 func (m *Machine) SetClockRate(ppm int64) {
 	m.clock.setRate(m.clockChange(), ppm)
 	m.clockChanged()
 }
 
-// StallClock stops the machine's clocks for some time, beginning now. Afterwards they run as fast
-// as ρ allows until they have caught up. With no rate error that takes a hundred times as long as
-// the stall.
+// StallClock stops the machine's clocks for nanos nanoseconds. They then run fast by MaxDriftPPM until they have caught
+// up, which takes about a hundred times as long as the stall.
 func (m *Machine) StallClock(nanos int64) {
 	m.clock.stall(m.clockChange(), nanos)
 	m.clockChanged()
 }
 
-// StepClock sets the wall clock of the machine forward now, or back if delta is negative.
+// StepClock moves the machine's wall clock by delta nanoseconds, which may be negative. The monotonic clock is
+// unaffected.
 func (m *Machine) StepClock(delta int64) {
 	m.clock.stepped = true
 	m.clock.wallNanos += delta

@@ -9,10 +9,10 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// doorbellPath is the path of the doorbell in the root file system of a process.
+// doorbellPath is the path of the file that a guest polls for socket events; see doorbell.
 const doorbellPath = "dev/sim/doorbell"
 
-// rootFS is the disk of a machine plus the doorbell of the process.
+// rootFS is a process's root file system: the machine's disk, plus the file at doorbellPath.
 type rootFS struct {
 	sys.FS
 	p *Process

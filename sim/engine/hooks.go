@@ -13,9 +13,10 @@ type Hooks interface {
 	Exited(Exit)
 	// Printed receives each line of standard output and standard error.
 	Printed(line []byte)
-	// Note receives the arguments of the host function sim.note.
+	// Note receives a report that the guest sent with the host function sim.note.
 	Note(kind int32, data []byte)
-	// Covered receives the argument of the host function sim.covered. That call is not a step, so it does not shift faults.
+	// Covered receives the name of a code block that the guest has executed. The call does not count as a host call, so
+	// coverage does not change the timing of faults.
 	Covered(block []byte)
 	// LookupHost resolves a name for the host function sim.lookup_host.
 	LookupHost(name string) (ips []string)
@@ -23,7 +24,8 @@ type Hooks interface {
 	Listening(port int, open bool)
 	// SyncNanos returns the duration of an fsync, given the duration drawn from [Config].
 	SyncNanos(drawn int64) int64
-	// BeforeDisk is called before a disk operation counts as a host call, so it can kill the process in that operation.
+	// BeforeDisk is called before a disk operation is counted as a host call, so a kill that it schedules can interrupt
+	// that operation.
 	BeforeDisk(op disk.Op, path string)
 	// DiskFault decides whether a disk operation fails.
 	DiskFault(op disk.Op, path string) disk.Fault
@@ -46,7 +48,7 @@ func (NopHooks) Note(int32, []byte) {}
 // Covered does nothing.
 func (NopHooks) Covered([]byte) {}
 
-// LookupHost resolves no name.
+// LookupHost returns no addresses.
 func (NopHooks) LookupHost(string) []string { return nil }
 
 // Listening does nothing.
@@ -66,8 +68,8 @@ func (NopHooks) AfterDisk(disk.Op, string, sys.Errno) {}
 
 // Tap observes one direction of a connection.
 type Tap interface {
-	// Sent is called when data is sent. If lost is set, the arrival time due includes the retransmission delay. The
-	// returned tag is passed to Arrived.
+	// Sent is called when data is sent at time at. due is the expected arrival time, including the retransmission delay
+	// if lost is set. The returned tag is passed to Arrived.
 	Sent(data []byte, at, due int64, lost bool) (tag int)
 	// Arrived reports data that reached the receiver. Unread is true if earlier data is still buffered there.
 	Arrived(tag int, data []byte, unread bool)

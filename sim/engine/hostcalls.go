@@ -200,8 +200,7 @@ func takeNote(p *Process, mem api.Memory, a []uint64) int32 {
 	return 0
 }
 
-// exportWASI exports wazero's WASI functions. Only poll_oneoff, in which a guest waits, is
-// replaced.
+// exportWASI exports wazero's WASI functions, replacing poll_oneoff with a version that waits in virtual time.
 func (e *Runtime) exportWASI(ctx context.Context) error {
 	b := e.runtime.NewHostModuleBuilder(wasi.ModuleName)
 	wasi.NewFunctionExporter().ExportFunctions(b)
@@ -214,7 +213,7 @@ func (e *Runtime) exportWASI(ctx context.Context) error {
 	return err
 }
 
-// wasmPages bounds the memory of a process: 1 GiB.
+// wasmPages limits the memory of a process to 1 GiB, in 64 KiB pages.
 const wasmPages = 1 << 30 / 65536
 
 func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {

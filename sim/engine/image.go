@@ -62,7 +62,7 @@ func (r *wasmReader) data(minSize uint64) []byte {
 		r.err = errOtherForm
 		return nil
 	}
-	image := make([]byte, 0, len(r.rest)) // about the size of the image
+	image := make([]byte, 0, len(r.rest)) // the section size approximates the image size
 	for count := r.uint(); count > 0 && r.err == nil; count-- {
 		kind, op := r.byte(), r.byte()
 		at, end := r.int(), r.byte()

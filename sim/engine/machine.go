@@ -15,7 +15,7 @@ type Machine struct {
 	Module int
 	Args   []string // without the program name
 	Env    []string // as KEY=value
-	// MaxClockOffsetNanos bounds the initial error of the wall clock, which [World.Add] draws.
+	// MaxClockOffsetNanos bounds the initial wall clock offset, which [World.Add] chooses at random.
 	MaxClockOffsetNanos int64
 	// ReceiveWindow is the buffer size, in bytes, of connections that the machine dials; 0 means DefaultWindow.
 	ReceiveWindow int
@@ -57,8 +57,8 @@ func (m *Machine) Output() []string { return m.output.last }
 // Panicked reports whether the latest process printed a Go panic or fatal error.
 func (m *Machine) Panicked() bool { return m.output.panicked }
 
-// KillAfter kills the running process after the given number of host calls, or in 100 ms, whichever comes first. If onDeath is
-// not nil, it is called at that moment, possibly in the middle of a write.
+// KillAfter kills the running process after the given number of host calls or 100 ms of virtual time, whichever comes
+// first. If onDeath is not nil, it is called at that moment, possibly in the middle of a write.
 func (m *Machine) KillAfter(calls int64, onDeath func()) {
 	p := m.proc
 	p.killPending, p.callsLeft, p.onDeath = true, calls, onDeath
@@ -81,8 +81,8 @@ func (m *Machine) ended(p *Process) {
 	p.hooks.Exited(e)
 }
 
-// PowerCut removes power from the machine: peers are not notified, and chance decides which unsynced data is lost. Call it as the
-// onDeath function of [Machine.KillAfter], or when no process runs.
+// PowerCut cuts the machine's power. Peers are not notified, and chance determines which unsynced data is lost. Call it
+// from the onDeath function of [Machine.KillAfter], or when no process is running.
 func (m *Machine) PowerCut(chance disk.Chance) disk.Loss {
 	m.w.net.powerOff(m.Index)
 	return m.Disk.PowerCut(chance)

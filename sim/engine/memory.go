@@ -37,8 +37,8 @@ func (ms *memories) close() (err error) {
 	return err
 }
 
-// memory is the memory of one process. The event loop and the processes never run at the same time,
-// so no lock is needed.
+// memory is the linear memory of one process. The event loop and the processes never run at the same time, so no lock
+// is needed.
 type memory struct {
 	from  *memories
 	bytes []byte // the region that the process can write

@@ -62,7 +62,7 @@ type segment struct {
 	data []byte
 	size int
 	at   int64 // arrival time
-	tag  int   // from Tap.Sent
+	tag  int   // value returned by Tap.Sent
 }
 
 // pipe is one direction of a connection. It holds the segments in flight to one endpoint.

@@ -21,7 +21,7 @@ type Condition struct {
 	// LossPerMille is the packet loss rate. A lost segment is retransmitted up to six times, with exponential backoff
 	// starting at 200 ms, and blocks later segments. Resets are not retransmitted.
 	LossPerMille int `json:"loss_per_mille,omitempty"`
-	// BreakPerMillion is the probability that an arriving segment resets both ends of its connection instead of being
+	// BreakPerMillion is the number of segments per million that reset both ends of their connection instead of being
 	// delivered.
 	BreakPerMillion int `json:"break_per_million,omitempty"`
 }
@@ -37,7 +37,7 @@ const (
 
 func (c *Condition) slow() bool { return c.Times > 1 || c.ExtraNanos > 0 || c.TailNanos > 0 }
 
-// String lists the faults of the link; it is empty for a working link.
+// String lists the link's faults. It returns "" for a healthy link.
 func (c Condition) String() string {
 	var parts []string
 	for i, applies := range []bool{c.Cut, c.Clogged, c.slow(), c.LossPerMille > 0, c.BreakPerMillion > 0} {
@@ -208,14 +208,14 @@ func (in *pipe) stall(now int64) {
 	in.round++
 }
 
-// chance draws a random number for a fault of a link.
+// chance returns the link's next random number for purpose p.
 func (n *Network) chance(p string, from, to int) uint64 {
 	count := n.links[from][to].chances
 	n.links[from][to].chances++
 	return n.w.cfg.Seed.Uint64(p, link(from, to), count)
 }
 
-// wait draws a duration in [lo, hi) for a fault of a link.
+// wait returns the link's next random duration in [lo, hi) for purpose p.
 func (n *Network) wait(p string, from, to int, lo, hi int64) int64 {
 	return lo + int64(n.chance(p, from, to)%uint64(hi-lo))
 }

@@ -38,7 +38,7 @@ type Process struct {
 	sockets     sockets
 	subs        []byte // copy of the subscriptions of poll_oneoff
 	readings    uint64 // number of clock readings so far
-	slept       int    // fsyncs whose delay the guest has already slept; see syncMicros
+	slept       int    // number of upcoming fsyncs for which the guest has already slept; see syncMicros
 }
 
 // Now returns the virtual time of the process, which is slightly ahead of the world's time while the process runs.
@@ -119,7 +119,8 @@ func (p *Process) enter() {
 	}
 }
 
-// die calls onDeath at most once. This lets a power cut interrupt the write in progress.
+// die calls onDeath at most once. It runs before the guest is unwound, so that a power cut can tear the write in
+// progress.
 func (p *Process) die() {
 	if f := p.onDeath; f != nil {
 		p.onDeath = nil
@@ -205,7 +206,7 @@ func (p *Process) Kill() {
 // Exit describes how a process terminated.
 type Exit struct {
 	Killed bool
-	Exited bool   // the process exited without a trap
+	Exited bool   // the process was neither killed nor stopped by a trap
 	Code   uint32 // exit status, if it was not killed
 	Text   string // human-readable description
 }

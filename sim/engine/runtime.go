@@ -19,7 +19,7 @@ type Runtime struct {
 	modules []*readyModule
 	cache   wazero.CompilationCache
 	world   *World // the world currently using the runtime
-	lost    bool   // a process did not yield
+	lost    bool   // a guest was abandoned; see Lost
 }
 
 // readyModule is a compiled module with its data section moved into a pool of initialized memories.

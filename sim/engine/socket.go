@@ -25,8 +25,8 @@ const (
 	loopbackNanos     = 20_000
 	nanosPerByte      = 1 // one gigabyte per second
 	resendMinNanos    = 5_000_000
-	resendMaxNanos    = 250_000_000   // extended to the duration of the outage if that is longer
-	resendLastNanos   = 2_000_000_000 // upper bound on that extension
+	resendMaxNanos    = 250_000_000   // raised to the duration of the outage if that is longer, up to resendLastNanos
+	resendLastNanos   = 2_000_000_000 // maximum retransmission delay
 	keepAliveMaxNanos = 15_000_000_000
 	giveUpMinNanos    = 15_000_000_000 // minimum time spent retransmitting to a powered-off machine
 	giveUpMaxNanos    = 30_000_000_000

@@ -8,13 +8,13 @@ import (
 	"holdfast/sim/disk"
 )
 
-// Config describes a [World]. Durations are in nanoseconds; the zero value of each is valid.
+// Config configures a [World]. Durations are in virtual nanoseconds and may be zero.
 type Config struct {
 	Runtime *Runtime // runs one world at a time; required to run processes
 	Seed    Seed
 	// The base latency of each link is drawn from this range.
 	LatencyMinNanos, LatencyMaxNanos int64
-	// TailPerMille of all segments are delayed further, by up to TailMaxNanos.
+	// TailPerMille of every 1,000 segments get an additional delay of up to TailMaxNanos.
 	TailPerMille, TailMaxNanos int64
 	// The duration of each fsync is drawn from this range.
 	SyncMinNanos, SyncMaxNanos int64
@@ -31,11 +31,11 @@ type Stats struct {
 	HalfOpen int    // connections left half-open
 	Broken   int    // connections that a flaky link reset
 	Lost     int    // transmissions dropped by a lossy link
-	GivenUp  int    // connections that timed out against a machine without power
+	GivenUp  int    // connections that timed out because the peer was powered off
 }
 
-// World is the state of one run: machines, network, virtual time and scheduled events. Either the event loop or one process
-// runs, so there are no locks.
+// World is the state of one run: machines, network, virtual time and scheduled events. It needs no locks, because the
+// event loop and the processes never run concurrently.
 type World struct {
 	cfg      Config
 	ctx      context.Context
@@ -47,7 +47,7 @@ type World struct {
 	tracer   *Tracer
 	current  *Process // the process currently executing
 	stats    Stats
-	// leak, if set, is added to the clocks of a machine, to test that nondeterminism is detected.
+	// leak, if set, returns an offset to add to each clock reading. Tests use it to inject nondeterminism.
 	leak func(machine int, reading uint64) int64
 }
 

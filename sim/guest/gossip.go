@@ -16,7 +16,7 @@ import (
 	"holdfast/node/cluster"
 )
 
-// exchangeTimeout bounds one exchange, as in production.
+// exchangeTimeout bounds one gossip exchange with another node.
 const exchangeTimeout = 2 * time.Second
 
 // gossip implements cluster.Gossip in place of memberlist, which does not compile to WebAssembly. A node regularly
@@ -96,7 +96,7 @@ func (g *gossip) exchange(ctx context.Context, addr string, join bool) error {
 	return g.merge(theirs)
 }
 
-// table returns a new heartbeat of this node, and the nodes that have not failed.
+// table advances this node's heartbeat and returns the rumors about all nodes that have not failed.
 func (g *gossip) table(join bool) table {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,7 +129,7 @@ func (g *gossip) merge(theirs table) error {
 	return nil
 }
 
-// learn stores a rumor if it is new, and reports whether more than the heartbeat has changed.
+// learn stores a rumor if it is newer than the stored rumor, and reports whether the node's status or identity changed.
 func (g *gossip) learn(r rumor) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -133,7 +133,7 @@ func onSignal(ip string, port int) (context.Context, error) {
 type observer struct {
 	buffer []byte
 	table  []kernel.Member // last reported member table
-	access *kernel.Access  // last reported users and roles, or nil if there have been none
+	access *kernel.Access  // last reported users and roles; nil before the first report
 }
 
 // Applied implements replica.Observer.

@@ -162,7 +162,7 @@ func (d *drill) save() (body []byte, state *kernel.State) {
 	return body, state
 }
 
-// drillTimeout bounds the start of a member, and each request.
+// drillTimeout bounds member startup and each request in a drill.
 const drillTimeout = 10 * time.Second
 
 // request sends a request as root and returns the response body. It records a failure in d.err.

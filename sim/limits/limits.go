@@ -23,7 +23,8 @@ type Limit struct {
 	Low, High int64
 	// Large restricts the limit to runs with maximum-size values. Such runs reduce no other limits.
 	Large bool
-	// Unreached is the reason that sweeps need not reach the limit. If it is empty, they must.
+	// Unreached explains why a sweep is not expected to reach the limit. If it is empty, the limit is listed in
+	// sim.LimitProbes.
 	Unreached string
 }
 

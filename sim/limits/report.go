@@ -2,5 +2,5 @@
 
 package limits
 
-// report does nothing outside of the simulator.
+// report is a no-op outside the simulator.
 func report(string) {}

@@ -28,7 +28,7 @@ func fixed(folder, unreached string, constants ...string) []Limit {
 	return list
 }
 
-// All returns the limits of the store, by package.
+// All returns the store's limits, grouped by package.
 func All() []Limit { return slices.Clone(all) }
 
 var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofTransport,

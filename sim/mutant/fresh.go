@@ -2,8 +2,8 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// fresh are faults in membership, restores, access control and forwarding. Their author had read the production code,
-// but neither the simulator nor the workloads.
+// fresh lists mutants in membership, restores, access control and forwarding. To avoid bias, they were written without
+// knowledge of the simulator or its workloads.
 var fresh = []Mutant{
 	{
 		ID:    "M150",

@@ -17,7 +17,7 @@ type Row struct {
 	Scores []Score
 }
 
-// Report is the table that "holdfast-sim mutants" writes.
+// Report holds the results that "holdfast-sim mutants" writes as a table.
 type Report struct {
 	// Rows holds one row per mutant, in display order.
 	Rows []Row
@@ -42,7 +42,7 @@ func (r *Row) Caught() int {
 	return n
 }
 
-// first returns the first score of a campaign that caught the mutant, nil if none did.
+// first returns the score of the first campaign that caught the mutant, or nil.
 func (r *Row) first() *Score {
 	if i := slices.IndexFunc(r.Scores, func(s Score) bool { return s.Caught }); i >= 0 {
 		return &r.Scores[i]

@@ -20,7 +20,7 @@ import (
 // ErrConflict indicates that both an edit and the base overlay modify the same file.
 var ErrConflict = errors.New("changed twice")
 
-// Sources describes what to change.
+// Sources describes the source tree to patch and the changes to make in addition to the edits.
 type Sources struct {
 	Dir     string // a directory in the main module; empty: the working directory
 	Overlay string // base overlay for go build -overlay, with paths relative to Dir; optional
@@ -92,7 +92,7 @@ func Check(ctx context.Context, s Sources, edits []Edit) error {
 	return nil
 }
 
-// patched is the result of the edits in memory.
+// patched holds the edited sources in memory.
 type patched struct {
 	main         string // root of the main module
 	gomod        string // path of the go.mod in use

@@ -22,8 +22,8 @@ type Replay struct {
 	name    string
 }
 
-// Diff prints the differences of two decision logs and, with modules, the first difference of
-// their runs. A difference is not a failure.
+// Diff prints the differences between two decision logs. If modules are given, it also replays both logs and prints the
+// first step that differs. A difference is not an error.
 func Diff(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 	a.name, b.name = "A", "B"
 	for _, s := range []*Replay{a, b} {
@@ -58,7 +58,7 @@ func recordedEnd(d *sim.Decisions) string {
 	return fmt.Sprintf(" hash=0x%016x verdict=%s", d.Hash, d.Verdict)
 }
 
-// decisionChanges lists the differences of two logs: the seed, the fields of the plan, the faults.
+// decisionChanges lists the differences in seed, plan and faults between two logs.
 func decisionChanges(a, b *sim.Decisions) []string {
 	var out []string
 	if a.Seed != b.Seed {

@@ -39,7 +39,7 @@ type ledgerHead struct {
 	Flags  string `json:"flags"` // flags common to all seeds
 }
 
-// entry is one successful seed.
+// entry is the ledger record of a passing seed.
 type entry struct {
 	CPU time.Duration `json:"cpu_nanos"`
 	// Duration is the length of the workload. Zero means the duration in the ledger's flags.

@@ -110,7 +110,7 @@ func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
 	return seeds
 }
 
-// testMutant runs seeds with one mutant, in each campaign until it is caught or the budget is spent.
+// testMutant runs all campaigns against one mutant. Each stops when the mutant is caught or the budget is exhausted.
 func (h *mutantTest) testMutant(ctx context.Context, s Scenario, m mutant.Mutant) mutantResult {
 	q := mutantResult{row: mutant.Row{Mutant: m}}
 	s.Mutant = m.ID

@@ -82,7 +82,7 @@ type outcome struct {
 	err      error         // reason for a missing report
 }
 
-// verdict returns the verdict of the run, verdictFailed if it has none.
+// verdict returns the verdict of the run, or verdictFailed if there is no report.
 func (o *outcome) verdict() sim.Verdict {
 	if o.report == nil {
 		return verdictFailed

@@ -14,7 +14,7 @@ import (
 	"holdfast/sim/engine"
 )
 
-// RunOnce runs a simulation within a real-time limit, and prints its plan and its counters.
+// RunOnce runs a simulation within a real-time limit, and prints its plan and statistics.
 func RunOnce(ctx context.Context, o sim.Options, wall time.Duration, stdout io.Writer) (*sim.Report, error) {
 	printHead(stdout, &o)
 	rep, err := Simulate(ctx, o, wall)
@@ -24,8 +24,8 @@ func RunOnce(ctx context.Context, o sim.Options, wall time.Duration, stdout io.W
 	return rep, err
 }
 
-// Simulate runs a simulation within a real-time limit. It restricts the program to one thread meanwhile: simulated
-// processes run one at a time, and switching between threads would cost a sixth of the time.
+// Simulate runs a simulation within a real-time limit. It sets GOMAXPROCS to 1 for the duration, because simulated
+// processes run one at a time and thread switches would cost a sixth of the run time.
 func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Report, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, wall, sim.ErrWallTime)
 	defer cancel()

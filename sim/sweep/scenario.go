@@ -17,7 +17,7 @@ import (
 // DefaultModule is the path of the module that "make guest" builds.
 const DefaultModule = "bin/guest.wasm"
 
-// None is the value of --workload and --faults for the empty list.
+// None is the value of --workload and --faults that selects an empty list.
 const None = "none"
 
 // AnyFormation is the value of --formation with which consecutive seeds cycle through all modes.
@@ -42,7 +42,7 @@ type Scenario struct {
 	Commit            string        // the simulator's commit
 	// Decisions is the text of a decision log to replay. It overrides the fields that determine the plan.
 	Decisions []byte
-	// UntilStep stops the run at that step, without a decision log; 0 means never.
+	// UntilStep, if nonzero, stops the run at that step. No decision log is written.
 	UntilStep uint64
 	// Twice repeats the run from its decision log and compares the steps.
 	Twice bool
@@ -65,7 +65,7 @@ func formationMode(n uint64) string {
 	return modes[n%uint64(len(modes))]
 }
 
-// Args returns the flags with which holdfast-sim run repeats the scenario.
+// Args returns the "holdfast-sim run" flags that reproduce the scenario.
 func (s Scenario) Args() []string {
 	return append([]string{"--seed", fmt.Sprintf("0x%x", s.Seed)}, s.Flags()...)
 }

@@ -22,8 +22,8 @@ const ShrunkSuffix = ".shrunk"
 // ShrinkOptions configures the reduction of a decision log.
 type ShrinkOptions struct {
 	Log           string        // file name of the decision log
-	Scenario      Scenario      // the modules and the limits of every run
-	PassingModule string        // a module with which the run must succeed; empty: none
+	Scenario      Scenario      // supplies the modules and the timeout for each run
+	PassingModule string        // optional module with which the shrunk log must pass
 	Budget        time.Duration // CPU time
 	Jobs          int           // number of worker processes
 }
@@ -49,7 +49,7 @@ func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.
 	})
 }
 
-// shrinkFile shrinks a log to the file out, and passes the last run to done while the workers still exist.
+// shrinkFile shrinks a log and writes it to the file out. It calls done with the final run before stopping the workers.
 func shrinkFile(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *outcome) error) error {
 	d, err := ReadLog(o.Log)
 	if err != nil {

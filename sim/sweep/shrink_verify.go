@@ -23,8 +23,8 @@ type proof struct {
 	lacking []string // descriptions of the failed checks
 }
 
-// VerifyShrinking shrinks the logs that [Mutants] kept in dir and checks the results. The module of o is the one without
-// mutants. It returns the exit status: 1 if fewer than minimum logs reach the target size.
+// VerifyShrinking shrinks the logs that [Mutants] saved in dir and checks the results. o must specify the module
+// without mutants. It returns exit status 1 if fewer than minimum logs reach the target size.
 func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum int, stdout, stderr io.Writer) (int, error) {
 	logs, err := filepath.Glob(filepath.Join(dir, "M*.log"))
 	if err != nil || len(logs) == 0 {

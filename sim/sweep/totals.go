@@ -89,7 +89,7 @@ func ratio(part, whole float64) float64 {
 // percent returns part as a percentage of whole.
 func percent(part, whole int) float64 { return 100 * ratio(float64(part), float64(whole)) }
 
-// fact is a total that must reach a minimum, or stay below a maximum.
+// fact is a sweep statistic and the minimum or maximum that it must satisfy.
 type fact struct {
 	name        string
 	have, bound float64

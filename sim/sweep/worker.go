@@ -50,7 +50,7 @@ func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
 	}
 }
 
-// runtimeCache keeps the compiled modules of the last run, which the next run most likely uses too.
+// runtimeCache keeps the last run's compiled modules for reuse by the next run.
 type runtimeCache struct{ runtime *engine.Runtime }
 
 func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {

@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-// Applied is an entry that a member applied, as its replica reported it (see replica.AppliedState).
+// Applied describes a log entry that a member has applied. It is the serializable form of replica.AppliedState.
 type Applied struct {
 	Index, Term uint64
 	Hash        uint64
@@ -52,7 +52,7 @@ const (
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.
 var ErrMalformed = errors.New("malformed note")
 
-// AppendApplied appends the encoding of a.
+// AppendApplied appends the encoding of a to b and returns the extended buffer.
 func AppendApplied(b []byte, a *Applied) []byte {
 	for _, v := range [...]uint64{a.Index, a.Term, a.StoreIndex, a.Now, a.Session} {
 		b = binary.AppendUvarint(b, v)

@@ -7,13 +7,13 @@ type Kind int32
 const (
 	// Role reports a member's new Raft role and term, such as "leader 3".
 	Role Kind = 1
-	// History is one or more whole lines of the clients' history.
+	// History carries one or more complete lines of the client history.
 	History Kind = 2
-	// Commit is an entry that a member applied, see [AppendApplied].
+	// Commit reports an entry that a member has applied; see [AppendApplied].
 	Commit Kind = 3
 	// Vote reports a Raft vote, such as "3 10.0.0.1:2380 given". The last word can also be "read-back".
 	Vote Kind = 4
-	// Probe is the name of a rare state that a member reached.
+	// Probe reports the name of a rare state that a member has reached.
 	Probe Kind = 5
 	// Storing reports the first index, last index and term of entries that a member is about to store, such as "7 9 3".
 	Storing Kind = 6
@@ -29,7 +29,8 @@ const (
 	Identity Kind = 11
 	// Connected reports that a client agent has found a server.
 	Connected Kind = 12
-	// State describes the state of the kernel at every StateInterval-th log index: the index, a space, and any text.
+	// State reports a summary of the kernel state every StateInterval log entries, as the log index, a space, and
+	// opaque text.
 	State Kind = 20
 )
 
